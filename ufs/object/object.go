@@ -62,6 +62,7 @@ type Options struct {
 	Versioned     bool // pin reads by version id, and list versions to know them
 	ListV1        bool // list by marker
 	Conditional   bool // the store knows If-None-Match on writes
+	CRC32C        bool // the store may know that checksum of parts
 
 	PartSize int64         // of an upload; default 8 MiB. It grows with files of more than 1,000 parts
 	Parallel int           // parts of one file, or objects of one directory, at once; default 4
@@ -89,6 +90,7 @@ type UFS struct {
 	link   *transport
 
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
+	onlyMD5       atomic.Bool // the store knows no other checksum of parts
 	renaming      atomic.Bool // the store gives copies other ETags
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}

@@ -27,7 +27,8 @@ type note struct {
 	Upload string   `json:"upload"`
 	Token  string   `json:"token"`
 	Length int64    `json:"length"`
-	Parts  []string `json:"parts"` // ETags
+	Parts  []string `json:"parts"`          // ETags
+	Sums   []string `json:"sums,omitempty"` // CRC32C of the parts, if the store checked them by that
 }
 
 // staging is what a writer knows that lets its object wait.
@@ -63,6 +64,9 @@ func (s *staging) keep(ctx context.Context, w *upload) (ufs.Info, error) {
 	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size}
 	for _, part := range w.mu.parts {
 		n.Parts = append(n.Parts, part.ETag)
+		if w.crc {
+			n.Sums = append(n.Sums, part.ChecksumCRC32C)
+		}
 	}
 	text, err := json.Marshal(n)
 	if err != nil {
@@ -162,6 +166,9 @@ func (u *UFS) completeNote(ctx context.Context, n *note, v ufs.Version) (ufs.Inf
 	parts := make([]minio.CompletePart, len(n.Parts))
 	for i, etag := range n.Parts {
 		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: etag}
+		if i < len(n.Sums) {
+			parts[i].ChecksumCRC32C = n.Sums[i]
+		}
 	}
 	return u.complete(ctx, n.Name, n.Upload, n.Token, parts, true)
 }

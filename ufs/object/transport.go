@@ -32,7 +32,8 @@ type call struct {
 	pages      int // that a listing asked for
 	status     int
 	retryAfter time.Duration
-	foreign    bool // nothing in the answer's head is a store's: something between us and it gave it
+	algorithm  string // of the checksums that the store expects in an upload
+	foreign    bool   // nothing in the answer's head is a store's: something between us and it gave it
 }
 
 type callKey struct{}
@@ -115,6 +116,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	c.status, c.retryAfter = answer.StatusCode, limit.RetryAfter(answer.Header, time.Now())
+	c.algorithm = answer.Header.Get(algorithmHeader)
 	c.foreign = answer.Header.Get("X-Amz-Request-Id") == "" && answer.Header.Get("X-Amzn-Requestid") == "" && answer.Header.Get("X-Cos-Request-Id") == "" &&
 		!strings.Contains(answer.Header.Get("Content-Type"), "xml")
 	answer.Body = &receiving{

@@ -3,9 +3,7 @@ package object
 import (
 	"bytes"
 	"context"
-	"crypto/md5"
 	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"slices"
 	"sync"
@@ -34,6 +32,7 @@ type upload struct {
 	size  int64
 	count int
 	id    string        // of the store's upload; "" until the first part is full
+	crc   bool          // its parts are checked by CRC32C
 	slots chan struct{} // one for each part on its way
 	wait  sync.WaitGroup
 	mu    struct {
@@ -86,11 +85,8 @@ func (w *upload) grown(n int) []byte {
 // send lets the filled part go up.
 func (w *upload) send() error {
 	if w.id == "" {
-		err := w.u.do(w.ctx, "write", w.name, func(ctx context.Context, _ *call) (err error) {
-			w.id, err = w.u.store.NewMultipartUpload(ctx, w.u.opt.Bucket, w.u.key(w.name), w.u.put(w.token))
-			return err
-		})
-		if err != nil {
+		var err error
+		if w.id, w.crc, err = w.u.beginUpload(w.ctx, w.name, w.token); err != nil {
 			w.cancel(err)
 			return err
 		}
@@ -105,8 +101,7 @@ func (w *upload) send() error {
 	}
 	w.wait.Go(func() {
 		defer func() { <-w.slots }()
-		sum := md5.Sum(data)
-		options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), SSE: w.u.ownKey(), DisableContentSha256: true}
+		options, sum := w.partOptions(data)
 		var done minio.ObjectPart
 		tries := 0
 		err := w.u.retry(w.ctx, func() error {
@@ -125,7 +120,7 @@ func (w *upload) send() error {
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.mu.parts = append(w.mu.parts, minio.CompletePart{PartNumber: number, ETag: done.ETag})
+		w.mu.parts = append(w.mu.parts, minio.CompletePart{PartNumber: number, ETag: done.ETag, ChecksumCRC32C: sum})
 	})
 	return nil
 }
@@ -192,12 +187,12 @@ func (u *UFS) put(token string) minio.PutObjectOptions {
 
 // putWhole puts a small object.
 func (u *UFS) putWhole(ctx context.Context, name string, data []byte, options minio.PutObjectOptions, fresh bool) (ufs.Info, error) {
-	sum := md5.Sum(data)
+	sum := contentMD5(data)
 	return u.make(ctx, name, options.UserMetadata[tokenKey], fresh, func(ctx context.Context, only bool) error {
 		if only {
 			options.SetMatchETagExcept("*")
 		}
-		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(data), int64(len(data)), base64.StdEncoding.EncodeToString(sum[:]), "", options)
+		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(data), int64(len(data)), sum, "", options)
 		return err
 	})
 }

@@ -30,7 +30,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*object.UFS, er
 
 // configure reads the URI and the options of a mount.
 func configure(uri string, given map[string]string, log *slog.Logger) (opt object.Options, err error) {
-	opt = object.Options{URI: uri, Conditional: true, Logger: log}
+	opt = object.Options{URI: uri, Conditional: true, CRC32C: true, Logger: log}
 	if opt.URI, opt.Bucket, opt.Prefix, err = object.ParseURI(uri); err != nil {
 		return opt, err
 	}

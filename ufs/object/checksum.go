@@ -1,0 +1,61 @@
+package object
+
+import (
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"net/http"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// The store checks each part of an upload against a checksum. Every store knows MD5, which takes more processor time than all the rest of
+// an upload, on both sides. CRC32C takes almost none, so it is used where the store confirms that it knows it.
+
+const algorithmHeader = "X-Amz-Checksum-Algorithm"
+
+// beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
+func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, crc bool, err error) {
+	var last *call
+	begin := func(options minio.PutObjectOptions) error {
+		return u.do(ctx, "write", name, func(ctx context.Context, c *call) (err error) {
+			last = c
+			id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), options)
+			return err
+		})
+	}
+	if u.opt.CRC32C && !u.onlyMD5.Load() {
+		options := u.put(token)
+		options.UserMetadata[algorithmHeader] = minio.ChecksumCRC32C.String()
+		switch err := begin(options); {
+		case err == nil && last.algorithm == minio.ChecksumCRC32C.String():
+			return id, true, nil
+		case err == nil: // the store may ignore the checksums, or insist on them
+			_ = u.forget(ctx, name, id) // or Sweep does
+		case last == nil || last.status != http.StatusBadRequest && last.status != http.StatusNotImplemented:
+			return "", false, err
+		}
+	}
+	if err = begin(u.put(token)); err == nil {
+		u.onlyMD5.Store(true)
+	}
+	return id, false, err
+}
+
+// partOptions has the checksum of a part. sum is what the store wants to hear again when the upload is completed; empty for MD5.
+func (w *upload) partOptions(data []byte) (options minio.PutObjectPartOptions, sum string) {
+	options = minio.PutObjectPartOptions{SSE: w.u.ownKey(), DisableContentSha256: true}
+	if !w.crc {
+		options.Md5Base64 = contentMD5(data)
+		return options, ""
+	}
+	sum = minio.ChecksumCRC32C.EncodeToString(data)
+	options.CustomHeader = http.Header{}
+	options.CustomHeader.Set(minio.ChecksumCRC32C.Key(), sum)
+	return options, sum
+}
+
+func contentMD5(data []byte) string {
+	sum := md5.Sum(data)
+	return base64.StdEncoding.EncodeToString(sum[:])
+}

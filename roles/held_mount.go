@@ -74,6 +74,7 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 		return err
 	}
 	defer held.leave()
+	defer trimMemorySoon()()
 	relay, err := notify.FromEnv(os.Getenv, os.Getpid()).NewRelay()
 	if err != nil {
 		return err

@@ -62,6 +62,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 		go follow(following, cfg.File(), followEvery, reloader.reload)
 	}
 	limitMemory(log)
+	defer trimMemorySoon()()
 	stopProfile, err := profile(cfg, log)
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/experimental"
 )
 
 // Worker is one worker process.
@@ -100,7 +101,9 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	gate := auth.NewGate(o.Auth)
-	w.server = wire.NewServer(w.log, slices.Concat(w.calls.ServerOptions(), gate.ServerOptions(), o.permissions(), []grpc.ServerOption{grpc.ForceServerCodecV2(newFrames()), grpc.ChainStreamInterceptor(w.countStreams)})...)
+	w.server = wire.NewServer(w.log, slices.Concat(w.calls.ServerOptions(), gate.ServerOptions(), o.permissions(), []grpc.ServerOption{
+		grpc.ForceServerCodecV2(newFrames()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
+	})...)
 	gate.Register(w.server)
 	pb.RegisterBlockWorkerServer(w.server, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(w.server, &peerService{peers: newPeers(w.ID()), worker: w})

@@ -114,6 +114,15 @@ func (c *dirCache) forget(at string) {
 	}
 }
 
+// forgetListing drops the listing of a directory alone.
+func (c *dirCache) forgetListing(dir string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if dir = path.Clean("/" + dir); c.walkLocked(dir, false) != nil {
+		c.forgetLocked(dir)
+	}
+}
+
 // clear drops all.
 func (c *dirCache) clear() {
 	c.mu.Lock()

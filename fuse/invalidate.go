@@ -45,12 +45,19 @@ func (f *invalidator) changed(paths []string, lost bool) {
 		return
 	}
 	f.m.stats.forgotten.Add(int64(len(paths)))
+	paths, parents := withoutParents(paths)
+	for _, dir := range parents {
+		f.m.dirs.forgetListing(path.Dir(dir)) // which has its time
+	}
 	for _, p := range paths { // before the push has a date: who found a listing earlier has a node that will be marked
 		f.m.dirs.forget(p)
 	}
 	at := f.m.trust.tick()
 	for _, p := range paths {
-		f.m.mark(p, at)
+		f.m.mark(p, at, true)
+	}
+	for _, dir := range parents {
+		f.m.mark(dir, at, false)
 	}
 	f.mu.Lock()
 	f.mu.all = f.mu.all || lost
@@ -62,6 +69,19 @@ func (f *invalidator) changed(paths []string, lost bool) {
 	case f.wake <- struct{}{}:
 	default:
 	}
+}
+
+// withoutParents takes out the directories that directly follow one of their entries. Their other entries are what they were: to
+// forget those, too, would make each new file cost as much as its directory is large.
+func withoutParents(paths []string) (changed, parents []string) {
+	for i, p := range paths {
+		if i > 0 && p == path.Dir(paths[i-1]) {
+			parents = append(parents, p)
+		} else {
+			changed = append(changed, p)
+		}
+	}
+	return changed, parents
 }
 
 // run tells the kernel, until ctx ends.
@@ -127,15 +147,15 @@ func (m *Mounted) find(p string) (dir uint64, name string, known knownNode) {
 }
 
 // mark notes that what is known of path was forgotten at a moment. Its directory changed with it: names in it came or
-// went, or mean something else.
-func (m *Mounted) mark(p string, at moment) {
+// went, or mean something else. below says that what is in it changed, too.
+func (m *Mounted) mark(p string, at moment, below bool) {
 	dir, name, known := m.find(p)
 	if dir != 0 {
 		m.pushes.note(dir, at, false)
 		known, _ = m.nodes.child(dir, name) // whoever tells of it from now on sees the mark of the directory
 	}
 	if known.node != 0 {
-		m.pushes.note(known.node, at, known.kind == syscall.S_IFDIR)
+		m.pushes.note(known.node, at, below && known.kind == syscall.S_IFDIR)
 	}
 }
 

@@ -19,7 +19,8 @@ type Tree interface {
 	// Workers lists live and lost workers.
 	Workers(ctx context.Context) ([]client.Worker, error)
 	// Watch calls changed, on its own goroutine, with paths whose entry or attributes changed; a directory stands for
-	// what is in it, too. Any call with lost = false says that the stream lives, so an empty one does when it begins.
+	// what is in it, too, unless it directly follows one of its entries.
+	// Any call with lost = false says that the stream lives, so an empty one does when it begins.
 	// lost = true says that it broke and that anything may have changed. Returns when ctx ends.
 	Watch(ctx context.Context, changed func(paths []string, lost bool)) error
 }

@@ -72,6 +72,19 @@ func (c *countedConn) count(b []byte) {
 	}
 }
 
+// showCounted is a mount that gets invalidations, and whose calls of masters are counted.
+func showCounted(t *testing.T, c *rolestest.Cluster, o fuse.Options) (dir string, m *fuse.Mounted, masters *counted) {
+	masters = &counted{Network: c.Net.Host("client"), to: c.Addresses()}
+	f, err := client.New(client.Config{Masters: c.Addresses(), Network: masters, RetryFor: rolestest.Patience})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	dir, m = showAs(t, f, o)
+	eventually(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	return dir, m, masters
+}
+
 // dropPages has the kernel forget what it keeps of a file.
 func dropPages(t *testing.T, path string) {
 	t.Helper()
@@ -103,14 +116,7 @@ func TestReadingACachedFileCallsNoMaster(t *testing.T) {
 	}
 	for _, o := range []fuse.Options{{}, {NoOpen: true}} {
 		t.Run(fmt.Sprintf("no_open=%v", o.NoOpen), func(t *testing.T) {
-			masters := &counted{Network: c.Net.Host("client"), to: c.Addresses()}
-			f, err := client.New(client.Config{Masters: c.Addresses(), Network: masters, RetryFor: rolestest.Patience})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { f.Close() })
-			dir, m := showAs(t, f, o)
-			eventually(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+			dir, _, masters := showCounted(t, c, o)
 			read := func(i int) {
 				t.Helper()
 				readOnce(t, fmt.Sprintf("%s/d/f%d", dir, i), randomBytes(uint64(i), 100<<10))
@@ -135,14 +141,7 @@ func TestReadingACachedFileCallsNoMaster(t *testing.T) {
 	}
 
 	// A listing is one call, and the entries that it brings do for all that is in it.
-	masters := &counted{Network: c.Net.Host("client"), to: c.Addresses()}
-	f, err := client.New(client.Config{Masters: c.Addresses(), Network: masters, RetryFor: rolestest.Patience})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { f.Close() })
-	dir, m := showAs(t, f, fuse.Options{})
-	eventually(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	dir, _, masters := showCounted(t, c, fuse.Options{})
 	readOnce(t, dir+"/d/f0", randomBytes(0, 100<<10))
 	before := masters.calls.Load()
 	names, err := os.ReadDir(dir + "/d")
@@ -158,5 +157,42 @@ func TestReadingACachedFileCallsNoMaster(t *testing.T) {
 	}
 	if n := masters.calls.Load() - before; n > 1 {
 		t.Errorf("listing %d files and reading them cost %d calls of masters", files, n)
+	}
+}
+
+// A new name changes its directory, and none of its neighbours: they are not asked for again.
+func TestNewNameLeavesItsNeighbours(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	f := c.Client()
+	if err := f.Mkdir(t.Context(), "/d", client.MkdirOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	const neighbours = 10
+	for i := range neighbours {
+		create(t, f, fmt.Sprint("/d/old", i), client.MustCache, nil)
+	}
+	dir, m, masters := showCounted(t, c, fuse.Options{})
+	if _, err := os.ReadDir(dir); err != nil { // this listing has the time of d
+		t.Fatal(err)
+	}
+	for i := range neighbours {
+		readOnce(t, fmt.Sprint(dir, "/d/old", i), nil)
+	}
+	old, pushes := stat(t, f, "/d").Modified, m.Stats().Forgotten
+	for i := 0; !stat(t, f, "/d").Modified.After(old); i++ {
+		create(t, f, fmt.Sprint("/d/new", i), client.MustCache, nil)
+		pushes += 4 // the file and its directory, when it is created and completed
+	}
+	eventually(t, "the directory has its new time", func() bool {
+		pushed := m.Stats().Forgotten >= pushes
+		info, err := os.Stat(dir + "/d")
+		return pushed && err == nil && info.ModTime().Equal(stat(t, f, "/d").Modified)
+	})
+	before := masters.calls.Load()
+	for i := range neighbours {
+		readOnce(t, fmt.Sprint(dir, "/d/old", i), nil)
+	}
+	if n := masters.calls.Load() - before; n >= neighbours { // the directories may be asked for
+		t.Errorf("%d files that did not change cost %d calls of masters", neighbours, n)
 	}
 }

@@ -27,19 +27,24 @@ func withInterruptGrace(request context.Context) (ctx context.Context, stop func
 	return withGrace(request, interruptGrace)
 }
 
+// watchAfter is when a request is watched for an interrupt. That takes a goroutine, and most requests are answered by then.
+const watchAfter = 50 * time.Millisecond
+
 func withGrace(request context.Context, grace time.Duration) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(request))
-	interrupted := context.AfterFunc(request, func() {
-		timer := time.NewTimer(grace)
-		defer timer.Stop()
+	watch := time.AfterFunc(watchAfter, func() {
 		select {
-		case <-timer.C:
+		case <-request.Done():
+		case <-ctx.Done():
+		}
+		select {
+		case <-time.After(grace):
 			cancel()
 		case <-ctx.Done():
 		}
 	})
 	return ctx, func() {
-		interrupted()
+		watch.Stop()
 		cancel()
 	}
 }

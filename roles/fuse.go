@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"syscall"
 	"time"
@@ -117,6 +118,7 @@ func mount(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.
 func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg *conf.Conf, log *slog.Logger) service {
 	memory := cfg.Bytes("goosefs.fuse.memory.bytes.max")
 	capMemory(memory)
+	spareProcessors()
 	stopStats := statsOnSignal(log, m.Stats)
 	ended := make(chan struct{})
 	serving, over := context.WithCancel(context.Background())
@@ -148,6 +150,15 @@ func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg
 			}
 			return wait()
 		},
+	}
+}
+
+// spareProcessors lets more goroutines run at once on a small host. Up to three threads of a mount wait in the kernel for requests, and
+// each keeps one of Go's processors until the runtime takes it back: answers that are ready would wait for that.
+func spareProcessors() {
+	const least = 6
+	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < least {
+		runtime.GOMAXPROCS(least)
 	}
 }
 

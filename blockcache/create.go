@@ -13,6 +13,9 @@ import (
 // newSuffix ends the names of files that are being written. Open removes those that a crash left behind.
 const newSuffix = ".new"
 
+// writeBackStep is how many bytes of a kept file go to the disk at once, while the rest is still written.
+const writeBackStep = 4 << 20
+
 // Writer receives the bytes of a new file of unknown length, in order. They cannot be read before Commit. Use it from one
 // goroutine, and end it with exactly one of Commit and Abort.
 type Writer struct {
@@ -119,6 +122,9 @@ func (w *Writer) Write(p []byte) (int, error) {
 	}
 	if _, err := w.data.WriteAt(p, w.length); err != nil {
 		return 0, w.diskFailed("write", err)
+	}
+	if from, to := w.length/writeBackStep*writeBackStep, end/writeBackStep*writeBackStep; w.kept && from < to {
+		w.data.writeBack(from, to-from)
 	}
 	w.sum(p)
 	return len(p), nil

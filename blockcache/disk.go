@@ -17,6 +17,8 @@ type diskFile interface {
 	io.Closer
 	Truncate(size int64) error
 	Sync() error
+	// writeBack has the disk begin to write a range, so that Sync has less to wait for.
+	writeBack(off, n int64)
 	// punch frees the space of a range, which then reads as zeros.
 	punch(off, n int64) error
 	stat() (diskState, error)
@@ -53,6 +55,10 @@ func openOS(path string, flag int) (diskFile, error) {
 			return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 		}
 	}
+}
+
+func (f osFile) writeBack(off, n int64) {
+	_ = unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) // Sync tells of errors
 }
 
 func (f osFile) punch(off, n int64) error {

@@ -192,12 +192,13 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for number, s := range files {
-		f, err := x.resume(number, s)
 		if !known[number] {
 			_ = j.note(entry{File: number, Forgotten: true})
 			os.Remove(x.nameOf(number))
+			continue
 		}
-		if err != nil || !known[number] {
+		f, err := x.resume(number, s)
+		if err != nil {
 			continue
 		}
 		x.mu.numbers[number], x.mu.versions[f.published] = f, f

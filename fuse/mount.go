@@ -32,6 +32,7 @@ type Mounted struct {
 	notifier    *notifier
 	owners      *owners
 	capacity    capacity
+	quotas      quotas
 	trust       trust
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation
@@ -124,6 +125,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		return nil, err
 	}
 	localReads, _ := tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
+	quotas, _ := tree.(quotaTeller)
 	masters, locks := tree.(locker)
 	changes, err := newChanges(tree, o)
 	if err != nil {
@@ -140,7 +142,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	}
 	m := &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
 	m.capacity.tree, m.prefetcher = tree, prefetcher
-	m.localReads = localReads
+	m.localReads, m.quotas.tree = localReads, quotas
 	m.kept, m.open, m.nodes, m.dirs.most = k, &openFiles{kept: k}, nodes, o.Memory/listingsShare
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
 	m.handles, m.changes = newHandles(uint64(process)), changes

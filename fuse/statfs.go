@@ -40,7 +40,10 @@ func cacheUsageOf(workers []client.Worker) cacheUsage {
 
 // StatFs tells how much room there is.
 func (s *fileSystem) StatFs(cancel <-chan struct{}, header *gofuse.InHeader, out *gofuse.StatfsOut) gofuse.Status {
-	s.m.capacity.fill(request(cancel, header), out)
+	ctx, stop := context.WithTimeout(request(cancel, header), capacityWait)
+	defer stop()
+	s.m.capacity.fill(ctx, out)
+	s.m.quotas.fill(ctx, node{s.m, header.NodeId}.path(), out)
 	return gofuse.OK
 }
 

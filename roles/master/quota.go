@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/wire/clusterpb"
 
 	"github.com/docker/go-units"
 )
@@ -35,18 +36,11 @@ const (
 // checkQuota refuses more bytes at a clean path if a quota forbids them.
 func (m *Master) checkQuota(ctx context.Context, at string, more int64) error {
 	for _, set := range m.settings.now().Quotas(at) {
-		r, err := m.store.Resolve(set.GetPath())
-		if err != nil || r.Inode == nil || !r.Inode.Dir {
-			continue // it is gone
-		}
-		used, err := m.quotas.add(r.Inode.ID, more, set.GetQuota(), m.now(), func() (sum int64, err error) {
-			err = m.walkFrom(ctx, r.Inode.ID, r.Path, func(_ string, n *metastore.Inode) { sum += n.Length })
-			return sum, err
-		})
+		used, there, err := m.useQuota(ctx, set, more)
 		if err != nil {
 			return err
 		}
-		if used+more > set.GetQuota() {
+		if there && used+more > set.GetQuota() {
 			return &metastore.Error{
 				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
 					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
@@ -55,6 +49,37 @@ func (m *Master) checkQuota(ctx context.Context, at string, more int64) error {
 		}
 	}
 	return nil
+}
+
+// useQuota is [quotas.add] for the directory that has a quota, if it is still there.
+func (m *Master) useQuota(ctx context.Context, set *clusterpb.PathSettings, more int64) (used int64, there bool, err error) {
+	r, err := m.store.Resolve(set.GetPath())
+	if err != nil || r.Inode == nil || !r.Inode.Dir {
+		return 0, false, nil
+	}
+	used, err = m.quotas.add(r.Inode.ID, more, set.GetQuota(), m.now(), func() (sum int64, err error) {
+		err = m.walkFrom(ctx, r.Inode.ID, r.Path, func(_ string, n *metastore.Inode) { sum += n.Length })
+		return sum, err
+	})
+	return used, true, err
+}
+
+// GetQuota tells the quota that leaves the least room at a path.
+func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequest) (*clusterpb.QuotaUsage, error) {
+	if _, err := s.leads(); err != nil {
+		return nil, err
+	}
+	least := &clusterpb.QuotaUsage{}
+	for _, set := range s.settings.now().Quotas(clean(req.GetPath())) {
+		used, there, err := s.useQuota(ctx, set, 0)
+		if err != nil {
+			return nil, err
+		}
+		if there && (least.Bytes == 0 || set.GetQuota()-used < least.Bytes-least.Used) {
+			least.Bytes, least.Used = set.GetQuota(), used
+		}
+	}
+	return least, nil
 }
 
 // add tells what is used, and counts more on top if there is room for it.

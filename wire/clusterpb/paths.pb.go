@@ -23,6 +23,102 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type GetQuotaRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetQuotaRequest) Reset() {
+	*x = GetQuotaRequest{}
+	mi := &file_cluster_paths_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetQuotaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetQuotaRequest) ProtoMessage() {}
+
+func (x *GetQuotaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_paths_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetQuotaRequest.ProtoReflect.Descriptor instead.
+func (*GetQuotaRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_paths_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *GetQuotaRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type QuotaUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bytes         int64                  `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"` // 0: there is no quota
+	Used          int64                  `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaUsage) Reset() {
+	*x = QuotaUsage{}
+	mi := &file_cluster_paths_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaUsage) ProtoMessage() {}
+
+func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_paths_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
+func (*QuotaUsage) Descriptor() ([]byte, []int) {
+	return file_cluster_paths_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaUsage) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
 // PathSettings hold for a path and all below it, unless a path below says otherwise. Masters store them: see
 // roles/master/pathsettings.
 type PathSettings struct {
@@ -43,7 +139,7 @@ type PathSettings struct {
 
 func (x *PathSettings) Reset() {
 	*x = PathSettings{}
-	mi := &file_cluster_paths_proto_msgTypes[0]
+	mi := &file_cluster_paths_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -55,7 +151,7 @@ func (x *PathSettings) String() string {
 func (*PathSettings) ProtoMessage() {}
 
 func (x *PathSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[0]
+	mi := &file_cluster_paths_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -68,7 +164,7 @@ func (x *PathSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSettings.ProtoReflect.Descriptor instead.
 func (*PathSettings) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{0}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PathSettings) GetPath() string {
@@ -150,7 +246,7 @@ type PathSettingsList struct {
 
 func (x *PathSettingsList) Reset() {
 	*x = PathSettingsList{}
-	mi := &file_cluster_paths_proto_msgTypes[1]
+	mi := &file_cluster_paths_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -162,7 +258,7 @@ func (x *PathSettingsList) String() string {
 func (*PathSettingsList) ProtoMessage() {}
 
 func (x *PathSettingsList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[1]
+	mi := &file_cluster_paths_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -175,7 +271,7 @@ func (x *PathSettingsList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSettingsList.ProtoReflect.Descriptor instead.
 func (*PathSettingsList) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{1}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PathSettingsList) GetSettings() []*PathSettings {
@@ -197,7 +293,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_cluster_paths_proto_msgTypes[2]
+	mi := &file_cluster_paths_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -209,7 +305,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[2]
+	mi := &file_cluster_paths_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -222,7 +318,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{2}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ChangeSettingsRequest) GetPath() string {
@@ -254,7 +350,7 @@ type ListSettingsRequest struct {
 
 func (x *ListSettingsRequest) Reset() {
 	*x = ListSettingsRequest{}
-	mi := &file_cluster_paths_proto_msgTypes[3]
+	mi := &file_cluster_paths_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -266,7 +362,7 @@ func (x *ListSettingsRequest) String() string {
 func (*ListSettingsRequest) ProtoMessage() {}
 
 func (x *ListSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[3]
+	mi := &file_cluster_paths_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -279,14 +375,20 @@ func (x *ListSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{3}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{5}
 }
 
 var File_cluster_paths_proto protoreflect.FileDescriptor
 
 const file_cluster_paths_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/paths.proto\x12\x12goosefs.cluster.v1\"\xe3\x03\n" +
+	"\x13cluster/paths.proto\x12\x12goosefs.cluster.v1\"%\n" +
+	"\x0fGetQuotaRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\"6\n" +
+	"\n" +
+	"QuotaUsage\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\"\xe3\x03\n" +
 	"\fPathSettings\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\x06pinned\x18\x02 \x01(\bH\x00R\x06pinned\x88\x01\x01\x12\x14\n" +
@@ -319,10 +421,11 @@ const file_cluster_paths_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x122\n" +
 	"\x03set\x18\x02 \x01(\v2 .goosefs.cluster.v1.PathSettingsR\x03set\x12+\n" +
 	"\x11remove_properties\x18\x03 \x03(\tR\x10removeProperties\"\x15\n" +
-	"\x13ListSettingsRequest2\xc5\x01\n" +
+	"\x13ListSettingsRequest2\x96\x02\n" +
 	"\x05Paths\x12]\n" +
 	"\x0eChangeSettings\x12).goosefs.cluster.v1.ChangeSettingsRequest\x1a .goosefs.cluster.v1.PathSettings\x12]\n" +
-	"\fListSettings\x12'.goosefs.cluster.v1.ListSettingsRequest\x1a$.goosefs.cluster.v1.PathSettingsListB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\fListSettings\x12'.goosefs.cluster.v1.ListSettingsRequest\x1a$.goosefs.cluster.v1.PathSettingsList\x12O\n" +
+	"\bGetQuota\x12#.goosefs.cluster.v1.GetQuotaRequest\x1a\x1e.goosefs.cluster.v1.QuotaUsageB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_paths_proto_rawDescOnce sync.Once
@@ -336,24 +439,28 @@ func file_cluster_paths_proto_rawDescGZIP() []byte {
 	return file_cluster_paths_proto_rawDescData
 }
 
-var file_cluster_paths_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_cluster_paths_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_cluster_paths_proto_goTypes = []any{
-	(*PathSettings)(nil),          // 0: goosefs.cluster.v1.PathSettings
-	(*PathSettingsList)(nil),      // 1: goosefs.cluster.v1.PathSettingsList
-	(*ChangeSettingsRequest)(nil), // 2: goosefs.cluster.v1.ChangeSettingsRequest
-	(*ListSettingsRequest)(nil),   // 3: goosefs.cluster.v1.ListSettingsRequest
-	nil,                           // 4: goosefs.cluster.v1.PathSettings.PropertiesEntry
+	(*GetQuotaRequest)(nil),       // 0: goosefs.cluster.v1.GetQuotaRequest
+	(*QuotaUsage)(nil),            // 1: goosefs.cluster.v1.QuotaUsage
+	(*PathSettings)(nil),          // 2: goosefs.cluster.v1.PathSettings
+	(*PathSettingsList)(nil),      // 3: goosefs.cluster.v1.PathSettingsList
+	(*ChangeSettingsRequest)(nil), // 4: goosefs.cluster.v1.ChangeSettingsRequest
+	(*ListSettingsRequest)(nil),   // 5: goosefs.cluster.v1.ListSettingsRequest
+	nil,                           // 6: goosefs.cluster.v1.PathSettings.PropertiesEntry
 }
 var file_cluster_paths_proto_depIdxs = []int32{
-	4, // 0: goosefs.cluster.v1.PathSettings.properties:type_name -> goosefs.cluster.v1.PathSettings.PropertiesEntry
-	0, // 1: goosefs.cluster.v1.PathSettingsList.settings:type_name -> goosefs.cluster.v1.PathSettings
-	0, // 2: goosefs.cluster.v1.ChangeSettingsRequest.set:type_name -> goosefs.cluster.v1.PathSettings
-	2, // 3: goosefs.cluster.v1.Paths.ChangeSettings:input_type -> goosefs.cluster.v1.ChangeSettingsRequest
-	3, // 4: goosefs.cluster.v1.Paths.ListSettings:input_type -> goosefs.cluster.v1.ListSettingsRequest
-	0, // 5: goosefs.cluster.v1.Paths.ChangeSettings:output_type -> goosefs.cluster.v1.PathSettings
-	1, // 6: goosefs.cluster.v1.Paths.ListSettings:output_type -> goosefs.cluster.v1.PathSettingsList
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
+	6, // 0: goosefs.cluster.v1.PathSettings.properties:type_name -> goosefs.cluster.v1.PathSettings.PropertiesEntry
+	2, // 1: goosefs.cluster.v1.PathSettingsList.settings:type_name -> goosefs.cluster.v1.PathSettings
+	2, // 2: goosefs.cluster.v1.ChangeSettingsRequest.set:type_name -> goosefs.cluster.v1.PathSettings
+	4, // 3: goosefs.cluster.v1.Paths.ChangeSettings:input_type -> goosefs.cluster.v1.ChangeSettingsRequest
+	5, // 4: goosefs.cluster.v1.Paths.ListSettings:input_type -> goosefs.cluster.v1.ListSettingsRequest
+	0, // 5: goosefs.cluster.v1.Paths.GetQuota:input_type -> goosefs.cluster.v1.GetQuotaRequest
+	2, // 6: goosefs.cluster.v1.Paths.ChangeSettings:output_type -> goosefs.cluster.v1.PathSettings
+	3, // 7: goosefs.cluster.v1.Paths.ListSettings:output_type -> goosefs.cluster.v1.PathSettingsList
+	1, // 8: goosefs.cluster.v1.Paths.GetQuota:output_type -> goosefs.cluster.v1.QuotaUsage
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
@@ -364,14 +471,14 @@ func file_cluster_paths_proto_init() {
 	if File_cluster_paths_proto != nil {
 		return
 	}
-	file_cluster_paths_proto_msgTypes[0].OneofWrappers = []any{}
+	file_cluster_paths_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_paths_proto_rawDesc), len(file_cluster_paths_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

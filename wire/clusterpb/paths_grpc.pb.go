@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Paths_ChangeSettings_FullMethodName = "/goosefs.cluster.v1.Paths/ChangeSettings"
 	Paths_ListSettings_FullMethodName   = "/goosefs.cluster.v1.Paths/ListSettings"
+	Paths_GetQuota_FullMethodName       = "/goosefs.cluster.v1.Paths/GetQuota"
 )
 
 // PathsClient is the client API for Paths service.
@@ -35,6 +36,8 @@ type PathsClient interface {
 	ChangeSettings(ctx context.Context, in *ChangeSettingsRequest, opts ...grpc.CallOption) (*PathSettings, error)
 	// ListSettings lists what is set, by path.
 	ListSettings(ctx context.Context, in *ListSettingsRequest, opts ...grpc.CallOption) (*PathSettingsList, error)
+	// GetQuota tells the quota that leaves the least room at a path.
+	GetQuota(ctx context.Context, in *GetQuotaRequest, opts ...grpc.CallOption) (*QuotaUsage, error)
 }
 
 type pathsClient struct {
@@ -65,6 +68,16 @@ func (c *pathsClient) ListSettings(ctx context.Context, in *ListSettingsRequest,
 	return out, nil
 }
 
+func (c *pathsClient) GetQuota(ctx context.Context, in *GetQuotaRequest, opts ...grpc.CallOption) (*QuotaUsage, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(QuotaUsage)
+	err := c.cc.Invoke(ctx, Paths_GetQuota_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PathsServer is the server API for Paths service.
 // All implementations must embed UnimplementedPathsServer
 // for forward compatibility.
@@ -75,6 +88,8 @@ type PathsServer interface {
 	ChangeSettings(context.Context, *ChangeSettingsRequest) (*PathSettings, error)
 	// ListSettings lists what is set, by path.
 	ListSettings(context.Context, *ListSettingsRequest) (*PathSettingsList, error)
+	// GetQuota tells the quota that leaves the least room at a path.
+	GetQuota(context.Context, *GetQuotaRequest) (*QuotaUsage, error)
 	mustEmbedUnimplementedPathsServer()
 }
 
@@ -90,6 +105,9 @@ func (UnimplementedPathsServer) ChangeSettings(context.Context, *ChangeSettingsR
 }
 func (UnimplementedPathsServer) ListSettings(context.Context, *ListSettingsRequest) (*PathSettingsList, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSettings not implemented")
+}
+func (UnimplementedPathsServer) GetQuota(context.Context, *GetQuotaRequest) (*QuotaUsage, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetQuota not implemented")
 }
 func (UnimplementedPathsServer) mustEmbedUnimplementedPathsServer() {}
 func (UnimplementedPathsServer) testEmbeddedByValue()               {}
@@ -148,6 +166,24 @@ func _Paths_ListSettings_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Paths_GetQuota_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetQuotaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PathsServer).GetQuota(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Paths_GetQuota_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PathsServer).GetQuota(ctx, req.(*GetQuotaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Paths_ServiceDesc is the grpc.ServiceDesc for Paths service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +198,10 @@ var Paths_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSettings",
 			Handler:    _Paths_ListSettings_Handler,
+		},
+		{
+			MethodName: "GetQuota",
+			Handler:    _Paths_GetQuota_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

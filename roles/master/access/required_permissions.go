@@ -26,6 +26,8 @@ func requiredPermissions(req any) ([]requirement, bool) {
 			return one("publish", r.GetPath(), toMake)
 		}
 		return one("publish", r.GetPath(), toWrite)
+	case *clusterpb.GetQuotaRequest:
+		return one("quota", r.GetPath(), toStat)
 	case *clusterpb.SetLockRequest:
 		return one("lock", r.GetPath(), toStat)
 	case *pb.CreateSymlinkPRequest:

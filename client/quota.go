@@ -1,0 +1,20 @@
+package client
+
+import (
+	"context"
+
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+)
+
+// Quota is how many bytes the files below a directory may have together, and how many they have. Bytes is 0 without a limit.
+type Quota struct{ Bytes, Used int64 }
+
+// Quota tells the quota that leaves the least room at a path: its own, or that of a directory above it.
+func (f *FS) Quota(ctx context.Context, path string) (Quota, error) {
+	reply, err := callLeader(ctx, f, "quota", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.QuotaUsage, error) {
+		return clusterpb.NewPathsClient(conn).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path})
+	})
+	return Quota{reply.GetBytes(), reply.GetUsed()}, err
+}

@@ -1,0 +1,31 @@
+package mount
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"goosefs/client"
+	"goosefs/roles/rolestest"
+
+	"golang.org/x/sys/unix"
+)
+
+// df shows the quota that leaves the least room in a directory, and the cache where there is none.
+func TestQuotaInDf(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 64 << 20})
+	dir, f := writable(t, c), c.Client()
+	err := errors.Join(os.MkdirAll(dir+"/home/small", 0o755), os.Mkdir(dir+"/home/large", 0o755), os.WriteFile(dir+"/home/small/f", make([]byte, 1<<20), 0o644))
+	for path, mib := range map[string]int64{"/home": 10, "/home/small": 3, "/home/large": 20} {
+		err = errors.Join(err, f.ChangeSettings(t.Context(), path, client.SettingsChange{Quota: new(mib << 20)}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]struct{ size, free uint64 }{"/home/small/f": {3, 2}, "/home/large": {10, 9}, "/": {64, 62}} {
+		eventually(t, "df shows the room in "+path, func() bool {
+			var st unix.Statfs_t
+			return unix.Statfs(dir+path, &st) == nil && st.Blocks*uint64(st.Bsize)>>20 == want.size && st.Bavail*uint64(st.Bsize)>>20 == want.free
+		})
+	}
+}

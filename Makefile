@@ -135,6 +135,7 @@ bench-transfers: build prepare
 # sources, or of KIND=http: requests, time, and memory.
 bench-listing: build
 	$(GO) test -count=1 -timeout 0 -v -run 'Test$(if $(KIND),Million,(Bucket|Million))$$' ./test/speed -args -- -program $(CURDIR)/goosefs -objects $(or $(OBJECTS),1000000) $(if $(KIND),-mount $(KIND))
+	$(if $(filter-out hdfs,$(KIND)),,tools/hadoop && GOOSEFS_TEST_NAMES=$(or $(OBJECTS),1000000) $(GO) test -count=1 -timeout 0 -v -run 'TestManyNames$$' ./ufs/hdfs)
 
 # microbench times what is done for each read, 10 times or COUNT=5, for bin/benchstat: see docs/performance.md.
 microbench:

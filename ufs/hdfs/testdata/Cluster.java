@@ -23,6 +23,7 @@ import org.apache.hadoop.hdfs.MiniDFSCluster;
 import org.apache.hadoop.hdfs.MiniDFSNNTopology;
 import org.apache.hadoop.hdfs.protocol.HdfsConstants.SafeModeAction;
 import org.apache.hadoop.hdfs.server.datanode.metrics.DataNodeMetrics;
+import org.apache.hadoop.hdfs.server.namenode.EditLogFileOutputStream;
 import org.apache.hadoop.hdfs.server.namenode.ha.HATestUtil;
 import org.apache.hadoop.metrics2.lib.MutableCounterLong;
 import org.apache.hadoop.security.UserGroupInformation;
@@ -138,6 +139,15 @@ public class Cluster {
   private String run(String[] words, DataInputStream in) throws Exception {
     Path path = words.length > 1 && words[1].startsWith("/") ? new Path(null, null, words[1]) : null;
     switch (words[0]) {
+      case "many": { // a folder and a number of entries; the active name node makes them itself, which is quick
+        int active = cluster.getNameNode(0).isActiveState() ? 0 : 1;
+        EditLogFileOutputStream.setShouldSkipFsyncForTesting(true);
+        for (int i = 0; i < Integer.parseInt(words[2]); i++) {
+          cluster.getNameNodeRpc(active).mkdirs(String.format("%s/%08d", words[1], i), FsPermission.getDirDefault(), false);
+        }
+        EditLogFileOutputStream.setShouldSkipFsyncForTesting(false);
+        return "";
+      }
       case "put": { // a path and a length; the bytes follow
         byte[] data = new byte[Integer.parseInt(words[2])];
         in.readFully(data);

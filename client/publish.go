@@ -3,8 +3,10 @@ package client
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"io/fs"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +25,8 @@ const reservedFor = time.Hour
 
 // reserved are ids for new files.
 type reserved struct {
+	contentRefused atomic.Int64 // when the masters last did, Unix nanoseconds
+
 	mu struct {
 		sync.Mutex
 		ids       []int64
@@ -78,7 +82,8 @@ const (
 // Publication is a written file that is to have a path.
 type Publication struct {
 	Path     string
-	Written  Info // what [FS.Reserve] gave, with its length; zero for an empty file
+	Written  Info   // what [FS.Reserve] gave, with its length; zero for an empty file
+	Content  []byte // all its bytes, if they were not written to workers; see [FS.TakesContent]
 	Over     Over
 	Replaces int64     // id of the file that it was made from: ESTALE if that is gone
 	Mode     uint32    // of a new file; 0666 less the umask by default. One that is replaced keeps its own
@@ -98,16 +103,35 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	}
 	req := &clusterpb.PublishRequest{
 		Path: p.Path, Operation: operation[:], Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
-		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(p.Default), Unfinished: p.Unfinished,
+		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(p.Default), Unfinished: p.Unfinished, Content: p.Content,
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs = p.Modified.UnixMilli()
 	}
-	return callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
-		reply, err := clusterpb.NewWritesClient(conn).Publish(ctx, req)
+	call := clusterpb.WritesClient.Publish
+	if len(p.Content) > 0 {
+		call = clusterpb.WritesClient.PublishContent
+	}
+	info, err := callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
+		reply, err := call(clusterpb.NewWritesClient(conn), ctx, req)
 		if err != nil {
 			return Info{}, err
 		}
 		return infoOf(reply.GetInfo()), nil
 	})
+	if len(p.Content) > 0 && errors.Is(err, errors.ErrUnsupported) {
+		f.reserved.contentRefused.Store(time.Now().UnixNano())
+	}
+	return info, err
+}
+
+const (
+	maxContent   = 64 << 10
+	contentPause = time.Second // after the masters refused content
+)
+
+// TakesContent says whether a file of this length is worth publishing with its [Publication.Content]: that is one call instead of many.
+// The masters may still refuse it, with [errors.ErrUnsupported].
+func (f *FS) TakesContent(length int64) bool {
+	return 0 < length && length <= maxContent && f.cfg.DurableCopies <= 1 && time.Since(time.Unix(0, f.reserved.contentRefused.Load())) > contentPause
 }

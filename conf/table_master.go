@@ -73,6 +73,8 @@ func masterSafety() []Property {
 			Meaning: "The backup that a new cluster starts from. It takes effect only while the journal folder is empty and no other master has a cluster. Set it on all masters."},
 		{Name: "goosefs.master.file.abandoned.timeout", Type: Duration, Default: "1h", Scope: Master,
 			Meaning: "An incomplete file is removed when nobody has written to it for this long, because its writer died or gave up."},
+		{Name: "goosefs.master.small.files.bytes.max", Type: Size, Sign: ZeroToo, Default: "256MB", Scope: Master,
+			Meaning: "Not in GooseFS. How many bytes of files of up to 64KB, written through mounts, the masters keep until the under file system has them. Further files are written to workers, which is slower. 0: all are."},
 		{Name: "goosefs.master.ttl.checker.interval", Type: Duration, Default: "1h", Scope: Master,
 			Meaning: "How often the leader checks for expired files of paths and namespaces that have a time to live (goosefs fs setTtl, goosefs ns setTtl)."},
 		{Name: "goosefs.master.replication.check.interval", Type: Duration, Default: "1min", Scope: Master,

@@ -138,11 +138,21 @@ func (f *File) Publish(ctx context.Context, path string) error {
 	if !f.dirty || f.removed {
 		return nil
 	}
+	if f.upload == nil && f.files.fs.TakesContent(f.length) {
+		if err := f.publish(ctx, path, f.enclose); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return f.publish(ctx, path, f.send)
+}
+
+// publish makes a version of the bytes that fill brings on their way.
+func (f *File) publish(ctx context.Context, path string, fill func(context.Context, *client.Publication) error) error {
 	p := client.Publication{Path: path, Over: client.OverThisFile, Replaces: f.info.ID, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type}
-	var err error
-	if p.Written, err = f.send(ctx); errors.Is(err, syscall.ESTALE) && f.readSent(ctx, path) {
+	err := fill(ctx, &p)
+	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, path) {
 		p.Replaces = f.info.ID
-		p.Written, err = f.send(ctx)
+		err = fill(ctx, &p)
 	}
 	if err != nil {
 		return err
@@ -153,6 +163,9 @@ func (f *File) Publish(ctx context.Context, path string) error {
 	info, err := f.files.fs.Publish(ctx, p)
 	if errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOENT) {
 		info, err = f.resolve(ctx, p, before, err)
+	}
+	if errors.Is(err, errors.ErrUnsupported) { // it is known that this one is not published
+		f.sent = before
 	}
 	if err != nil || f.removed {
 		return err
@@ -208,8 +221,19 @@ type lockedReader struct {
 // ReadAt implements [io.ReaderAt].
 func (r lockedReader) ReadAt(p []byte, off int64) (int, error) { return r.readAt(r.ctx, p, off) }
 
+// enclose puts all of a small file into its publication.
+func (f *File) enclose(ctx context.Context, p *client.Publication) (err error) {
+	p.Content = make([]byte, f.length)
+	if n, err := f.readAt(ctx, p.Content, 0); n < len(p.Content) {
+		return err
+	}
+	p.Written, err = f.files.fs.Reserve(ctx)
+	p.Written.Length = f.length
+	return err
+}
+
 // send brings all of the file to workers. One that dies takes bytes along, which are here still.
-func (f *File) send(ctx context.Context) (client.Info, error) {
+func (f *File) send(ctx context.Context, p *client.Publication) error {
 	u := f.endUpload()
 	for try := 1; ; try++ {
 		var err error
@@ -222,12 +246,13 @@ func (f *File) send(ctx context.Context) (client.Info, error) {
 		}
 		if err == nil {
 			u.info.Length = f.length
-			return u.info, nil
+			p.Written = u.info
+			return nil
 		}
 		f.discard(u)
 		u = nil
 		if try == tries || ctx.Err() != nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.ESTALE) {
-			return client.Info{}, err
+			return err
 		}
 	}
 }

@@ -41,6 +41,9 @@ func (t *tree) update(n *Inode) {
 	old := t.child(n.ParentID, n.Name)
 	t.account(old, -1)
 	t.account(n, 1)
+	if old.ID != n.ID || n.Persistence == Persisted {
+		t.dropContent(old)
+	}
 	if old.ID != n.ID {
 		t.put(idKey(old.ID), nil)
 		t.put(idKey(n.ID), idValue(n.ParentID, n.Name))
@@ -54,6 +57,7 @@ func (t *tree) remove(n *Inode) {
 	t.account(n, -1)
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.put(idKey(n.ID), nil)
+	t.dropContent(n)
 	t.s.cache.drop(n.ParentID, n.Name)
 }
 

@@ -36,6 +36,7 @@ func (s *Store) Check() error {
 	c.ops(known)
 	c.jobs(f.jobs)
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
+	c.contents()
 	c.counters(f.state)
 	return errors.Join(c.found...)
 }
@@ -282,6 +283,15 @@ func (c *checker) jobs(table jobTable) {
 	if count != len(table) {
 		c.bad("%d jobs, %d in memory", count, len(table))
 	}
+}
+
+func (c *checker) contents() {
+	c.each(contents, func(key string, raw []byte) {
+		id, _ := splitNumber(key)
+		if n := c.inode(int64(id)); n == nil || !n.mayHaveContent() || n.Length != int64(len(raw)) {
+			c.bad("%d bytes of content for file %d, which needs none or others", len(raw), id)
+		}
+	})
 }
 
 func (c *checker) counters(st state) {

@@ -68,7 +68,8 @@ func (h Header) head() Header { return h }
 //	3  RaiseFormat
 //	4  jobs that do more than load, CreateFile.CopyOf
 //	5  ReserveIDs, PublishFile, Rename.Replace
-const Format = 5
+//	6  PublishFile.Content
+const Format = 6
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
@@ -98,7 +99,12 @@ func FormatOf(c any) int {
 		isNew = true
 	case RaiseFormat:
 		return 3
-	case ReserveIDs, PublishFile:
+	case PublishFile:
+		if len(c.Content) > 0 {
+			return 6
+		}
+		return 5
+	case ReserveIDs:
 		return 5
 	}
 	if isNew {

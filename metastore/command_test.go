@@ -34,7 +34,7 @@ func everyCommand() []command {
 		EndJob{h, 7, JobFailed, "why"},
 		RaiseFormat{h, 3, "1.2.3"},
 		ReserveIDs{h},
-		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, true},
+		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, true, []byte("content")},
 	}
 }
 

@@ -18,11 +18,12 @@ const (
 	jobs    space = 'j' // id (8) → JobRecord
 	// reserved ids, by groups: number of the group (8) → ReservedRecord
 	reserved space = 'r'
+	contents space = 'c' // id (8) → the bytes of a small file that is not persisted yet
 )
 
-func spaces() []space { return []space{entries, ids, mounts, ops, jobs, reserved} }
+func spaces() []space { return []space{entries, ids, mounts, ops, jobs, reserved, contents} }
 
-const spaceCount = 6
+const spaceCount = 7
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -39,6 +40,8 @@ func (s space) index() int {
 		return 4
 	case reserved:
 		return 5
+	case contents:
+		return 6
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -58,6 +61,8 @@ func (s space) bucket() []byte {
 		return []byte("jobs")
 	case reserved:
 		return []byte("reserved")
+	case contents:
+		return []byte("contents")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -108,6 +113,8 @@ func mountKey(path string) string { return string(rune(mounts)) + path }
 func jobKey(id int64) string { return numberKey(jobs, uint64(id), "") }
 
 func reservedKey(group int64) string { return numberKey(reserved, uint64(group), "") }
+
+func contentKey(id int64) string { return numberKey(contents, uint64(id), "") }
 
 // signBit puts times before 1970 before the others.
 const signBit = 1 << 63

@@ -22,6 +22,7 @@ type PublishFile struct {
 	Mode      uint32 // of a new file; 0: 0644
 	ModTime   int64  // 0: the time of the command
 	Persist   bool   // the UFS is to get it
+	Content   []byte // all bytes of the file, up to [MaxContent], if no worker has them
 }
 
 // Encode is the command as the log holds it.
@@ -32,13 +33,13 @@ func (c PublishFile) name() string { return "publish" }
 func (c PublishFile) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_PublishFile{PublishFile: &metapb.PublishFile{
 		Path: c.Path, Id: c.ID, Replaces: c.Replaces, Length: c.Length, BlockSize: c.BlockSize,
-		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist,
+		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist, Content: c.Content,
 	}}
 }
 
 func publishFileOf(h Header, m *metapb.PublishFile) PublishFile {
 	return PublishFile{Header: h, Path: m.Path, ID: m.Id, Replaces: m.Replaces, Length: m.Length,
-		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist}
+		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist, Content: m.Content}
 }
 
 func (c PublishFile) apply(t *tree) (*Result, error) {
@@ -72,7 +73,9 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 	n.Version, n.Weak, n.SyncTime, n.CopyOf = "", false, 0, 0
 	c.setContent(t, &n)
 	t.update(&n)
-	t.reaped = append(t.reaped, old.ID)
+	if old.Length > 0 || len(c.Content) == 0 { // workers need not hear of a small new file at all
+		t.reaped = append(t.reaped, old.ID)
+	}
 	return &Result{Inode: n, Path: clean}, nil
 }
 
@@ -81,6 +84,8 @@ func (c PublishFile) possible(t *tree, clean string) error {
 	switch {
 	case c.Length < 0 || c.BlockSize < 0:
 		return errorf(c.name(), clean, syscall.EINVAL, "Invalid file length %d in blocks of %d", c.Length, c.BlockSize)
+	case len(c.Content) > 0 && (int64(len(c.Content)) != c.Length || c.Length > MaxContent):
+		return errorf(c.name(), clean, syscall.EINVAL, "%s has %d bytes, and %d came along", clean, c.Length, len(c.Content))
 	case c.ID == 0 && c.Length > 0:
 		return errorf(c.name(), clean, syscall.EINVAL, "%s has %d bytes and no id that they were written under", clean, c.Length)
 	case c.ID != 0 && !t.isReserved(c.ID):
@@ -118,6 +123,9 @@ func (c PublishFile) setContent(t *tree, n *Inode) {
 	n.Completed, n.Length = true, c.Length
 	n.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
 	n.ModTime = cmp.Or(c.ModTime, t.header.Time)
+	if len(c.Content) > 0 {
+		t.add(contentKey(n.ID), c.Content)
+	}
 	n.Persistence = NotPersisted
 	if c.Persist {
 		n.Persistence = ToBePersisted

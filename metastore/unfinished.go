@@ -12,8 +12,9 @@ import (
 // into the under file system. They are what the inodes say, so they need no record of their own: the set is kept up by
 // every change, and what the database held before is found by one walk through it, when first somebody asks.
 type unfinished struct {
-	files map[int64]struct{} // by id
-	known bool               // the walk is over
+	files      map[int64]int64 // by id: the length of a small one
+	smallBytes int64           // the sum of those
+	known      bool            // the walk is over
 }
 
 func (n *Inode) unfinished() bool {
@@ -24,14 +25,19 @@ func (u *unfinished) account(n *Inode, sign int64) {
 	if !n.unfinished() {
 		return
 	}
+	u.smallBytes -= u.files[n.ID]
 	if sign < 0 {
 		delete(u.files, n.ID)
 		return
 	}
 	if u.files == nil {
-		u.files = make(map[int64]struct{})
+		u.files = make(map[int64]int64)
 	}
-	u.files[n.ID] = struct{}{}
+	u.files[n.ID] = 0
+	if n.mayHaveContent() {
+		u.files[n.ID] = n.Length
+		u.smallBytes += n.Length
+	}
 }
 
 // unfinishedPage is how many inodes are looked at while commands wait.

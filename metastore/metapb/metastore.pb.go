@@ -2013,6 +2013,7 @@ type PublishFile struct {
 	Mode          uint32                 `protobuf:"varint,6,opt,name=mode" json:"mode,omitempty"`
 	ModTime       int64                  `protobuf:"varint,7,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
 	Persist       bool                   `protobuf:"varint,8,opt,name=persist" json:"persist,omitempty"`
+	Content       []byte                 `protobuf:"bytes,9,opt,name=content" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2101,6 +2102,13 @@ func (x *PublishFile) GetPersist() bool {
 		return x.Persist
 	}
 	return false
+}
+
+func (x *PublishFile) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
 }
 
 type JobOptions struct {
@@ -4182,7 +4190,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aprogram\x18\x02 \x01(\tR\aprogram\"\f\n" +
 	"\n" +
-	"ReserveIDs\"\xcd\x01\n" +
+	"ReserveIDs\"\xe7\x01\n" +
 	"\vPublishFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x1a\n" +
@@ -4192,7 +4200,8 @@ const file_metastore_proto_rawDesc = "" +
 	"block_size\x18\x05 \x01(\x03R\tblockSize\x12\x12\n" +
 	"\x04mode\x18\x06 \x01(\rR\x04mode\x12\x19\n" +
 	"\bmod_time\x18\a \x01(\x03R\amodTime\x12\x18\n" +
-	"\apersist\x18\b \x01(\bR\apersist\"\x8c\x03\n" +
+	"\apersist\x18\b \x01(\bR\apersist\x12\x18\n" +
+	"\acontent\x18\t \x01(\fR\acontent\"\x8c\x03\n" +
 	"\n" +
 	"JobOptions\x12\x1a\n" +
 	"\breplicas\x18\x01 \x01(\x05R\breplicas\x12\x14\n" +

@@ -25,7 +25,7 @@ func blocksListed(n *metastore.Inode) bool {
 func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, ufsPath string) *pb.FileInfo {
 	mount.Policy = m.settings.policyAt(p, mount.Policy)
 	state := n.Persistence // what the cache lost of it may come back: it is nothing that the log need know
-	if _, found := m.registry.FirstLostBlock(n, m.now()); found {
+	if _, found := m.firstLostBlock(n, m.now()); found {
 		state = metastore.Lost
 	}
 	info := &pb.FileInfo{

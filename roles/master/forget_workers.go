@@ -25,6 +25,6 @@ func (m *Master) missing(file int64, now time.Time) bool {
 	if err != nil {
 		return errnoOf(err) != syscall.ENOENT
 	}
-	_, lost := m.registry.FirstLostBlock(&n, now)
+	_, lost := m.firstLostBlock(&n, now)
 	return lost
 }

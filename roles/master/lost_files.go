@@ -17,7 +17,7 @@ func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRe
 	}
 	list := &clusterpb.LostFileList{}
 	err := s.walk(ctx, func(at string, n *metastore.Inode) {
-		index, found := s.registry.FirstLostBlock(n, s.now())
+		index, found := s.firstLostBlock(n, s.now())
 		if !found {
 			return
 		}

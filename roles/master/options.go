@@ -41,6 +41,7 @@ type Options struct {
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
 
 	BlockSize     int64         // of files that are found or made; its property's default
+	ContentBytes  int64         // of small files that the masters keep until they are persisted; 256 MiB by default, negative: none
 	StripeSize    int64         // bytes of a file that one worker owns in a row; 1 GiB by default
 	VirtualNodes  int           // places of a worker on the ring; 2,000 by default
 	WorkerTimeout time.Duration // without a report a worker is lost; 5 min by default
@@ -50,6 +51,7 @@ type Options struct {
 	TTLEvery       time.Duration // between two looks for files of namespaces whose time is over; 1 h by default
 	CopiesEvery    time.Duration // between two looks for blocks with too many or too few copies; 1 min by default
 	SweepEvery     time.Duration // between two looks for what writers left in under file systems, and how old that must be; 24 h by default
+	PersistEvery   time.Duration // between two looks at all files that are to be persisted; 1 s by default
 	PersistTries   time.Duration // before a file that could not be persisted is tried again, at first; 1 s by default
 
 	Election        time.Duration // raft; 1 s by default
@@ -95,6 +97,7 @@ func (o Options) WithDefaults() Options {
 	o.UFSTimeout = cmp.Or(o.UFSTimeout, d.UFSTimeout)
 	o.UFSCalls = cmp.Or(o.UFSCalls, d.UFSCalls)
 	o.BlockSize = cmp.Or(o.BlockSize, d.BlockSize)
+	o.ContentBytes = cmp.Or(o.ContentBytes, d.ContentBytes)
 	o.StripeSize = cmp.Or(o.StripeSize, d.StripeSize)
 	o.VirtualNodes = cmp.Or(o.VirtualNodes, d.VirtualNodes)
 	o.WorkerTimeout = cmp.Or(o.WorkerTimeout, d.WorkerTimeout)
@@ -112,6 +115,7 @@ func (o Options) WithDefaults() Options {
 	o.JournalBallast = cmp.Or(o.JournalBallast, d.JournalBallast)
 	o.HashEvery = cmp.Or(o.HashEvery, d.HashEvery)
 	o.SweepEvery = cmp.Or(o.SweepEvery, 24*time.Hour)
+	o.PersistEvery = cmp.Or(o.PersistEvery, time.Second)
 	o.PersistTries = cmp.Or(o.PersistTries, time.Second)
 	o.Format = cmp.Or(o.Format, Format)
 	o.User = cmp.Or(o.User, auth.ProcessUser())
@@ -192,6 +196,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		UFSTimeout:      c.Duration("goosefs.master.ufs.timeout"),
 		UFSCalls:        c.Int("goosefs.master.metadata.sync.ufs.prefetch.pool.size"),
 		BlockSize:       c.Bytes("goosefs.user.block.size.bytes.default"),
+		ContentBytes:    cmp.Or(c.Bytes("goosefs.master.small.files.bytes.max"), -1),
 		StripeSize:      c.Bytes("goosefs.user.file.stripe.size"),
 		SyncInterval:    c.Duration("goosefs.user.file.metadata.sync.interval"),
 		VirtualNodes:    c.Int("goosefs.master.consistent.hash.virtual.node.num.per.worker"),

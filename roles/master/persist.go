@@ -71,9 +71,7 @@ func (s *workersService) Persisted(ctx context.Context, req *clusterpb.Persisted
 	if ufs.Base(req.GetStaged()) != ufs.Staged("", req.GetFileId()) {
 		return nil, pathErr("persist", req.GetStaged(), syscall.EINVAL)
 	}
-	if err := s.persister.finish(ctx, req.GetFileId(), req.GetStaged(), req.GetMountId()); err != nil {
-		s.persister.failed(req.GetFileId(), err.Error(), errnoOf(err))
-	}
+	s.persister.ended(req.GetFileId(), s.persister.finish(ctx, req.GetFileId(), req.GetStaged(), req.GetMountId()))
 	return &clusterpb.PersistedReply{}, nil
 }
 
@@ -122,15 +120,15 @@ func (p *persister) finishAt(ctx context.Context, file int64, at, staged string,
 	if err != nil {
 		return false, commitError(r, err)
 	}
+	keptByWorkers := p.store.Content(file) == nil
 	state, version := metastore.Persisted, string(info.Version)
 	set := metastore.SetAttribute{Header: p.head(nil), Path: at, IfID: file, Persistence: &state, Version: &version}
 	if _, err := p.proposeDone(ctx, set, at); err != nil {
 		return false, err
 	}
-	p.registry.MarkPersisted([]int64{file})
-	p.mu.Lock()
-	p.endTryLocked()
-	p.mu.Unlock()
+	if keptByWorkers {
+		p.registry.MarkPersisted([]int64{file})
+	}
 	return false, nil
 }
 

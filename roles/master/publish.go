@@ -50,12 +50,20 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	publish := metastore.PublishFile{
 		Header: s.headOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(), BlockSize: blockSize,
 		Mode: req.GetMode(), ModTime: req.GetModifiedMs(), Persist: persists(kind) && s.store.MountAt(p).ID != 0,
+		Content: req.GetContent(),
 	}
 	copy(publish.OpID[:], req.GetOperation())
 	if !s.retryCache.applied(publish.OpID, s.now()) { // or the file is counted already
+		if err := s.checkContent(publish); err != nil {
+			return nil, err
+		}
 		if err := s.checkQuota(ctx, p, req.GetLength()-s.replacedLength(req.GetReplaces())); err != nil {
 			return nil, err
 		}
+	}
+	wait := persistWait(req, kind)
+	if publish.Persist && wait > 0 && publish.ID != 0 {
+		s.persister.delay(publish.ID, wait) // before it is in the queue
 	}
 	var result *metastore.Result
 	var err error
@@ -72,21 +80,32 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 		return nil, err
 	}
 	switch {
-	case publish.Persist && req.GetUnfinished():
-		s.persister.delay(result.Inode.ID, unfinishedFor)
-	case publish.Persist:
-		s.persister.wake()
-		if writesThrough(kind) {
-			if err := s.persister.await(ctx, result.Inode.ID); err != nil {
-				return nil, err
-			}
+	case !publish.Persist:
+	case wait > 0:
+		s.persister.delay(result.Inode.ID, wait)
+	case writesThrough(kind):
+		if err := s.persister.await(ctx, result.Inode.ID); err != nil {
+			return nil, err
 		}
+	default:
+		s.persister.wake()
 	}
 	r, err := s.store.Resolve(result.Path)
 	if err != nil {
 		return nil, err
 	}
 	return &clusterpb.PublishedFile{Info: s.fileInfo(&result.Inode, result.Path, r.Mount, r.UFSPath)}, nil
+}
+
+// persistWait is how long a file that is published waits before it is persisted.
+func persistWait(req *clusterpb.PublishRequest, kind pb.WritePType) time.Duration {
+	switch {
+	case req.GetUnfinished():
+		return unfinishedFor
+	case len(req.GetContent()) > 0 && !writesThrough(kind):
+		return contentWait
+	}
+	return 0
 }
 
 // replacedLength is how long a file is that another takes the place of; 0 if there is none.

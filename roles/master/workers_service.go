@@ -108,6 +108,7 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
+	content := s.store.Content(req.GetFileId()) // first: when it is gone the file is persisted
 	n, path, err := s.store.Get(req.GetFileId())
 	if errnoOf(err) == syscall.ENOENT && s.store.Reserved(req.GetFileId()) {
 		return s.reservedSource(req.GetFileId()), nil
@@ -129,6 +130,9 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 		FileId: n.ID, Path: path, Ufs: r.Mount.UFS, Options: s.sources.withDefaults(r.Mount.Options), Name: r.Rel, MountId: r.Mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: persisted(n),
 		Mode: uint32(access.UFSMode(&n)), Writing: !n.Completed, Through: !n.Completed && n.Persistence == metastore.ToBePersisted,
+	}
+	if !source.Persisted {
+		source.Content = content
 	}
 	if blocksListed(&n) {
 		source.Owners = s.registry.Owners(n.ID, n.Length, n.BlockSize, s.options.StripeSize)

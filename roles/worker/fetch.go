@@ -140,6 +140,11 @@ func proves(r io.Reader) bool {
 
 // fetchOnce fetches the missing bytes with one Open, unless the source is left alone. It calls alive whenever data arrives.
 func (f *fills) fetchOnce(ctx context.Context, src *source, fl *flight, alive func()) (err error) {
+	if content := src.GetContent(); int64(len(content)) >= fl.end {
+		copy(fl.rest(), content[fl.off+fl.progress():])
+		fl.advance(fl.size())
+		return nil
+	}
 	if !src.GetPersisted() {
 		return readErrorf(src.GetPath(), syscall.EIO, "%s is not in the under file system, and no worker has these bytes", src.GetPath())
 	}

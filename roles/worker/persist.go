@@ -54,12 +54,9 @@ func (w *Worker) persistTo(ctx context.Context, src *source, told *clusterpb.Per
 	if src.GetWriting() || src.GetPersisted() {
 		return writeErrorf(src.GetPath(), syscall.EBUSY, "%s is still being written or is already persisted", src.GetPath())
 	}
-	info, err := w.masters.Stat(ctx, src.GetPath(), client.StatOptions{})
-	if err != nil && errnoOf(err) != syscall.ENOENT {
+	send, err := w.bytesOf(ctx, src)
+	if err != nil {
 		return err
-	}
-	if err != nil || info.ID != src.GetFileId() {
-		return writeErrorf(src.GetPath(), syscall.ESTALE, "%s was moved or replaced", src.GetPath())
 	}
 	if !src.Acquire() {
 		return fileFailed(src, errRetired)
@@ -72,16 +69,40 @@ func (w *Worker) persistTo(ctx context.Context, src *source, told *clusterpb.Per
 		return err
 	}
 	defer staged.abort()
-	from := w.masters.OpenInfo(info)
-	defer from.Close()
-	if err := copyAll(ctx, staged, from); err != nil {
+	if err := send(staged); err != nil {
 		return err
 	}
 	if err := staged.commit(ctx); err != nil {
 		return err
 	}
-	told.Length, told.Staged, told.MountId = info.Length, to.GetName(), src.GetMountId()
+	told.Length, told.Staged, told.MountId = src.GetLength(), to.GetName(), src.GetMountId()
 	return nil
+}
+
+// bytesOf finds the bytes of a file that is not persisted. Those that come from the masters are cached by the way.
+func (w *Worker) bytesOf(ctx context.Context, src *source) (send func(io.Writer) error, err error) {
+	if content := src.GetContent(); len(content) > 0 {
+		if cached, err := w.cache.Acquire(src.info()); err == nil {
+			_, _ = cached.Put(0, content) // or they are fetched when they are read
+			cached.Release()
+		}
+		return func(to io.Writer) error {
+			_, err := to.Write(content)
+			return err
+		}, nil
+	}
+	info, err := w.masters.Stat(ctx, src.GetPath(), client.StatOptions{})
+	if err != nil && errnoOf(err) != syscall.ENOENT {
+		return nil, err
+	}
+	if err != nil || info.ID != src.GetFileId() {
+		return nil, writeErrorf(src.GetPath(), syscall.ESTALE, "%s was moved or replaced", src.GetPath())
+	}
+	return func(to io.Writer) error {
+		from := w.masters.OpenInfo(info)
+		defer from.Close()
+		return copyAll(ctx, to, from)
+	}, nil
 }
 
 // copyAll copies a file, all of it.

@@ -226,7 +226,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	w := r.worker
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
-		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, Node: w.options.Node,
+		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
 		Departure: w.leaving.departure(),
 	}
 	for _, t := range w.cache.Usage() {

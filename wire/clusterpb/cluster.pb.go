@@ -602,16 +602,17 @@ type WorkerReport struct {
 	Tiers         []*TierUsage           `protobuf:"bytes,5,rep,name=tiers,proto3" json:"tiers,omitempty"`
 	Reset_        bool                   `protobuf:"varint,6,opt,name=reset,proto3" json:"reset,omitempty"` // the master forgets what it knew of this worker before it reads changes
 	Changes       []*BlockChange         `protobuf:"bytes,7,rep,name=changes,proto3" json:"changes,omitempty"`
-	Counters      *Counters              `protobuf:"bytes,8,opt,name=counters,proto3" json:"counters,omitempty"`                     // since the worker started
-	Obeyed        uint64                 `protobuf:"varint,9,opt,name=obeyed,proto3" json:"obeyed,omitempty"`                        // the last order of this stream that was carried out; changes tell what came of it
-	Ticket        uint64                 `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`                       // of the last message of a report: the master says when it has taken it in
-	ClusterId     string                 `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // that the file ids are of; a master of another one takes nothing in
-	Socket        string                 `protobuf:"bytes,12,opt,name=socket,proto3" json:"socket,omitempty"`                        // path on the worker's host where it hands descriptors out; empty: it does not
-	Writing       []int64                `protobuf:"varint,13,rep,packed,name=writing,proto3" json:"writing,omitempty"`              // file ids that clients write on this worker just now
-	Loads         bool                   `protobuf:"varint,14,opt,name=loads,proto3" json:"loads,omitempty"`                         // it obeys orders to load
-	Copies        bool                   `protobuf:"varint,15,opt,name=copies,proto3" json:"copies,omitempty"`                       // and to copy
-	Node          string                 `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`                            // the host that it is on: the same for all processes there; empty: not known
-	Departure     *Departure             `protobuf:"bytes,17,opt,name=departure,proto3" json:"departure,omitempty"`                  // it leaves the cluster; unset: it stays
+	Counters      *Counters              `protobuf:"bytes,8,opt,name=counters,proto3" json:"counters,omitempty"`                               // since the worker started
+	Obeyed        uint64                 `protobuf:"varint,9,opt,name=obeyed,proto3" json:"obeyed,omitempty"`                                  // the last order of this stream that was carried out; changes tell what came of it
+	Ticket        uint64                 `protobuf:"varint,10,opt,name=ticket,proto3" json:"ticket,omitempty"`                                 // of the last message of a report: the master says when it has taken it in
+	ClusterId     string                 `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`           // that the file ids are of; a master of another one takes nothing in
+	Socket        string                 `protobuf:"bytes,12,opt,name=socket,proto3" json:"socket,omitempty"`                                  // path on the worker's host where it hands descriptors out; empty: it does not
+	Writing       []int64                `protobuf:"varint,13,rep,packed,name=writing,proto3" json:"writing,omitempty"`                        // file ids that clients write on this worker just now
+	Loads         bool                   `protobuf:"varint,14,opt,name=loads,proto3" json:"loads,omitempty"`                                   // it obeys orders to load
+	Copies        bool                   `protobuf:"varint,15,opt,name=copies,proto3" json:"copies,omitempty"`                                 // and to copy
+	Node          string                 `protobuf:"bytes,16,opt,name=node,proto3" json:"node,omitempty"`                                      // the host that it is on: the same for all processes there; empty: not known
+	Departure     *Departure             `protobuf:"bytes,17,opt,name=departure,proto3" json:"departure,omitempty"`                            // it leaves the cluster; unset: it stays
+	ReadsContent  bool                   `protobuf:"varint,18,opt,name=reads_content,json=readsContent,proto3" json:"reads_content,omitempty"` // it knows FileSource.content
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +764,13 @@ func (x *WorkerReport) GetDeparture() *Departure {
 		return x.Departure
 	}
 	return nil
+}
+
+func (x *WorkerReport) GetReadsContent() bool {
+	if x != nil {
+		return x.ReadsContent
+	}
+	return false
 }
 
 // Departure is how far a worker is that leaves: it takes nothing new, and hands on what nobody else has.
@@ -1797,6 +1805,7 @@ type FileSource struct {
 	Through       bool                   `protobuf:"varint,12,opt,name=through,proto3" json:"through,omitempty"`     // what is written of it goes to the under file system too
 	Mode          uint32                 `protobuf:"varint,13,opt,name=mode,proto3" json:"mode,omitempty"`           // permission bits
 	Owners        []*BlockOwner          `protobuf:"bytes,14,rep,name=owners,proto3" json:"owners,omitempty"`        // of its blocks, in order
+	Content       []byte                 `protobuf:"bytes,15,opt,name=content,proto3" json:"content,omitempty"`      // all bytes of a small file that is not persisted yet, if the masters have them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1925,6 +1934,13 @@ func (x *FileSource) GetMode() uint32 {
 func (x *FileSource) GetOwners() []*BlockOwner {
 	if x != nil {
 		return x.Owners
+	}
+	return nil
+}
+
+func (x *FileSource) GetContent() []byte {
+	if x != nil {
+		return x.Content
 	}
 	return nil
 }
@@ -3508,7 +3524,8 @@ func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
 
 type Invalidation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Paths whose entry or attributes changed; a directory stands for its listing too.
+	// Paths whose entry or attributes changed; a directory stands for its listing too. Of a directory that directly follows one of its
+	// entries, no other entry changed.
 	Paths         []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4930,7 +4947,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\xbe\x04\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xe3\x04\n" +
 	"\fWorkerReport\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -4950,7 +4967,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05loads\x18\x0e \x01(\bR\x05loads\x12\x16\n" +
 	"\x06copies\x18\x0f \x01(\bR\x06copies\x12\x12\n" +
 	"\x04node\x18\x10 \x01(\tR\x04node\x12;\n" +
-	"\tdeparture\x18\x11 \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\"Q\n" +
+	"\tdeparture\x18\x11 \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\x12#\n" +
+	"\rreads_content\x18\x12 \x01(\bR\freadsContent\"Q\n" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
@@ -5037,7 +5055,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\vLoadedReply\x12\x12\n" +
 	"\x04stop\x18\x01 \x01(\bR\x04stop\"(\n" +
 	"\rSourceRequest\x12\x17\n" +
-	"\afile_id\x18\x01 \x01(\x03R\x06fileId\"\xec\x03\n" +
+	"\afile_id\x18\x01 \x01(\x03R\x06fileId\"\x86\x04\n" +
 	"\n" +
 	"FileSource\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
@@ -5055,7 +5073,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\awriting\x18\v \x01(\bR\awriting\x12\x18\n" +
 	"\athrough\x18\f \x01(\bR\athrough\x12\x12\n" +
 	"\x04mode\x18\r \x01(\rR\x04mode\x126\n" +
-	"\x06owners\x18\x0e \x03(\v2\x1e.goosefs.cluster.v1.BlockOwnerR\x06owners\x1a:\n" +
+	"\x06owners\x18\x0e \x03(\v2\x1e.goosefs.cluster.v1.BlockOwnerR\x06owners\x12\x18\n" +
+	"\acontent\x18\x0f \x01(\fR\acontent\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"~\n" +

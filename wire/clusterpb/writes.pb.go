@@ -171,6 +171,7 @@ type PublishRequest struct {
 	ModifiedMs    int64                  `protobuf:"varint,8,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"` // 0: now
 	WriteType     int32                  `protobuf:"varint,9,opt,name=write_type,json=writeType,proto3" json:"write_type,omitempty"`    // WritePType where the directory says nothing
 	Unfinished    bool                   `protobuf:"varint,10,opt,name=unfinished,proto3" json:"unfinished,omitempty"`                  // another version follows soon: the under file system can wait for it
+	Content       []byte                 `protobuf:"bytes,11,opt,name=content,proto3" json:"content,omitempty"`                         // all bytes of the file, if they were not written to workers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +276,13 @@ func (x *PublishRequest) GetUnfinished() bool {
 	return false
 }
 
+func (x *PublishRequest) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
 type PublishedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *pb.FileInfo           `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
@@ -328,7 +336,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\vReservedIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x03R\x03ids\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x02 \x01(\x03R\tblockSize\"\xe9\x02\n" +
+	"block_size\x18\x02 \x01(\x03R\tblockSize\"\x83\x03\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +
@@ -344,16 +352,18 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\n" +
 	"unfinished\x18\n" +
 	" \x01(\bR\n" +
-	"unfinished\"0\n" +
+	"unfinished\x12\x18\n" +
+	"\acontent\x18\v \x01(\fR\acontent\"0\n" +
 	"\x04Over\x12\v\n" +
 	"\aNOTHING\x10\x00\x12\f\n" +
 	"\bANY_FILE\x10\x01\x12\r\n" +
 	"\tTHIS_FILE\x10\x02\"O\n" +
 	"\rPublishedFile\x12>\n" +
-	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info2\xaa\x01\n" +
+	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info2\x83\x02\n" +
 	"\x06Writes\x12N\n" +
 	"\aReserve\x12\".goosefs.cluster.v1.ReserveRequest\x1a\x1f.goosefs.cluster.v1.ReservedIDs\x12P\n" +
-	"\aPublish\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFileB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\aPublish\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12W\n" +
+	"\x0ePublishContent\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFileB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_writes_proto_rawDescOnce sync.Once
@@ -382,10 +392,12 @@ var file_cluster_writes_proto_depIdxs = []int32{
 	5, // 1: goosefs.cluster.v1.PublishedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
 	1, // 2: goosefs.cluster.v1.Writes.Reserve:input_type -> goosefs.cluster.v1.ReserveRequest
 	3, // 3: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
-	2, // 4: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
-	4, // 5: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
+	3, // 4: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
+	2, // 5: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
+	4, // 6: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
+	4, // 7: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name

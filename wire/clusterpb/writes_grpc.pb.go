@@ -19,8 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Writes_Reserve_FullMethodName = "/goosefs.cluster.v1.Writes/Reserve"
-	Writes_Publish_FullMethodName = "/goosefs.cluster.v1.Writes/Publish"
+	Writes_Reserve_FullMethodName        = "/goosefs.cluster.v1.Writes/Reserve"
+	Writes_Publish_FullMethodName        = "/goosefs.cluster.v1.Writes/Publish"
+	Writes_PublishContent_FullMethodName = "/goosefs.cluster.v1.Writes/PublishContent"
 )
 
 // WritesClient is the client API for Writes service.
@@ -33,6 +34,8 @@ type WritesClient interface {
 	Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (*ReservedIDs, error)
 	// Publish gives a path a written file, in place of the one that is there, if any: whoever looks sees one or the other, whole.
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
+	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
+	PublishContent(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
 }
 
 type writesClient struct {
@@ -63,6 +66,16 @@ func (c *writesClient) Publish(ctx context.Context, in *PublishRequest, opts ...
 	return out, nil
 }
 
+func (c *writesClient) PublishContent(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PublishedFile)
+	err := c.cc.Invoke(ctx, Writes_PublishContent_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WritesServer is the server API for Writes service.
 // All implementations must embed UnimplementedWritesServer
 // for forward compatibility.
@@ -73,6 +86,8 @@ type WritesServer interface {
 	Reserve(context.Context, *ReserveRequest) (*ReservedIDs, error)
 	// Publish gives a path a written file, in place of the one that is there, if any: whoever looks sees one or the other, whole.
 	Publish(context.Context, *PublishRequest) (*PublishedFile, error)
+	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
+	PublishContent(context.Context, *PublishRequest) (*PublishedFile, error)
 	mustEmbedUnimplementedWritesServer()
 }
 
@@ -88,6 +103,9 @@ func (UnimplementedWritesServer) Reserve(context.Context, *ReserveRequest) (*Res
 }
 func (UnimplementedWritesServer) Publish(context.Context, *PublishRequest) (*PublishedFile, error) {
 	return nil, status.Error(codes.Unimplemented, "method Publish not implemented")
+}
+func (UnimplementedWritesServer) PublishContent(context.Context, *PublishRequest) (*PublishedFile, error) {
+	return nil, status.Error(codes.Unimplemented, "method PublishContent not implemented")
 }
 func (UnimplementedWritesServer) mustEmbedUnimplementedWritesServer() {}
 func (UnimplementedWritesServer) testEmbeddedByValue()                {}
@@ -146,6 +164,24 @@ func _Writes_Publish_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Writes_PublishContent_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PublishRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).PublishContent(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_PublishContent_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).PublishContent(ctx, req.(*PublishRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Writes_ServiceDesc is the grpc.ServiceDesc for Writes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -160,6 +196,10 @@ var Writes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Publish",
 			Handler:    _Writes_Publish_Handler,
+		},
+		{
+			MethodName: "PublishContent",
+			Handler:    _Writes_PublishContent_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -69,7 +69,7 @@ func Line(e raftlog.JournalEntry) ([]byte, error) {
 	return json.Marshal(entry)
 }
 
-// mask hides what is secret of mounts.
+// mask hides what is secret of mounts, and the bytes of files.
 func mask(c *metapb.Command) {
 	hide := func(options []*metapb.Pair, hidden []string) {
 		for _, o := range options {
@@ -81,6 +81,9 @@ func mask(c *metapb.Command) {
 	if m := c.GetAddMount(); m != nil {
 		m.Ufs = secrets.MaskURI(m.Ufs)
 		hide(m.Options, m.Secrets)
+	}
+	if m := c.GetPublishFile(); m != nil {
+		m.Content = nil
 	}
 	if m := c.GetUpdateMount(); m != nil {
 		hide(m.Options, m.Secrets)

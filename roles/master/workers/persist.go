@@ -30,11 +30,24 @@ func (r *Registry) CachedBytes(file int64) map[int64]int64 {
 	return held
 }
 
-// PersistOn tells a worker to persist a file.
-func (r *Registry) PersistOn(worker, file int64) {
+// PersistOn tells a worker to persist files.
+func (r *Registry) PersistOn(worker int64, files ...int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w := r.mu.workers[worker]; w != nil && w.session != nil {
-		w.session.sendLocked(&clusterpb.WorkerOrders{Persist: []int64{file}})
+		w.session.sendLocked(&clusterpb.WorkerOrders{Persist: files})
 	}
+}
+
+// ReadContent says whether there are workers, and all that live take the bytes of small files from the masters.
+func (r *Registry) ReadContent() (all bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.mu.workers {
+		if w.session != nil && !w.readsContent {
+			return false
+		}
+		all = all || w.session != nil
+	}
+	return all
 }

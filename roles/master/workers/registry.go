@@ -34,22 +34,23 @@ type Registry struct {
 
 // worker is one worker. The registry's lock guards it.
 type worker struct {
-	id          int64
-	host        string
-	port        int
-	node        string // the host that it is on, by a name that need be no address; empty: not known
-	socket      string // where it hands descriptors out, on its host
-	started     int64  // ms
-	tiers       []*clusterpb.TierUsage
-	counters    *clusterpb.Counters
-	lastSeen    time.Time
-	session     *Session // nil: lost
-	reportedAll bool     // it has told all that it holds since it last began anew
-	blocks      map[int64]int64
-	writing     []int64              // files that are being written on it
-	loads       bool                 // it obeys orders to load
-	copies      bool                 // and to copy
-	departure   *clusterpb.Departure // it leaves; nil: it stays
+	id           int64
+	host         string
+	port         int
+	node         string // the host that it is on, by a name that need be no address; empty: not known
+	socket       string // where it hands descriptors out, on its host
+	started      int64  // ms
+	tiers        []*clusterpb.TierUsage
+	counters     *clusterpb.Counters
+	lastSeen     time.Time
+	session      *Session // nil: lost
+	reportedAll  bool     // it has told all that it holds since it last began anew
+	blocks       map[int64]int64
+	writing      []int64              // files that are being written on it
+	readsContent bool                 // it takes the bytes of small files from the masters
+	loads        bool                 // it obeys orders to load
+	copies       bool                 // and to copy
+	departure    *clusterpb.Departure // it leaves; nil: it stays
 }
 
 // Session is one report stream. Orders wait in it until the stream sends them. The registry's lock guards what is not a
@@ -105,7 +106,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	w.session, w.lastSeen = s, now
 	s.acked = max(s.acked, in.GetObeyed())
 	w.host, w.port, w.started = in.GetHost(), int(in.GetRpcPort()), in.GetStartTimeMs()
-	w.node = in.GetNode()
+	w.node, w.readsContent = in.GetNode(), in.GetReadsContent()
 	w.tiers, w.counters, w.socket, w.writing = in.GetTiers(), in.GetCounters(), in.GetSocket(), in.GetWriting()
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
 	if in.GetReset_() {

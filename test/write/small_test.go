@@ -1,0 +1,121 @@
+package write
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"goosefs/client"
+	"goosefs/draft"
+	"goosefs/roles/rolestest"
+	"goosefs/wire/pb"
+)
+
+// putDraft writes a file as a mount does.
+func putDraft(t *testing.T, f *client.FS, kind client.WriteType, path string, data []byte) {
+	t.Helper()
+	d, err := draft.New(f, draft.Options{Type: kind}).Create(t.Context(), path, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	_, err = d.WriteAt(data, 0)
+	if err = errors.Join(err, d.Publish(t.Context(), path)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withMasters says whether the masters have the bytes of a file.
+func withMasters(t *testing.T, f *client.FS, path string) bool {
+	t.Helper()
+	source, err := f.Source(t.Context(), stat(t, f, path).ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(source.GetContent()) > 0
+}
+
+// A small file that was closed outlives the leader and the only worker that ran, before the under file system has it.
+func TestSmallFileIsInTheLog(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 3, Workers: 2})
+	sick.Store(true)
+	c.WaitForVotes()
+	c.StopWorker(1)
+	f, data := c.Client(), randomBytes(1, 64<<10)
+	putDraft(t, f, client.AsyncThrough, "/f", data)
+	c.StopWorker(0)
+	c.StopMaster(c.Leader())
+	c.StartWorker(1)
+	same(t, c.Client(), "/f", data)
+	sick.Store(false)
+	eventually(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
+	inFolder(t, c, "/f", data)
+	if withMasters(t, f, "/f") {
+		t.Error("the masters keep what is persisted")
+	}
+}
+
+// What the masters do not take goes to workers, and the writer notices nothing.
+func TestSmallFilesThatGoToWorkers(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 2, ContentBytes: 1000})
+	sick.Store(true)
+	for i, file := range []struct {
+		what    string
+		by      *client.FS
+		kind    client.WriteType
+		length  int64
+		masters bool
+	}{
+		{"is never persisted", c.Client(), client.MustCache, 10, false},
+		{"is to be on two workers", durable(t, c, 2), client.AsyncThrough, 10, false},
+		{"fits", c.Client(), client.AsyncThrough, 900, true},
+		{"exceeds the limit", c.Client(), client.AsyncThrough, 200, false},
+	} {
+		path, data := fmt.Sprint("/f", i), randomBytes(uint64(i), file.length)
+		putDraft(t, file.by, file.kind, path, data)
+		same(t, c.Client(), path, data)
+		if got := withMasters(t, file.by, path); got != file.masters {
+			t.Errorf("the masters have a file that %s: %t", file.what, got)
+		}
+	}
+	long := client.Publication{Path: "/long", Written: client.Info{Length: 1 << 17}, Content: make([]byte, 1<<17), Default: client.AsyncThrough}
+	_, err := c.Client().Publish(t.Context(), long)
+	wants(t, err, syscall.ENOTSUP, "too long")
+}
+
+// A file that the masters have is not lost with the workers.
+func TestSmallFileIsNotLost(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 1, WorkerTimeout: 3 * time.Second})
+	sick.Store(true)
+	f := c.Client()
+	putDraft(t, f, client.AsyncThrough, "/small", []byte("small"))
+	putDraft(t, f, client.AsyncThrough, "/large", randomBytes(1, mib))
+	c.StopWorker(0)
+	eventually(t, "what only the worker had is lost", func() bool { return stat(t, f, "/large").Persistence == "LOST" })
+	if state := stat(t, f, "/small").Persistence; state != "TO_BE_PERSISTED" {
+		t.Errorf("the small file is %s", state)
+	}
+}
+
+// A queue that is longer than workers take at once is worked off without a pause: a file begins when another one is done.
+func TestQueueGoesOnByItself(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Masters: 1, Workers: 1, PersistEvery: time.Hour})
+	sick.Store(true)
+	f := c.Client()
+	const files = 100
+	for i := range files {
+		put(t, f, fmt.Sprint("/f", i), []byte("small"), client.CreateOptions{Type: client.AsyncThrough})
+	}
+	sick.Store(false)
+	if _, err := pb.NewFileSystemMasterClientServiceClient(c.Conn(0)).RetryFailedPersistence(t.Context(), &pb.RetryFailedPersistencePRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	// Tries that were under way, 32 at most, may have failed since.
+	eventually(t, "the queue is worked off", func() bool { return len(folder(t, c)) >= files-32 })
+}

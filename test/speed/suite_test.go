@@ -259,6 +259,10 @@ func readAll(name string) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
+	return readToEnd(f)
+}
+
+func readToEnd(f *os.File) (int64, error) {
 	return io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{f}, make([]byte, 1<<20))
 }
 

@@ -3,9 +3,11 @@ package speed
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 )
 
 // What minio-go moves at once: so many ranges, or parts, of so many bytes each. More of them, or larger ones, are no faster here.
@@ -43,47 +46,65 @@ func TestTransfers(t *testing.T) {
 	store := s3test.Start(t, false)
 	core := minio.Core{Client: store.Owner}
 	bucket := store.Bucket(t)
-	for round := range rounds {
-		minioWrite(t, store.Owner, bucket, readName(round), source)
-	}
+	minioWrite(t, store.Owner, bucket, objectName, source)
 	dir, call := bucketMount(t, s.program, store, bucket)
-	var read, saved, written pair
-	for round := range rounds {
-		key := readName(round)
-		warmMemory(t, home, size)
-		rate := func(did func()) float64 {
-			began := time.Now()
-			did()
-			return float64(size) / time.Since(began).Seconds() / 1e6
-		}
-		read.curl = append(read.curl, rate(func() { minioRead(t, core, bucket, key, size, "") }))
-		saved.curl = append(saved.curl, rate(func() { minioRead(t, core, bucket, key, size, filepath.Join(home, "saved")) }))
-		must(t, os.Remove(filepath.Join(home, "saved")))
-		mounted := rate(func() {
-			n, err := readAll(filepath.Join(dir, key))
+	rate := func(did func()) float64 {
+		unix.Sync() // what the one before left to do is not to disturb
+		warmMemory(t, home, 3*size/2)
+		began := time.Now()
+		did()
+		return float64(size) / time.Since(began).Seconds() / 1e6
+	}
+	firstRead := func(flags int) float64 {
+		var f *os.File
+		defer func() { // nothing stays cached
+			must(t, errors.Join(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close()))
+			call("fs", "free", "/speed/"+objectName)
+		}()
+		return rate(func() {
+			f, err = os.OpenFile(filepath.Join(dir, objectName), flags, 0)
 			must(t, err)
-			if n != size {
-				t.Fatalf("%d bytes of %d", n, size)
+			if n, err := readToEnd(f); err != nil || n != size {
+				t.Fatalf("%d bytes of %d, %v", n, size, err)
 			}
 		})
-		read.mount, saved.mount = append(read.mount, mounted), append(saved.mount, mounted)
-		written.curl = append(written.curl, rate(func() { minioWrite(t, store.Owner, bucket, "written", source) }))
-		written.mount = append(written.mount, rate(func() {
-			call("fs", "copyFromLocal", source, fmt.Sprintf("/speed/written-%d", round))
+	}
+	var read, direct, ceiling, written pair
+	for round := range rounds {
+		minioRead(t, core, bucket, objectName, size, "") // the server has it in memory, for all alike
+		saved := rate(func() { minioRead(t, core, bucket, objectName, size, filepath.Join(home, "saved")) })
+		must(t, os.Remove(filepath.Join(home, "saved")))
+		read.curl, read.mount = append(read.curl, saved), append(read.mount, firstRead(os.O_RDONLY))
+		direct.curl, direct.mount = append(direct.curl, saved), append(direct.mount, firstRead(unix.O_DIRECT))
+		idle, unmount := mountIdleFile(t, size)
+		ceiling.curl, ceiling.mount = append(ceiling.curl, saved), append(ceiling.mount, rate(func() {
+			reader := exec.Command("dd", "if="+idle, "of=/dev/null", "bs=1M")
+			must(t, reader.Start())
+			minioRead(t, core, bucket, objectName, size, filepath.Join(home, "saved"))
+			must(t, reader.Wait())
 		}))
-		for _, key := range []string{key, "written", fmt.Sprintf("written-%d", round)} {
-			must(t, store.Owner.RemoveObject(t.Context(), bucket, key, minio.RemoveObjectOptions{}))
+		unmount()
+		must(t, os.Remove(filepath.Join(home, "saved")))
+
+		key := fmt.Sprint("written-", round)
+		written.curl = append(written.curl, rate(func() { minioWrite(t, store.Owner, bucket, key, source) }))
+		must(t, store.Owner.RemoveObject(t.Context(), bucket, key, minio.RemoveObjectOptions{}))
+		written.mount = append(written.mount, rate(func() { call("fs", "copyFromLocal", source, "/speed/"+key) }))
+		if o, err := store.Owner.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{}); err != nil || o.Size != size {
+			t.Fatalf("the bucket has %d bytes of %d, %v", o.Size, size, err)
 		}
+		call("fs", "rm", "/speed/"+key)
 	}
 	for _, line := range []struct {
 		what string
 		pair
-	}{{"first read, beside ranges that are thrown away", read}, {"first read, beside ranges that are written to a file", saved}, {"write, beside an upload in parts", written}} {
+	}{{"first read, beside a download into a file", read}, {"the same with O_DIRECT", direct}, {"write, beside an upload in parts", written}} {
 		t.Logf("%s: minio-go %.0f MB/s, goosefs %.0f, %s", line.what, middle(line.curl), middle(line.mount), line.pair.part())
 	}
+	t.Logf("the download, while as many bytes are read from a mount that does no work: %.0f MB/s, %s", middle(ceiling.mount), ceiling.part())
 }
 
-func readName(round int) string { return fmt.Sprintf("read-%d", round) }
+const objectName = "read"
 
 // bucketMount is a cluster of `goosefs up` with a bucket.
 func bucketMount(t *testing.T, program string, store *s3test.Gateway, bucket string) (dir string, call func(args ...string)) {
@@ -112,7 +133,7 @@ spec:
 	dir = filepath.Join(home, "mnt", "speed")
 	at := filepath.Join(home, "goosefs")
 	serve(t, func() bool {
-		_, err := os.Stat(filepath.Join(dir, readName(0)))
+		_, err := os.Stat(filepath.Join(dir, objectName))
 		return err == nil
 	}, program, "up", "-f", manifest, "--dir", at, "--mount", filepath.Join(home, "mnt"), "--read", "0")
 	return dir, func(args ...string) {

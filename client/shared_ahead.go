@@ -97,7 +97,7 @@ func (x *File) shareAhead() {
 		x.mu.Unlock()
 		return
 	}
-	ahead, idle := s.read(x, int64(len(x.mu.pages)), time.Now())
+	ahead, idle := s.read(x, int64(max(1, len(x.mu.pages))), time.Now()) // this read may be the last, and leave a page
 	x.mu.window.ahead = min(ahead, max(0, x.fs.cfg.ReadAhead/pageSize))
 	x.mu.Unlock()
 	for _, other := range idle {
@@ -109,8 +109,8 @@ func (x *File) shareAhead() {
 func (x *File) dropPages() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for i, pg := range x.mu.pages {
-		delete(x.mu.pages, i)
+	for _, pg := range x.mu.pages {
 		x.dropLocked(pg)
 	}
+	x.mu.pages = make(map[int64]*page) // one that is emptied keeps its memory
 }

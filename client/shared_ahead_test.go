@@ -61,3 +61,14 @@ func TestReadWithLittleAhead(t *testing.T) {
 	first.dropPages()
 	mustRead(t, first, data, size/2, pageSize)
 }
+
+// A file that is read once and stays open keeps a page. That counts, or many such files would take any amount of memory.
+func TestPageOfASingleReadCounts(t *testing.T) {
+	p := newPlay(t, 1, 1)
+	f := p.client(func(c *Config) { c.ReadAheadTotal = pageSize })
+	data, x := p.file(f, pageSize)
+	mustRead(t, x, data, 0, 100)
+	if _, idle := f.ahead.read(&File{}, 1, time.Now().Add(time.Minute)); !slices.Contains(idle, x) {
+		t.Error("the file keeps its page when another one needs the room")
+	}
+}

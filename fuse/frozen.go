@@ -143,13 +143,24 @@ func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) 
 	if err != nil || replace && !direct {
 		return false, err
 	}
-	err = unix.Mount(image, at, imageType, unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, options)
+	err = attachImage(image, at, options, direct)
 	if err == nil && replace {
 		if err = slideBelow(at, m.image); err != nil {
 			unix.Unmount(at, unix.MNT_DETACH)
 		}
 	}
 	return direct && err == nil, imageFailed(m.image, err)
+}
+
+// attachImage mounts an image. Bytes from a worker's disk pass by the pages of the worker's file: they would be in memory twice.
+func attachImage(image, at, options string, direct bool) error {
+	const flags = unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOATIME
+	if direct {
+		if err := unix.Mount(image, at, imageType, flags, options+",directio"); err != unix.EINVAL { // which older kernels say of the option
+			return err
+		}
+	}
+	return unix.Mount(image, at, imageType, flags, options)
 }
 
 // slideBelow replaces the mount at a path by another one, so that there is one at any moment. Who has files open keeps them.

@@ -225,6 +225,9 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 		ExplicitDataCacheControl: true,
 		ExtraCapabilities:        gofuse.CAP_DIRECT_IO_ALLOW_MMAP | gofuse.CAP_READDIRPLUS_AUTO,
 	}
+	if m.changes != nil {
+		o.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // or it comes like truncate(2), which others see at once
+	}
 	if m.opts.Passthrough < 0 {
 		o.DisabledCapabilities = gofuse.CAP_PASSTHROUGH // with it, the kernel would not build other file systems on this one
 	}

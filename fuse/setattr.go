@@ -32,7 +32,11 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	if err != nil { // it is open, and has no name any more
 		info, left = f.Info(), 0
 	}
+	before := info
 	change, wanted := s.m.attributes(&info, in, f)
+	if f != nil && f.IsOpen() && isSo(change, before) && isSo(change, f.Published()) {
+		wanted = false // tar and cp -p give each new file the owner and mode that it has
+	}
 	if wanted && at != "" {
 		if err := s.m.changes.fs.SetAttributes(ctx, at, change); err != nil {
 			return status(s.m.failed("setattr", at, err))
@@ -47,6 +51,12 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	n.fillAttr(info, &out.Attr)
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
+}
+
+// isSo says whether a change would leave a file as it is.
+func isSo(c client.Attributes, info client.Info) bool {
+	return c.Modified == nil && c.Accessed == nil && (c.Mode == nil || *c.Mode == info.Mode) &&
+		(c.Owner == nil || *c.Owner == info.Owner) && (c.Group == nil || *c.Group == info.Group)
 }
 
 // truncate sets the length of a file, which may not be open.

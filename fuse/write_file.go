@@ -29,7 +29,14 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	if err != nil {
 		return s.m.failed("open", n.path(), err)
 	}
-	s.openWriter(s.openDraft(info, in.Unique), in.Flags, out)
+	f := s.openDraft(info, in.Unique)
+	if in.Flags&syscall.O_TRUNC != 0 {
+		if err := f.Truncate(0); err != nil {
+			f.Close()
+			return s.m.failed("open", n.path(), err)
+		}
+	}
+	s.openWriter(f, in.Flags, out)
 	return 0
 }
 

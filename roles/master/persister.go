@@ -141,7 +141,7 @@ func (p *persister) failed(file int64, why string, errno syscall.Errno) {
 	tries := j.tries
 	p.endTryLocked(file)
 	p.mu.Unlock()
-	if n, path, err := p.store.Get(file); err == nil {
+	if n, path, err := p.store.Get(file); err == nil && (errno != syscall.ESTALE || tries > 1) { // programs rename what they have just written
 		p.log.Warn("cannot persist file; will retry", "path", path, "bytes", n.Length, "tries", tries, "in", pause, "reason", why)
 	}
 }

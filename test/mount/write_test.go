@@ -248,7 +248,7 @@ func TestProgramsWrite(t *testing.T) {
 		{"sed", `seq 10 > edited && sed -i s/5/five/ edited && grep -q five edited && seq 3 >> edited && test $(wc -l < edited) = 13`},
 		{"python3", `python3 - <<'END'
 import sqlite3, mmap, os, tempfile, zipfile, json, struct
-for mode in "delete", "truncate":
+for mode in "delete", "truncate", "wal":
     db = sqlite3.connect(mode + ".db"); db.execute("pragma journal_mode=" + mode); db.execute("create table t(a)")
     for i in range(5):
         with db: db.executemany("insert into t values(?)", [(j,) for j in range(100)])

@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"hostcheck":            {"conf"},
 	"ufs":                  {"accounts"},
 	"ufs/options":          {"ufs", "conf"},
-	"wire":                 {"accounts"},
+	"wire":                 {"accounts", "filelock"},
 	"conf":                 {"secrets"},
 	"secrets":              {},
 	"kubernetes":           {"client", "manifest", "conf", "wire", "roles/apply"},

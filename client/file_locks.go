@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"goosefs/filelock"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -27,7 +28,7 @@ type LockReply struct {
 
 // Lock takes a lock for a program, or tests whether it could. file is empty if it is not known. It waits for others for a second at most.
 func (f *FS) Lock(ctx context.Context, path string, file LockedFile, l filelock.Lock, test bool, wait time.Duration) (LockReply, error) {
-	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_TAKE, Path: path, Lock: lockMessage(file, l), WaitMs: wait.Milliseconds()}
+	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_TAKE, Path: path, Lock: wire.LockMessage(file, l), WaitMs: wait.Milliseconds()}
 	if test {
 		req.Action = clusterpb.SetLockRequest_TEST
 	}
@@ -38,7 +39,7 @@ func (f *FS) Lock(ctx context.Context, path string, file LockedFile, l filelock.
 		}
 		reply := LockReply{File: LockedFile(r.GetFile()), Starting: r.GetStarting(), Fence: r.GetFence()}
 		if r.GetConflict() != nil {
-			l := lockOf(r.GetConflict())
+			l := wire.LockOf(r.GetConflict())
 			reply.Conflict = &l
 		}
 		return reply, nil
@@ -47,7 +48,7 @@ func (f *FS) Lock(ctx context.Context, path string, file LockedFile, l filelock.
 
 // Unlock gives up what a program has locked in a range.
 func (f *FS) Unlock(ctx context.Context, path string, file LockedFile, l filelock.Lock) error {
-	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_GIVE_UP, Path: path, Lock: lockMessage(file, l)}
+	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_GIVE_UP, Path: path, Lock: wire.LockMessage(file, l)}
 	_, err := callLeader(ctx, f, "unlock", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.SetLockReply, error) {
 		return clusterpb.NewLocksClient(conn).SetLock(ctx, req)
 	})
@@ -60,7 +61,7 @@ func (f *FS) KeepLocks(ctx context.Context, session uint64, locks map[LockedFile
 	req := &clusterpb.KeepLocksRequest{Session: session}
 	for file, list := range locks {
 		for _, l := range list {
-			req.Locks = append(req.Locks, lockMessage(file, l))
+			req.Locks = append(req.Locks, wire.LockMessage(file, l))
 		}
 	}
 	reply, err := callLeader(ctx, f, "lock", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.KeepLocksReply, error) {
@@ -68,21 +69,7 @@ func (f *FS) KeepLocks(ctx context.Context, session uint64, locks map[LockedFile
 	})
 	lost = make(map[LockedFile][]filelock.Lock)
 	for _, l := range reply.GetLost() {
-		lost[LockedFile(l.GetFile())] = append(lost[LockedFile(l.GetFile())], lockOf(l))
+		lost[LockedFile(l.GetFile())] = append(lost[LockedFile(l.GetFile())], wire.LockOf(l))
 	}
 	return lost, err
-}
-
-func lockOf(l *clusterpb.FileLock) filelock.Lock {
-	return filelock.Lock{
-		Owner:     filelock.Owner{Session: l.GetSession(), Program: l.GetProgram(), Flock: l.GetFlock()},
-		Exclusive: l.GetExclusive(), First: l.GetFirst(), Last: l.GetLast(), PID: l.GetPid(),
-	}
-}
-
-func lockMessage(file LockedFile, l filelock.Lock) *clusterpb.FileLock {
-	return &clusterpb.FileLock{
-		File: []byte(file), Session: l.Session, Program: l.Program, Flock: l.Flock,
-		Exclusive: l.Exclusive, First: l.First, Last: l.Last, Pid: l.PID,
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/filelock"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -152,7 +153,7 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 	if err != nil {
 		return nil, err
 	}
-	want, file := lockOf(req.GetLock()), string(req.GetLock().GetFile())
+	want, file := wire.LockOf(req.GetLock()), string(req.GetLock().GetFile())
 	if req.GetAction() == clusterpb.SetLockRequest_GIVE_UP {
 		t.locks.giveUp(file, want)
 		return &clusterpb.SetLockReply{}, nil
@@ -180,7 +181,7 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		}
 		reply := &clusterpb.SetLockReply{File: []byte(file), Starting: answer.starting}
 		if answer.conflict != nil {
-			reply.Conflict = lockMessage(file, *answer.conflict)
+			reply.Conflict = wire.LockMessage(file, *answer.conflict)
 		}
 		if answer.fence != 0 {
 			reply.Fence = fmt.Sprintf("\x00fence/%x", answer.fence)
@@ -216,29 +217,15 @@ func (s *locksService) KeepLocks(ctx context.Context, req *clusterpb.KeepLocksRe
 	}
 	locks := make(map[string][]filelock.Lock)
 	for _, l := range req.GetLocks() {
-		lock := lockOf(l)
+		lock := wire.LockOf(l)
 		lock.Session = req.GetSession()
 		locks[string(l.GetFile())] = append(locks[string(l.GetFile())], lock)
 	}
 	reply := &clusterpb.KeepLocksReply{}
 	for file, lost := range t.locks.keep(req.GetSession(), locks, time.Now()) {
 		for _, l := range lost {
-			reply.Lost = append(reply.Lost, lockMessage(file, l))
+			reply.Lost = append(reply.Lost, wire.LockMessage(file, l))
 		}
 	}
 	return reply, nil
-}
-
-func lockOf(l *clusterpb.FileLock) filelock.Lock {
-	return filelock.Lock{
-		Owner:     filelock.Owner{Session: l.GetSession(), Program: l.GetProgram(), Flock: l.GetFlock()},
-		Exclusive: l.GetExclusive(), First: l.GetFirst(), Last: l.GetLast(), PID: l.GetPid(),
-	}
-}
-
-func lockMessage(file string, l filelock.Lock) *clusterpb.FileLock {
-	return &clusterpb.FileLock{
-		File: []byte(file), Session: l.Session, Program: l.Program, Flock: l.Flock,
-		Exclusive: l.Exclusive, First: l.First, Last: l.Last, Pid: l.PID,
-	}
 }

@@ -16,10 +16,11 @@ import (
 // dir_cache.go.
 
 const (
-	nodesShare    = 8   // nodes take at most so much of the mount's memory, an eighth
-	listingsShare = 10  // and listings
-	nodeBytes     = 100 // of a node, about
-	forgetEvery   = time.Second
+	nodesShare    = 8                      // nodes take at most so much of the mount's memory, an eighth
+	listingsShare = 10                     // and listings
+	nodeBytes     = 100                    // of a node, about
+	forgetEvery   = 100 * time.Millisecond // a listing brings some 15,000 nodes in that time
+	quietTicks    = 20                     // without a node to drop, before memory is given back
 )
 
 // maxNodes is how many nodes the kernel may know that no program opened, and that one did.
@@ -47,7 +48,7 @@ func (m *Mounted) forgetNodes(ctx context.Context) {
 		case quiet >= 0:
 			quiet++ // the kernel's answers come by and by
 		}
-		if quiet == 2 {
+		if quiet == quietTicks {
 			runtime.GC() // pools give up what they hold in the second round
 			debug.FreeOSMemory()
 			quiet = -1

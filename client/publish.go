@@ -125,13 +125,13 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	return info, err
 }
 
-const (
-	maxContent   = 64 << 10
-	contentPause = time.Second // after the masters refused content
-)
+// MaxContent is the length of the longest [Publication.Content].
+const MaxContent = 64 << 10
+
+const contentPause = time.Second // after the masters refused content
 
 // TakesContent says whether a file of this length is worth publishing with its [Publication.Content]: that is one call instead of many.
 // The masters may still refuse it, with [errors.ErrUnsupported].
 func (f *FS) TakesContent(length int64) bool {
-	return 0 < length && length <= maxContent && f.cfg.DurableCopies <= 1 && time.Since(time.Unix(0, f.reserved.contentRefused.Load())) > contentPause
+	return 0 < length && length <= MaxContent && f.cfg.DurableCopies <= 1 && time.Since(time.Unix(0, f.reserved.contentRefused.Load())) > contentPause
 }

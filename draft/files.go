@@ -2,7 +2,8 @@
 //
 // A [File] is a version of a file that nobody else sees yet. Its bytes are in a folder of this host, and those that were not written are
 // read from the version before. [File.Publish] sends it to workers and has the masters put it in the place of the version before, in one step:
-// what others open is one or the other, whole. The workers get the start of a long file while the rest is written.
+// what others open is one or the other, whole. The workers get the start of a long file while the rest is written. A small
+// file goes to the masters, with the call that publishes it.
 //
 // A file that is written anew has the same number all the time, whatever the ids of its versions are: its programs see one file.
 package draft

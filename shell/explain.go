@@ -202,7 +202,9 @@ func (v view) reasons(i client.Info, x explanation) (list []why) {
 	if i.Length > 0 && v.workers == 0 {
 		add("No worker is running, so nothing can be read.", "Start one: goosefs worker.")
 	}
-	if x.Ways[wayNowhere] > 0 {
+	if x.Ways[wayNowhere] > 0 && i.Persistence == "TO_BE_PERSISTED" && i.Length <= client.MaxContent {
+		add("No worker has it. If a mount wrote it, the masters may: they keep small files until these are persisted.", "If reads fail, start the workers that are lost: goosefs fsadmin doctor names them.")
+	} else if x.Ways[wayNowhere] > 0 {
 		add("Some of it was only cached, and no worker has it any more.", "Start the workers that are lost: goosefs fsadmin doctor names them.")
 	}
 	if n := x.Ways[waySource]; n > 0 {

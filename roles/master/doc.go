@@ -44,7 +44,8 @@
 // # Files that only the cache has
 //
 // The queue of files to be persisted is the state of their inodes, so any new leader goes on with it. That a file is
-// LOST is not in the log: it follows from which workers report, and ends when the worker is back.
+// LOST is not in the log: it follows from which workers report, and ends when the worker is back. Small files that a mount
+// wrote are in the log themselves until they are persisted (publish_content.go).
 //
 // # Policies of a namespace
 //

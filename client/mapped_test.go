@@ -29,3 +29,13 @@ func TestJumps(t *testing.T) {
 		}
 	}
 }
+
+// Reads of a sequence that overtake each other are no jumps: all of the file would be fetched at once.
+func TestOvertakenReadIsNoJump(t *testing.T) {
+	w := newWindow(1000*pageSize, 16*pageSize)
+	for _, page := range []int64{0, 1, 3, 2, 4, 6, 5, 5, 6, 7, 500} {
+		if w.read(page*pageSize, pageSize); w.jumped() != (page == 500) {
+			t.Errorf("page %d is a jump: %t", page, w.jumped())
+		}
+	}
+}

@@ -6,10 +6,11 @@ import "slices"
 const pageSize = 1 << 20
 
 const (
-	runsKept  = 4         // readers of one handle that are told apart
-	runsBegin = 2         // reads in a row that make a sequence
-	nearBegin = 256 << 10 // how far a read may fall short of or overshoot where the last one ended, at first
-	nearLater = pageSize  // and in a sequence
+	runsKept  = 4            // readers of one handle that are told apart
+	runsBegin = 2            // reads in a row that make a sequence
+	nearBegin = 256 << 10    // how far a read may fall short of or overshoot where the last one ended, at first
+	nearLater = pageSize     // and in a sequence
+	overtaken = 4 * pageSize // how far apart the reads are that the kernel has under way for one reader
 )
 
 // window decides what readers of a file will want next. It only decides: no locks, no clock, no I/O.
@@ -62,8 +63,13 @@ func (w *window) read(off, n int64) (first, end, beyond int64) {
 	return r.first, r.end, beyond
 }
 
-// jumped says that the last read went on where none had ended.
-func (w *window) jumped() bool { return w.runs[0].hits == 1 }
+// jumped says that the last read went on where none had ended, and was not merely overtaken by others of a sequence.
+func (w *window) jumped() bool {
+	last := w.runs[0]
+	return last.hits == 1 && !slices.ContainsFunc(w.runs[1:], func(r run) bool {
+		return r.hits > runsBegin && max(r.next-last.next, last.next-r.next) <= overtaken
+	})
+}
 
 // takeRun finds the run that a read at off belongs to, or begins one, and takes it out of the list. A file is read from
 // its start as a rule, so a run that begins there is a sequence at once.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"goosefs/wire"
 	"goosefs/wire/ring"
 )
 
@@ -20,6 +21,23 @@ func (x *File) lender(ctx context.Context, block Block) (address, socket string,
 	here := w.here(ctx)
 	address, socket = w.socketOf(chooseLender(w.nearest(block.Locations), here, x.info.ID))
 	return address, socket, len(here) > 0
+}
+
+// readNearCopy reads by a stream from the worker on this host that has the bytes and lends no descriptor, as of a file that takes more than
+// half of its cache. From the owner they would cross the network again. 0 says to read from the owner, for a while.
+func (x *File) readNearCopy(ctx context.Context, address string, block Block, p []byte, off int64) int {
+	w := x.fs.workers
+	named := w.nearest(block.Locations)
+	if keeper := chooseLender(named, w.here(ctx), x.info.ID); !keeper.is(named[0]) {
+		conn, err := w.conn(keeper)
+		if err == nil && x.fetchFrom(wire.OnlyHeld(ctx), conn, block.ID, off-block.Offset, &readBuffer{p}, exact) == nil {
+			return len(p)
+		}
+	}
+	x.shortCircuit.mu.Lock()
+	defer x.shortCircuit.mu.Unlock()
+	x.shortCircuit.backOffLocked(address)
+	return 0
 }
 
 // chooseLender decides which worker is asked to lend a block: the first that the masters named for it, if that is here, or else

@@ -58,8 +58,11 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 			return n
 		}
 		req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near}
-		if !l.request(ctx, x, socket, req) {
+		switch l.request(ctx, x, socket, req) {
+		case refused:
 			return 0
+		case heldOnly:
+			return x.readNearCopy(ctx, at, block, p, off)
 		}
 	}
 	return 0
@@ -90,13 +93,22 @@ func (l *shortCircuit) readReady(at string, p []byte, off int64) int {
 	return n
 }
 
-// request has the worker fetch what is missing, and tell what is ready. It is false if the bytes are to be got by a stream.
-func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req *clusterpb.HandoutRequest) bool {
+// lending is what came of a request to a worker on this host.
+type lending int
+
+const (
+	lent     lending = iota // the bytes are ready, or on their way
+	heldOnly                // it has them, and lends no descriptor
+	refused
+)
+
+// request has the worker fetch what is missing, and tell what is ready.
+func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req *clusterpb.HandoutRequest) lending {
 	at := req.GetWorker()
 	l.mu.Lock()
 	if l.mu.closed || time.Since(l.mu.refused[at]) < shortCircuitBackoff {
 		l.mu.Unlock()
-		return false
+		return refused
 	}
 	if d := l.mu.files[at]; d != nil {
 		req.Lent = d.id
@@ -111,7 +123,9 @@ func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req 
 	switch {
 	case err == nil && (reply.GetLater() || reply.GetReady() > 0) && !l.mu.closed:
 		l.recordLocked(at, req.GetOffset(), reply, file)
-		return true
+		return lent
+	case err == nil && reply.GetHeld() && file == nil:
+		return heldOnly
 	case err == nil && reply.GetRefused() != "":
 		err = errors.New(reply.GetRefused())
 	}
@@ -122,7 +136,7 @@ func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req 
 		x.fs.cfg.Log.Debug("cannot read from the worker's disk, reading from its stream", "path", x.info.Path, "worker", at, "reason", err)
 		l.backOffLocked(at)
 	}
-	return false
+	return refused
 }
 
 // recordLocked takes note of what a worker told, and takes over the file. What is ready in a descriptor that another

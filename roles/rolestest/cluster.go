@@ -208,7 +208,7 @@ func (c *Cluster) ClientOf(user string) *client.FS {
 
 func (c *Cluster) newClient(o client.Config) *client.FS {
 	c.t.Helper()
-	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), c.Net.Host("client"), Patience, c.options.Log
+	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), Patience, c.options.Log
 	f, err := client.New(o)
 	if err != nil {
 		c.t.Fatal(err)

@@ -36,7 +36,7 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, blockcache.ErrMiss):
 		return &clusterpb.HandoutReply{Later: true}, nil
 	default:
-		return &clusterpb.HandoutReply{Refused: err.Error()}, nil
+		return &clusterpb.HandoutReply{Refused: err.Error(), Held: errors.Is(err, blockcache.ErrTooMany)}, nil
 	}
 	if f != nil {
 		w.counts.shortCircuits.Add(1)

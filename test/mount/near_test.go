@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -213,4 +214,22 @@ func TestNearCopyOfWrittenBlocks(t *testing.T) {
 	dir, m := show(t, c.ClientOn(0))
 	readOnce(t, dir+"/written", data)
 	same(t, "directly", direct(t, m, dir+"/written"), data)
+}
+
+// A worker lends no descriptor of a file that takes more than half of its cache. The reader gets the bytes from it all the same, and not
+// once more from their owners.
+func TestNearCopyOfALargeFile(t *testing.T) {
+	c := threeHosts(t, rolestest.Options{Quota: 16 << 20})
+	data := randomBytes(60, 10<<20)
+	write(t, c, "f", data)
+	owners := &counted{Network: c.Net.Host("client"), to: []string{"worker-1:9203", "worker-2:9203"}}
+	f := c.ClientOn(0, func(o *client.Config) { o.Network = owners })
+	x, got := f.OpenInfo(stat(t, f, "/f")), make([]byte, len(data))
+	defer x.Close()
+	if _, err := x.ReadAt(t.Context(), got, 0); err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("other bytes, %v", err)
+	}
+	if n := owners.calls.Load(); n != 0 {
+		t.Errorf("%d calls of workers on other hosts", n)
+	}
 }

@@ -2511,6 +2511,7 @@ type HandoutReply struct {
 	Lent          uint64                 `protobuf:"varint,6,opt,name=lent,proto3" json:"lent,omitempty"`                         // which came with this unless the asker has it
 	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`                   // refused, for not all of the file is cached
 	WorkerId      int64                  `protobuf:"varint,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // who answers: sockets of workers on other hosts may have the same path
+	Held          bool                   `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"`                         // with refused: the worker has the range, and sends it by a stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2599,6 +2600,13 @@ func (x *HandoutReply) GetWorkerId() int64 {
 		return x.WorkerId
 	}
 	return 0
+}
+
+func (x *HandoutReply) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
 }
 
 type LoadTreeRequest struct {
@@ -5120,7 +5128,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05ahead\x18\x06 \x01(\x03R\x05ahead\x12\x12\n" +
 	"\x04lent\x18\a \x01(\x04R\x04lent\x12\x12\n" +
 	"\x04fill\x18\b \x01(\bR\x04fill\x12\x12\n" +
-	"\x04near\x18\t \x01(\bR\x04near\"\xcd\x01\n" +
+	"\x04near\x18\t \x01(\bR\x04near\"\xe1\x01\n" +
 	"\fHandoutReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x14\n" +
 	"\x05later\x18\x02 \x01(\bR\x05later\x12\x12\n" +
@@ -5129,7 +5137,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05ready\x18\x05 \x01(\x03R\x05ready\x12\x12\n" +
 	"\x04lent\x18\x06 \x01(\x04R\x04lent\x12\x18\n" +
 	"\apartial\x18\a \x01(\bR\apartial\x12\x1b\n" +
-	"\tworker_id\x18\b \x01(\x03R\bworkerId\"i\n" +
+	"\tworker_id\x18\b \x01(\x03R\bworkerId\x12\x12\n" +
+	"\x04held\x18\t \x01(\bR\x04held\"i\n" +
 	"\x0fLoadTreeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12-\n" +
 	"\x10sync_interval_ms\x18\x02 \x01(\x03H\x00R\x0esyncIntervalMs\x88\x01\x01B\x13\n" +

@@ -67,7 +67,7 @@ func (s *blockService) AsyncCache(ctx context.Context, req *pb.AsyncCacheRequest
 	go func() {
 		defer s.async.Release(1)
 		defer at.cached.Release()
-		if err := s.fills.ensure(s.ctx, at.file, at.off, at.n); err != nil {
+		if err := s.fills.ensureInTurn(s.ctx, at.file, at.off, at.n); err != nil {
 			s.log.Warn("cannot cache a block", "file", at.info.ID, "err", err)
 		}
 		s.reports.reportNow()

@@ -25,7 +25,7 @@ const (
 func (f *fills) run(src *source, fl *flight) {
 	defer f.release(fl)
 	defer close(fl.ended)
-	done, err := f.reserve(src, fl.size())
+	done, err := f.reserve(src, fl)
 	if err != nil {
 		f.failFlight(fl, err)
 		return
@@ -50,31 +50,6 @@ func (f *fills) run(src *source, fl *flight) {
 func (f *fills) failFlight(fl *flight, err error) {
 	f.drop(fl)
 	fl.fail(err)
-}
-
-// reserve waits for n bytes of memory: first from the mount's share, so that a slow source delays only its own readers,
-// then from the total.
-func (f *fills) reserve(src *source, n int64) (done func(), err error) {
-	ctx, cancel := context.WithTimeout(f.ctx, f.patience)
-	defer cancel()
-	if err := src.fetching.Acquire(ctx, n); err != nil {
-		return nil, f.reserveFailed(src)
-	}
-	if err := f.fetching.Acquire(ctx, n); err != nil {
-		src.fetching.Release(n)
-		return nil, f.reserveFailed(src)
-	}
-	return func() {
-		f.fetching.Release(n)
-		src.fetching.Release(n)
-	}, nil
-}
-
-func (f *fills) reserveFailed(src *source) error {
-	if f.ctx.Err() != nil {
-		return errStopping
-	}
-	return sourceCrowded(src, f.patience)
 }
 
 // fetch fetches the bytes and retries after temporary errors. Bytes that were verified before an error are kept.
@@ -174,6 +149,7 @@ func (f *fills) fetchOnce(ctx context.Context, src *source, fl *flight, alive fu
 		f.counts.fromUFS.Add(int64(n))
 		if n > 0 {
 			alive()
+			src.received.Add(int64(n))
 			if first == 0 {
 				first = time.Since(began)
 				src.breaker.Note(nil) // a long read keeps no other one waiting

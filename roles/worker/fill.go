@@ -38,11 +38,13 @@ type fills struct {
 	node       string // the host that it is on
 	neighbours neighbours
 
-	fetching *semaphore.Weighted // bytes
-	keeping  *semaphore.Weighted // bytes that wait for a disk
-	buffers  chan []byte         // segment long, to be used again: what the collector takes would have to be cleared anew
-	small    chan []byte         // a chunk long
-	wg       sync.WaitGroup      // flights
+	fetching  *semaphore.Weighted // bytes
+	copying   *semaphore.Weighted // bytes from other workers
+	unawaited *semaphore.Weighted // bytes, see [fills.ensureInTurn]
+	keeping   *semaphore.Weighted // bytes that wait for a disk
+	buffers   chan []byte         // segment long, to be used again: what the collector takes would have to be cleared anew
+	small     chan []byte         // a chunk long
+	wg        sync.WaitGroup      // flights
 
 	counts  *counts
 	refused atomic.Int64 // when the cache last refused bytes, Unix nanoseconds
@@ -75,6 +77,7 @@ func newFills(ctx context.Context, counts *counts, sources *sources, o Options) 
 	f := &fills{
 		cache: counts.cache, counts: counts, sources: sources, patience: o.UFSWait, log: o.Log, budget: b,
 		fetching: semaphore.NewWeighted(b.all), keeping: semaphore.NewWeighted(b.all),
+		copying: semaphore.NewWeighted(b.all), unawaited: semaphore.NewWeighted(b.all),
 	}
 	f.buffers, f.small = make(chan []byte, b.share/b.segment), make(chan []byte, loadBytes/loadLeast)
 	f.ctx, f.cancel = context.WithCancel(ctx)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"sync/atomic"
 	"time"
 
 	"goosefs/ufs/limit"
@@ -15,6 +16,8 @@ type mounted struct {
 	uri      string
 	options  map[string]string
 	fetching *semaphore.Weighted // bytes: the mount's share of what is being fetched
+	copying  *semaphore.Weighted // the same of what is being copied from other workers
+	received atomic.Int64        // bytes, either way
 	pace     pace
 	breaker  limit.Breaker
 }

@@ -145,6 +145,7 @@ func (f *fills) copyFrom(src *source, fl *flight, from client.Location, n int64)
 	abandoned := false
 	err := read(f.ctx, from, req, func(data mem.Buffer) error {
 		defer data.Free()
+		src.received.Add(int64(data.Len()))
 		fl.advance(fl.progress() + int64(copy(fl.rest(), data.ReadOnlyData())))
 		if abandoned = fl.abandoned(abandonAfter); abandoned {
 			return errAbandoned

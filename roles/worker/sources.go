@@ -167,7 +167,10 @@ func (s *sources) mount(reply *clusterpb.FileSource) (*mounted, error) {
 	if m := s.mounted(reply); m != nil {
 		return m, nil
 	}
-	m := &mounted{uri: reply.GetUfs(), options: reply.GetOptions(), fetching: semaphore.NewWeighted(s.share), breaker: newBreaker()}
+	m := &mounted{
+		uri: reply.GetUfs(), options: reply.GetOptions(), breaker: newBreaker(),
+		fetching: semaphore.NewWeighted(s.share), copying: semaphore.NewWeighted(s.share),
+	}
 	if reply.GetMountId() == 0 {
 		m.Retire() // the file is outside of every mount: no call may read or write it in an under file system
 		return m, nil

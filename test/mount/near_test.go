@@ -217,19 +217,23 @@ func TestNearCopyOfWrittenBlocks(t *testing.T) {
 }
 
 // A worker lends no descriptor of a file that takes more than half of its cache. The reader gets the bytes from it all the same, and not
-// once more from their owners.
+// once more from their owner.
 func TestNearCopyOfALargeFile(t *testing.T) {
-	c := threeHosts(t, rolestest.Options{Quota: 16 << 20})
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 2, Quota: 16 << 20})
 	data := randomBytes(60, 10<<20)
 	write(t, c, "f", data)
-	owners := &counted{Network: c.Net.Host("client"), to: []string{"worker-1:9203", "worker-2:9203"}}
-	f := c.ClientOn(0, func(o *client.Config) { o.Network = owners })
+	at, other := stat(t, c.Client(), "/f").Blocks[0].Locations[0], 0
+	if at.Host == "worker-0" {
+		other = 1
+	}
+	owner := &counted{Network: c.Net.Host("client"), to: []string{fmt.Sprint(at.Host, ":", at.Port)}}
+	f := c.ClientOn(other, func(o *client.Config) { o.Network = owner })
 	x, got := f.OpenInfo(stat(t, f, "/f")), make([]byte, len(data))
 	defer x.Close()
 	if _, err := x.ReadAt(t.Context(), got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("other bytes, %v", err)
 	}
-	if n := owners.calls.Load(); n != 0 {
-		t.Errorf("%d calls of workers on other hosts", n)
+	if n := owner.calls.Load(); n != 0 {
+		t.Errorf("%d calls of the owner", n)
 	}
 }

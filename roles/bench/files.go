@@ -141,7 +141,7 @@ func (r *filesRun) measure(ctx context.Context, g group) (lines []FilesLine, err
 	return lines, nil
 }
 
-// warm reads everything once on all sides, in order. What the kernel has of it goes first: pages that random reads brought
+// warm reads everything on all sides, in order. What the kernel has of it goes first: pages that random reads brought
 // lie scattered, and are read at a third of the rate of those that came in order.
 func (r *filesRun) warm(ctx context.Context, kind dataKind) error {
 	if r.options.DropCaches {
@@ -153,6 +153,9 @@ func (r *filesRun) warm(ctx context.Context, kind dataKind) error {
 		if err := s.forget(ctx, kind); err != nil {
 			return err
 		}
+	}
+	// Twice: a host that takes idle pages back has taken many of a slow side by the end of the first time.
+	for _, s := range slices.Repeat(r.sides, 2) {
 		if err := s.warm(ctx, kind, r.progress); err != nil {
 			return err
 		}

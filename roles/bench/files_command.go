@@ -27,7 +27,7 @@ func filesCommand(d Deps) *cli.Command {
 			"Cold: before each run the kernel's pages of the files that it reads are dropped (posix_fadvise DONTNEED), and each byte is read\n" +
 			"once at most. What the kernel does not keep as pages of these files stays: names and sizes, the cache of what serves a mount,\n" +
 			"and its own pages. --drop-caches (root) drops all that the kernel can read again, on this host, before each cold run.\n" +
-			"Warm: all was read once, and is read again until the time is over.\n" +
+			"Warm: all was read before, and is read again until the time is over.\n" +
 			"Mount-cold, only with --compare: DIR is cold without --drop-caches, DIR2 is warm, and each byte is read once at most. So a mount\n" +
 			"that keeps no page is held against the folder behind it, whose pages are kept.\n\n" +
 			"With --compare each run in DIR is followed by the same run in DIR2; A / B is the median of the ratios of these pairs.\n\n" +

@@ -86,12 +86,8 @@ func mostMemory(t *testing.T, pid string, do func()) (most int) {
 
 // anonymous is the memory that no file backs, in kB, of a process and its children.
 func anonymous(t *testing.T, pid string) (kB int) {
-	children, _ := filepath.Glob(filepath.Join("/proc", pid, "task", "*", "children"))
-	for _, name := range children {
-		text, _ := os.ReadFile(name)
-		for _, child := range strings.Fields(string(text)) {
-			kB += anonymous(t, child)
-		}
+	for _, child := range withChildren(pid)[1:] {
+		kB += anonymous(t, child)
 	}
 	status, err := os.ReadFile(filepath.Join("/proc", pid, "status"))
 	if err != nil {

@@ -165,9 +165,7 @@ func juicefs(program, source string) mountable {
 		}
 		pid := serve(t, mounted, program, "mount", "--no-usage-report", "--cache-dir", filepath.Join(home, "cache"), names, dir)
 		command(t, "cp", "-r", filepath.Join(source, "bench"), dir)
-		children, err := os.ReadFile(filepath.Join("/proc", pid, "task", pid, "children")) // one of them serves
-		must(t, err)
-		return dir, append(strings.Fields(string(children)), pid)
+		return dir, withChildren(pid)
 	}}
 }
 
@@ -178,14 +176,25 @@ func shows(dir string) func() bool {
 	}
 }
 
-// mountPID is the pid of the pod that mounts.
+// withChildren is a process and those that it started: one of them serves its mount.
+func withChildren(pid string) []string {
+	pids := []string{pid}
+	lists, _ := filepath.Glob(filepath.Join("/proc", pid, "task", "*", "children"))
+	for _, name := range lists {
+		text, _ := os.ReadFile(name) // the thread may have ended
+		pids = append(pids, strings.Fields(string(text))...)
+	}
+	return pids
+}
+
+// mountPID has the pids of the pod that mounts.
 func mountPID(t *testing.T, run string) (pids []string) {
 	files, err := filepath.Glob(filepath.Join(run, "*-fuse-*.pid"))
 	must(t, err)
 	for _, file := range files {
 		pid, err := os.ReadFile(file)
 		must(t, err)
-		pids = append(pids, strings.TrimSpace(string(pid)))
+		pids = append(pids, withChildren(strings.TrimSpace(string(pid)))...)
 	}
 	return pids
 }

@@ -110,7 +110,7 @@ eviction:
 	$(GO) test -count=1 -v -run 'TestTraces$$' ./blockcache -docs $(CURDIR)/docs
 
 # bench compares mounts of one web server with the folder behind it and with each other, and writes what it measures to docs: some
-# thirty minutes on a quiet machine. It goes on when a part fails, and names that at the end. PARTS="Hosts Frozen" chooses parts. QUICK=1
+# forty minutes on a quiet machine. It goes on when a part fails, and names that at the end. PARTS="Hosts Frozen" chooses parts. QUICK=1
 # is a small share of each, and MOUNT=rclone one mount: they only print. It wants root, nginx, curl, and rclone (Debian: apt-get install
 # nginx-light curl rclone), and installs JuiceFS below bin. What cannot be had is left out.
 PARTS ?= Hosts Frozen Epoch Names Crowd Mapped Memory Writes Suite

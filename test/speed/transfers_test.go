@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/fuse/fusetest"
 	"goosefs/ufs/s3/s3test"
 
 	"github.com/minio/minio-go/v7"
@@ -76,14 +77,14 @@ func TestTransfers(t *testing.T) {
 		must(t, os.Remove(filepath.Join(home, "saved")))
 		read.curl, read.mount = append(read.curl, saved), append(read.mount, firstRead(os.O_RDONLY))
 		direct.curl, direct.mount = append(direct.curl, saved), append(direct.mount, firstRead(unix.O_DIRECT))
-		idle, unmount := mountIdleFile(t, size)
+		idle, unmount := fusetest.MountIdleFile(t, size)
 		ceiling.curl, ceiling.mount = append(ceiling.curl, saved), append(ceiling.mount, rate(func() {
 			reader := exec.Command("dd", "if="+idle, "of=/dev/null", "bs=1M")
 			must(t, reader.Start())
 			minioRead(t, core, bucket, objectName, size, filepath.Join(home, "saved"))
 			must(t, reader.Wait())
 		}))
-		unmount()
+		must(t, unmount())
 		must(t, os.Remove(filepath.Join(home, "saved")))
 
 		key := fmt.Sprint("written-", round)

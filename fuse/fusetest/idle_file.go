@@ -1,7 +1,9 @@
-package speed
+// Package fusetest has a mount that does no work, to measure against.
+package fusetest
 
 import (
 	"context"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -30,18 +32,20 @@ func (f *idleFile) Read(_ context.Context, _ fs.FileHandle, to []byte, _ int64) 
 	return gofuse.ReadResultData(f.bytes[:len(to)]), 0
 }
 
-// mountIdleFile mounts an [idleFile] that is read in pieces of 1 MiB, as those of goosefs are. It is for other processes to read.
-func mountIdleFile(t *testing.T, size int64) (path string, unmount func()) {
-	dir, root := publicDir(t), new(fs.Inode)
+// MountIdleFile mounts a file that is read in pieces of 1 MiB, as those of goosefs are. It is for other processes to read.
+func MountIdleFile(t *testing.T, size int64) (path string, unmount func() error) {
+	dir, root := t.TempDir(), new(fs.Inode)
 	server, err := fs.Mount(dir, root, &fs.Options{
 		MountOptions: gofuse.MountOptions{MaxWrite: 1 << 20, DisableSplice: true},
 		OnAdd: func(ctx context.Context) {
 			root.AddChild("file", root.NewPersistentInode(ctx, &idleFile{size: size, bytes: make([]byte, 1<<20)}, fs.StableAttr{}), false)
 		},
 	})
-	must(t, err)
-	if err := try("sh", "-c", `echo 1024 >/sys/class/bdi/$(mountpoint -d "$0")/read_ahead_kb`, dir); err != nil {
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := exec.Command("sh", "-c", `echo 1024 >/sys/class/bdi/$(mountpoint -d "$0")/read_ahead_kb`, dir).Run(); err != nil {
 		t.Log("only root can raise the kernel's read-ahead:", err)
 	}
-	return filepath.Join(dir, "file"), func() { must(t, server.Unmount()) }
+	return filepath.Join(dir, "file"), server.Unmount
 }

@@ -98,7 +98,9 @@ func fakePod() int {
 	if role == "fuse" {
 		err = linkTree(os.Getenv(envSource), filepath.Join(os.Args[2], "hbase"))
 		if err == nil {
-			err = os.WriteFile(mountedMark(os.Args[2], os.Getppid()), nil, 0o644)
+			mark := mountedMark(os.Args[2], os.Getppid())
+			defer os.Remove(mark) // or the next fake would seem ready while it makes its tree
+			err = os.WriteFile(mark, nil, 0o644)
 		}
 	} else {
 		_, err = net.Listen("tcp", net.JoinHostPort(p["goosefs."+role+".bind.host"], p["goosefs."+role+".rpc.port"]))

@@ -29,6 +29,7 @@ func TestMastersOfTwoVersions(t *testing.T) {
 	for i := range 3 {
 		q.stop(i)
 		q.start(i, nil, 0, 1, 2)
+		q.awaitAvailable(f, i)
 		q.elect(f, i)
 		if i == 2 {
 			break

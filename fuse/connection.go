@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/mountinfo"
+	"goosefs/fuse/servers"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -66,6 +67,13 @@ func CheckRoot(ctx context.Context, tree Tree, root string) error {
 // Close ends the mount, unless a process still serves it. Programs that use it get errors until somebody mounts there again, or
 // unmounts.
 func (c *Connection) Close() error { return errors.Join(c.Device.Close(), c.Kept.Close()) }
+
+// Abort ends the mount for good, also if a process that was killed still has the connection: programs get errors, and none hangs.
+func (c *Connection) Abort() {
+	if at, ok, err := mountinfo.At(c.Point); err == nil && ok && c.Alive() {
+		servers.Abort(at)
+	}
+}
 
 // Alive says whether the mount is still there, without using it.
 func (c *Connection) Alive() bool {

@@ -100,6 +100,9 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 		}
 		h.old = failed || h.old && !handed(err)
 		if failures++; failures == serverTries {
+			if !h.stays {
+				h.Abort()
+			}
 			return fmt.Errorf("gave up the mount at %s: %d processes in a row could not serve it: %w", h.Point, failures, err)
 		}
 		log.Warn("the process that served the mount has ended: starting another one", "at", h.Point, "err", err)

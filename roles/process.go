@@ -64,6 +64,10 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 	limitMemory(log)
 	defer trimMemorySoon()()
 	stopProfile, err := profile(cfg, log)
+	if e.held && errors.Is(err, syscall.EADDRINUSE) { // by the process before, which may wait for this one
+		log.Warn("cannot serve profiles", "err", err)
+		stopProfile, err = func() {}, nil
+	}
 	if err != nil {
 		return err
 	}

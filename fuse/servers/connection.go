@@ -18,8 +18,14 @@ import (
 // stays. It does nothing where it cannot see all processes, as in a container.
 func AbortUnserved(m mountinfo.Mount) (aborted bool) {
 	_, connection, ok := strings.Cut(m.Dev, ":")
-	if !ok || !seesAll() || served(connection) {
-		return false
+	return ok && seesAll() && !served(connection) && Abort(m)
+}
+
+// Abort ends the connection of a FUSE mount, whichever processes have it. Root may, and the user that mounted.
+func Abort(m mountinfo.Mount) (aborted bool) {
+	if os.Geteuid() != 0 {
+		_, connection, _ := strings.Cut(m.Dev, ":")
+		return os.WriteFile("/sys/fs/fuse/connections/"+connection+"/abort", []byte("1"), 0) == nil
 	}
 	root, err := unix.Open(m.Point, unix.O_PATH|unix.O_CLOEXEC, 0) // asks nobody, and keeps the mount in use
 	if err != nil {

@@ -56,7 +56,8 @@ func stuckInDeath(pid int) bool {
 	return waits
 }
 
-// threadStatus reads what a thread does, as a letter, and whether SIGKILL is under way to it.
+// threadStatus reads what a thread does, as a letter, and whether SIGKILL is under way to it or it is exiting: then it has no
+// memory any more, and may wait for the mount to close a file.
 func threadStatus(text string) (state string, killed bool) {
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(line, ":")
@@ -68,5 +69,5 @@ func threadStatus(text string) (state string, killed bool) {
 			killed = pending&(1<<(syscall.SIGKILL-1)) != 0
 		}
 	}
-	return state, killed
+	return state, killed || state == "D" && !strings.Contains(text, "\nVmSize:")
 }

@@ -138,6 +138,12 @@ type Replacer interface {
 	Replace(ctx context.Context, from, to string, old Version) error
 }
 
+// Putter is an ability of a UFS that makes a small object with few requests.
+type Putter interface {
+	// PutNew makes an object, whole, and the directories above it. It never replaces: EEXIST.
+	PutNew(ctx context.Context, name string, content []byte) (Info, error)
+}
+
 // Comparer is an ability of a UFS in which an object can get another version without
 // another byte: its mode changes, or another server of a group answers.
 type Comparer interface {

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"crypto/rand"
 	"io/fs"
 	"syscall"
 
@@ -26,6 +27,19 @@ func (u *UFS) Create(ctx context.Context, name string, _ fs.FileMode) (ufs.Write
 		}
 	}
 	return &writer{upload: u.newUpload(ctx, name)}, nil
+}
+
+// PutNew makes a small object. See [ufs.Putter].
+func (u *UFS) PutNew(ctx context.Context, name string, content []byte) (ufs.Info, error) {
+	const op = "create"
+	name, err := u.enterTarget(ctx, op, name)
+	if err == nil {
+		err = u.wantFree(ctx, op, name) // a condition knows nothing of directories, and some stores ignore it
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return u.putWhole(ctx, name, content, u.put(rand.Text()), true)
 }
 
 // wantParent is nil if the directory that name is in exists.

@@ -18,7 +18,7 @@ type writeTest struct {
 func writeTests() []writeTest {
 	return []writeTest{
 		{"Create", testCreate}, {"Abort", testAbort}, {"Replace", testReplace}, {"MkdirRemove", testMkdirRemove}, {"Rename", testRename},
-		{"Staged", testStaged}, {"Move", testMove}, {"ReplaceFile", testReplaceFile}, {"Publish", testPublish}, {"ListAll", testListAll}, {"Trees", testTrees},
+		{"Staged", testStaged}, {"Move", testMove}, {"ReplaceFile", testReplaceFile}, {"Publish", testPublish}, {"PutNew", testPutNew}, {"ListAll", testListAll}, {"Trees", testTrees},
 	}
 }
 
@@ -235,6 +235,24 @@ func testMove(t *testing.T, f Fixture) {
 	WantErrno(t, err, syscall.ENOENT) // what is there now is another one
 	_, err = m.Moved(ctx, "d/c", v)
 	WantErrno(t, err, syscall.ESTALE)
+}
+
+// testPutNew is for kinds that make small objects with few requests.
+func testPutNew(t *testing.T, f Fixture) {
+	u, ctx := f.UFS, t.Context()
+	p, able := u.(ufs.Putter)
+	if !able {
+		return
+	}
+	info, err := p.PutNew(ctx, "d/e/f", []byte("first"))
+	must(t, err)
+	for _, taken := range []string{"d/e/f", "d/e"} {
+		_, err := p.PutNew(ctx, taken, []byte("second"))
+		WantErrno(t, err, syscall.EEXIST)
+	}
+	if got, err := Read(ctx, u, "d/e/f", info.Version, 0, info.Size); err != nil || string(got) != "first" || stat(t, u, "d/e/f").Version != info.Version {
+		t.Errorf("it has %q, %v, or another version", got, err)
+	}
 }
 
 // testReplaceFile is for kinds in which a file can take the place of another in one step.

@@ -86,6 +86,7 @@ const socketConns = 8
 type socket struct {
 	path  string
 	turns chan struct{} // holds one for each connection that is in use
+	lends chan struct{} // the same for blocks that are written, which readers are not to wait for
 	mu    struct {
 		sync.Mutex
 		idle   []*net.UnixConn
@@ -117,7 +118,7 @@ func (s *sockets) of(path string) *socket {
 	defer s.mu.Unlock()
 	one := s.mu.at[path]
 	if one == nil {
-		one = &socket{path: path, turns: make(chan struct{}, socketConns)}
+		one = &socket{path: path, turns: make(chan struct{}, socketConns), lends: make(chan struct{}, socketConns)}
 		if s.mu.closed {
 			one.close()
 		} else {
@@ -156,12 +157,17 @@ func checkSize(file *os.File, info Info) error {
 
 // request asks the worker at a socket, in the name of the cluster. There is a file if and only if the reply says so.
 func (s *sockets) request(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
+	return s.send(ctx, f, path, within, req, nil)
+}
+
+// send is request with a descriptor for the worker.
+func (s *sockets) send(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
 	cluster, err := f.clusterID(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	req.ClusterId = cluster
-	reply, file, err := s.of(path).request(ctx, within, req)
+	reply, file, err := s.of(path).request(ctx, within, req, lent)
 	if err == nil && reply.GetForeign() {
 		f.forgetClusterID(cluster)
 		err = errForeign
@@ -170,10 +176,14 @@ func (s *sockets) request(ctx context.Context, f *FS, path string, within time.D
 }
 
 // request asks on a connection that is idle or, if there is none or the worker closed it meanwhile, on a new one.
-func (s *socket) request(ctx context.Context, within time.Duration, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
+func (s *socket) request(ctx context.Context, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
+	turns := s.turns
+	if lent != nil {
+		turns = s.lends
+	}
 	select {
-	case s.turns <- struct{}{}:
-		defer func() { <-s.turns }()
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	}
@@ -187,7 +197,7 @@ func (s *socket) request(ctx context.Context, within time.Duration, req *cluster
 			return nil, nil, err
 		}
 		conn.SetDeadline(until)
-		reply, file, err := exchange(conn, req)
+		reply, file, err := exchange(conn, req, lent)
 		if err == nil {
 			s.keep(conn)
 			return reply, file, nil
@@ -206,9 +216,9 @@ func (s *socket) request(ctx context.Context, within time.Duration, req *cluster
 }
 
 // exchange sends a question and receives the answer. There is a file if and only if the reply says so.
-func exchange(conn *net.UnixConn, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
+func exchange(conn *net.UnixConn, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
 	var reply clusterpb.HandoutReply
-	if err := wire.SendPacket(conn, req, nil); err != nil {
+	if err := wire.SendPacket(conn, req, lent); err != nil {
 		return nil, nil, err
 	}
 	file, err := wire.ReceivePacket(conn, &reply)

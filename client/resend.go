@@ -92,7 +92,7 @@ func (w *Writer) toBlock(index int64, do func(copies) error) (err error) {
 		if err == nil {
 			err = do(w.block)
 		}
-		if !w.resend(try, err) {
+		if !w.resend(try, err) && !w.passOver(err) {
 			return err
 		}
 		have = w.block.complete()

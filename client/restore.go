@@ -48,7 +48,11 @@ func (w *Writer) restore(blocks []writtenBlock) error {
 			return nil
 		case w.hasAll() && try <= resendTries:
 			for _, b := range missing {
-				if err := w.writeAgain(b); err != nil && !errors.Is(err, syscall.EEXIST) { // one has it, and could not say so
+				err := w.writeAgain(b)
+				for w.passOver(err) {
+					err = w.writeAgain(b)
+				}
+				if err != nil && !errors.Is(err, syscall.EEXIST) { // one has it, and could not say so
 					return err
 				}
 			}
@@ -120,7 +124,7 @@ func (w *Writer) cachedBytes(at Location, blocks []int64) map[int64]int64 {
 
 // writeAgain writes a block to as many other workers as it lacks.
 func (w *Writer) writeAgain(b missingBlock) error {
-	w.fs.cfg.Log.Info("writing a block again: a worker that had it is gone", "path", w.info.Path, "block", b.id)
+	w.fs.cfg.Log.Info("writing a block again: a worker has lost it or did not take it", "path", w.info.Path, "block", b.id)
 	from := wire.BlockIndex(b.id) * w.info.BlockSize
 	to, err := w.openCopies(b.id, w.leastCopies()-len(b.left), b.left)
 	if err != nil {

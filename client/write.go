@@ -27,8 +27,10 @@ type Writer struct {
 	block   copies      // of the block that is being written; nil between two
 	file    *outStream  // of the whole file, to the under file system
 	blocks  []writtenBlock
-	nocache bool  // the cache took no more; the file goes on without it
-	err     error // of the first failure
+	lent    lentBlocks
+	full    []Location // workers that had no room
+	nocache bool       // the cache took no more; the file goes on without it
+	err     error      // of the first failure
 	closed  bool
 	fills   bool // a file of somebody else
 }
@@ -136,6 +138,7 @@ func (w *Writer) close(complete func() error) error {
 	if w.closed {
 		return &fs.PathError{Op: "close", Path: w.info.Path, Err: syscall.EBADF}
 	}
+	w.lent.copying.Wait()
 	err, earlier := w.err, len(w.blocks)
 	if err == nil && w.file != nil {
 		err = w.toFile((*outStream).commit)
@@ -168,6 +171,7 @@ func (w *Writer) Cancel() error {
 	}
 	w.closed = true
 	w.end()
+	w.lent.copying.Wait()
 	w.block.cancel()
 	if w.file != nil {
 		w.file.cancel()

@@ -106,7 +106,7 @@ func (w *Writer) open(key int64, n int, others []Location, command *pb.WriteRequ
 	for end := time.Now().Add(copiesFor); ; {
 		var last error
 		for at := range f.workers.candidates(w.ctx, byRank(f.workers.list(w.ctx), key)) {
-			if hosts[at.Host] {
+			if hosts[at.Host] || w.isFull(at) {
 				continue
 			}
 			s, err := w.openAt(at, command)
@@ -242,6 +242,9 @@ func (s *outStream) failed(err error) error {
 		}
 	}
 	err = wire.FromStatus("write", s.path, err)
+	if errors.Is(err, syscall.ENOSPC) {
+		return &fullError{err, s.at}
+	}
 	if errors.Is(err, syscall.ETIMEDOUT) { // the masters did not tell the worker what it writes
 		return fmt.Errorf("cannot write %s: %w", s.path, err)
 	}

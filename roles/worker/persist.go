@@ -24,6 +24,9 @@ func (w *Worker) persist(id int64) {
 	defer w.openWrites.add(id)()
 	told := &clusterpb.PersistedRequest{FileId: id}
 	src, err := w.sources.of(w.ctx, id)
+	if err == nil && w.leaveToLeader(src) {
+		return
+	}
 	if err == nil {
 		err = w.persistTo(w.ctx, src, told)
 	}
@@ -32,6 +35,26 @@ func (w *Worker) persist(id int64) {
 	}
 	if err := w.masters.Persisted(w.ctx, told); err != nil && w.ctx.Err() == nil {
 		w.log.Warn("cannot tell the masters that a file was persisted", "file", id, "err", err)
+	}
+}
+
+// leaveToLeader has the leader write a small file to a bucket, and says whether it tried. This worker only caches the file.
+func (w *Worker) leaveToLeader(src *source) bool {
+	if len(src.GetContent()) == 0 || !src.Acquire() {
+		return false
+	}
+	defer src.Release()
+	if _, able := src.UFS().(ufs.Putter); !able {
+		return false
+	}
+	w.cacheContent(src)
+	return w.masters.Persisted(w.ctx, &clusterpb.PersistedRequest{FileId: src.GetFileId()}) == nil
+}
+
+func (w *Worker) cacheContent(src *source) {
+	if cached, err := w.cache.Acquire(src.info()); err == nil {
+		_, _ = cached.Put(0, src.GetContent()) // or they are fetched when they are read
+		cached.Release()
 	}
 }
 
@@ -82,10 +105,7 @@ func (w *Worker) persistTo(ctx context.Context, src *source, told *clusterpb.Per
 // bytesOf finds the bytes of a file that is not persisted. Those that come from the masters are cached by the way.
 func (w *Worker) bytesOf(ctx context.Context, src *source) (send func(io.Writer) error, err error) {
 	if content := src.GetContent(); len(content) > 0 {
-		if cached, err := w.cache.Acquire(src.info()); err == nil {
-			_, _ = cached.Put(0, content) // or they are fetched when they are read
-			cached.Release()
-		}
+		w.cacheContent(src)
 		return func(to io.Writer) error {
 			_, err := to.Write(content)
 			return err

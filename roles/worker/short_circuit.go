@@ -104,17 +104,17 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 	for {
 		conn.SetDeadline(time.Now().Add(shortCircuitIdle))
 		var req clusterpb.HandoutRequest
-		f, err := wire.ReceivePacket(conn, &req)
-		if f != nil {
-			f.Close() // nobody was asked for one
-		}
+		lent, err := wire.ReceivePacket(conn, &req)
 		if err != nil {
 			if !errors.Is(err, io.EOF) && h.worker.ctx.Err() == nil {
 				h.worker.log.Debug("short-circuit connection ended", "err", err)
 			}
 			return
 		}
-		reply, f := h.openFile(&req)
+		reply, f := h.answer(&req, lent)
+		if lent != nil {
+			lent.Close()
+		}
 		err = wire.SendPacket(conn, reply, f)
 		if f != nil {
 			f.Close() // the other end has its own by now
@@ -125,11 +125,17 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 	}
 }
 
-// openFile answers one request for a descriptor.
-func (h *shortCircuit) openFile(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+// answer answers one request. lent is the descriptor that came with it, if any.
+func (h *shortCircuit) answer(req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	if req.GetClusterId() == "" || !w.cache.InCluster(req.GetClusterId()) {
 		return &clusterpb.HandoutReply{Refused: "the worker belongs to another cluster", Foreign: true}, nil
+	}
+	if req.GetStore() != nil {
+		if err := w.storeBlock(req.GetStore(), lent); err != nil {
+			return &clusterpb.HandoutReply{Refused: err.Error()}, nil
+		}
+		return &clusterpb.HandoutReply{Stored: true}, nil
 	}
 	if req.GetLength() > 0 {
 		return h.openRange(req)

@@ -67,20 +67,20 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 	}
 	switch c.GetType() {
 	case pb.RequestType_GOOSEFS_BLOCK:
-		return s.receiveBlock(ctx, stream, c)
+		return s.writeBlock(ctx, c.GetId(), c.GetSpaceToReserve(), func(ctx context.Context, to sink) error { return s.copyStream(ctx, stream, to) })
 	case pb.RequestType_UFS_FILE:
 		return s.receiveFile(ctx, stream, c.GetCreateUfsFileOptions())
 	}
 	return &fs.PathError{Op: "write", Path: c.GetType().String(), Err: syscall.ENOTSUP}
 }
 
-// receiveBlock receives the bytes of a block. If another stream is writing the same block, this one replaces it.
-func (s *blockService) receiveBlock(ctx context.Context, stream writeStream, c *pb.WriteRequestCommand) error {
-	block, file := c.GetId(), wire.FileID(c.GetId())
+// writeBlock has fill write and commit a block of about this length. If another stream is writing the same block, this one replaces it.
+func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(context.Context, sink) error) error {
+	file := wire.FileID(block)
 	if block <= 0 || block == file {
 		return &fs.PathError{Op: "write", Path: fmt.Sprint("block ", block), Err: syscall.EINVAL}
 	}
-	src, err := s.sources.of(ctx, file)
+	src, err := w.sources.of(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -90,19 +90,18 @@ func (s *blockService) receiveBlock(ctx context.Context, stream writeStream, c *
 	if ctx.Err() != nil {
 		return ctx.Err() // who comes after this one must not be taken over by it
 	}
-	turn, leave := s.openWrites.start(ctx, block, file)
+	turn, leave := w.openWrites.start(ctx, block, file)
 	defer leave()
-	if s.cache.CachedBytes(block) > 0 {
+	if w.cache.CachedBytes(block) > 0 {
 		return blockFailed(src, block, syscall.EEXIST)
 	}
-	about := min(max(c.GetSpaceToReserve(), 0), src.GetBlockSize())
-	w, err := s.cache.Create(block, about, !src.GetThrough())
+	to, err := w.cache.Create(block, min(max(about, 0), src.GetBlockSize()), !src.GetThrough())
 	if err != nil {
 		return blockFailed(src, block, err)
 	}
-	b := &blockSink{Writer: w, worker: s.Worker, src: src, block: block, turn: turn}
+	b := &blockSink{Writer: to, worker: w, src: src, block: block, turn: turn}
 	defer b.abort()
-	err = s.copyStream(turn, stream, b)
+	err = fill(turn, b)
 	if errors.Is(err, errSuperseded) {
 		err = blockFailed(src, block, err)
 	}

@@ -72,7 +72,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -2075,13 +2075,15 @@ func (x *DestinationRequest) GetUfsPath() string {
 }
 
 type PersistedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FileId        int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
-	Length        int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // of what was written
-	Staged        string                 `protobuf:"bytes,3,opt,name=staged,proto3" json:"staged,omitempty"`  // its name below the mount's under file system, until the master gives it its own
-	MountId       int64                  `protobuf:"varint,4,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
-	Failure       string                 `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"` // why it was not written; empty: it was
-	Errno         int32                  `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`    // of the failure
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	FileId int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
+	Length int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // of what was written
+	// Its name below the mount's under file system, until the master gives it its own. Empty: the master is to write the content that it
+	// has; it answers EINVAL if it will not.
+	Staged        string `protobuf:"bytes,3,opt,name=staged,proto3" json:"staged,omitempty"`
+	MountId       int64  `protobuf:"varint,4,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
+	Failure       string `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"` // why it was not written; empty: it was
+	Errno         int32  `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`    // of the failure
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2404,6 +2406,7 @@ type HandoutRequest struct {
 	Lent          uint64                 `protobuf:"varint,7,opt,name=lent,proto3" json:"lent,omitempty"`     // which descriptor of the file the asker has; 0: none
 	Fill          bool                   `protobuf:"varint,8,opt,name=fill,proto3" json:"fill,omitempty"`     // no descriptor now: what is missing of the file should come in, in the background
 	Near          bool                   `protobuf:"varint,9,opt,name=near,proto3" json:"near,omitempty"`     // the asker is on the worker's host: what is missing and another worker's comes from there
+	Store         *StoreBlock            `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`   // instead of all but cluster_id: a descriptor comes with this
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2501,6 +2504,82 @@ func (x *HandoutRequest) GetNear() bool {
 	return false
 }
 
+func (x *HandoutRequest) GetStore() *StoreBlock {
+	if x != nil {
+		return x.Store
+	}
+	return nil
+}
+
+// StoreBlock writes a block of a new file, as WriteBlock does, from a range of the asker's file.
+type StoreBlock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BlockId       int64                  `protobuf:"varint,1,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"`
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length        int64                  `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
+	WorkerId      int64                  `protobuf:"varint,4,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // that is meant
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreBlock) Reset() {
+	*x = StoreBlock{}
+	mi := &file_cluster_cluster_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreBlock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreBlock) ProtoMessage() {}
+
+func (x *StoreBlock) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
+func (*StoreBlock) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *StoreBlock) GetBlockId() int64 {
+	if x != nil {
+		return x.BlockId
+	}
+	return 0
+}
+
+func (x *StoreBlock) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *StoreBlock) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *StoreBlock) GetWorkerId() int64 {
+	if x != nil {
+		return x.WorkerId
+	}
+	return 0
+}
+
 type HandoutReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Refused       string                 `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`                    // why there is no descriptor, for a person; empty: it is here
@@ -2512,13 +2591,14 @@ type HandoutReply struct {
 	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`                   // refused, for not all of the file is cached
 	WorkerId      int64                  `protobuf:"varint,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // who answers: sockets of workers on other hosts may have the same path
 	Held          bool                   `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"`                         // with refused: the worker has the range, and sends it by a stream
+	Stored        bool                   `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`                    // the block of StoreBlock is written
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2610,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2623,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -2609,6 +2689,13 @@ func (x *HandoutReply) GetHeld() bool {
 	return false
 }
 
+func (x *HandoutReply) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
 type LoadTreeRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Path           string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -2619,7 +2706,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2718,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2731,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -2670,7 +2757,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2769,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2782,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -2713,7 +2800,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2725,7 +2812,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2738,7 +2825,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type SourcesReport struct {
@@ -2752,7 +2839,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2851,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2864,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -2816,7 +2903,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2915,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2928,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -2895,7 +2982,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +2994,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3007,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -2942,7 +3029,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3041,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3054,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -3006,7 +3093,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3105,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3118,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type ClusterStatus struct {
@@ -3058,7 +3145,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3157,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3170,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -3212,7 +3299,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3311,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3324,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Master) GetAddress() string {
@@ -3290,7 +3377,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3389,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3402,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 type WorkerList struct {
@@ -3327,7 +3414,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3339,7 +3426,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3352,7 +3439,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -3382,7 +3469,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3481,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3494,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -3502,7 +3589,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3601,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3614,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 type Invalidation struct {
@@ -3541,7 +3628,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3640,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3653,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -3594,7 +3681,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3693,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3706,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -3710,7 +3797,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3809,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3822,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -3821,7 +3908,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3920,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3933,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -3893,7 +3980,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3905,7 +3992,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3918,7 +4005,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -3936,7 +4023,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4035,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4048,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 type JobList struct {
@@ -3973,7 +4060,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4072,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4085,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -4017,7 +4104,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4029,7 +4116,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4042,7 +4129,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -4080,7 +4167,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4179,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4192,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Job) GetId() int64 {
@@ -4258,7 +4345,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4270,7 +4357,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4283,7 +4370,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -4312,7 +4399,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4411,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4424,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -4378,7 +4465,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4477,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4490,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -4428,7 +4515,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4440,7 +4527,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4453,7 +4540,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type QuorumChange struct {
@@ -4466,7 +4553,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4565,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4578,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -4517,7 +4604,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4616,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4629,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -4560,7 +4647,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4659,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4672,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 type CheckpointDone struct {
@@ -4598,7 +4685,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4697,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4710,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -4649,7 +4736,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +4748,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +4761,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -4695,7 +4782,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4707,7 +4794,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4720,7 +4807,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -4753,7 +4840,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4852,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4865,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -4798,7 +4885,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4897,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +4910,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -4852,7 +4939,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4864,7 +4951,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4877,7 +4964,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LostFile) GetPath() string {
@@ -5117,7 +5204,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12&\n" +
 	"\x0flast_contact_ms\x18\x06 \x01(\x03R\rlastContactMs\x12\x12\n" +
 	"\x04near\x18\a \x01(\bR\x04near\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\xe2\x01\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\x98\x02\n" +
 	"\x0eHandoutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -5128,7 +5215,15 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05ahead\x18\x06 \x01(\x03R\x05ahead\x12\x12\n" +
 	"\x04lent\x18\a \x01(\x04R\x04lent\x12\x12\n" +
 	"\x04fill\x18\b \x01(\bR\x04fill\x12\x12\n" +
-	"\x04near\x18\t \x01(\bR\x04near\"\xe1\x01\n" +
+	"\x04near\x18\t \x01(\bR\x04near\x124\n" +
+	"\x05store\x18\n" +
+	" \x01(\v2\x1e.goosefs.cluster.v1.StoreBlockR\x05store\"t\n" +
+	"\n" +
+	"StoreBlock\x12\x19\n" +
+	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
+	"\tworker_id\x18\x04 \x01(\x03R\bworkerId\"\xf9\x01\n" +
 	"\fHandoutReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x14\n" +
 	"\x05later\x18\x02 \x01(\bR\x05later\x12\x12\n" +
@@ -5138,7 +5233,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04lent\x18\x06 \x01(\x04R\x04lent\x12\x18\n" +
 	"\apartial\x18\a \x01(\bR\apartial\x12\x1b\n" +
 	"\tworker_id\x18\b \x01(\x03R\bworkerId\x12\x12\n" +
-	"\x04held\x18\t \x01(\bR\x04held\"i\n" +
+	"\x04held\x18\t \x01(\bR\x04held\x12\x16\n" +
+	"\x06stored\x18\n" +
+	" \x01(\bR\x06stored\"i\n" +
 	"\x0fLoadTreeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12-\n" +
 	"\x10sync_interval_ms\x18\x02 \x01(\x03H\x00R\x0esyncIntervalMs\x88\x01\x01B\x13\n" +
@@ -5372,7 +5469,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_cluster_cluster_proto_goTypes = []any{
 	(QuorumChange_Action)(0),     // 0: goosefs.cluster.v1.QuorumChange.Action
 	(*Route)(nil),                // 1: goosefs.cluster.v1.Route
@@ -5405,44 +5502,45 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*BlockWhereabouts)(nil),     // 28: goosefs.cluster.v1.BlockWhereabouts
 	(*BlockHolder)(nil),          // 29: goosefs.cluster.v1.BlockHolder
 	(*HandoutRequest)(nil),       // 30: goosefs.cluster.v1.HandoutRequest
-	(*HandoutReply)(nil),         // 31: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),      // 32: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),           // 33: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),       // 34: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),        // 35: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),        // 36: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),   // 37: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),     // 38: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),        // 39: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),        // 40: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),               // 41: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),   // 42: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),           // 43: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),         // 44: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil), // 45: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),         // 46: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),     // 47: goosefs.cluster.v1.StartLoadRequest
-	(*StartCopyRequest)(nil),     // 48: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),  // 49: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),        // 50: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),      // 51: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),              // 52: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),     // 53: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                  // 54: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),           // 55: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),              // 56: goosefs.cluster.v1.JobTask
-	(*DecommissionRequest)(nil),  // 57: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),    // 58: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),         // 59: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),        // 60: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),    // 61: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),       // 62: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),        // 63: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),           // 64: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),     // 65: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),         // 66: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),             // 67: goosefs.cluster.v1.LostFile
-	nil,                          // 68: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*StoreBlock)(nil),           // 31: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),         // 32: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),      // 33: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),           // 34: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),       // 35: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),        // 36: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),        // 37: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),   // 38: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),     // 39: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),        // 40: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),        // 41: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),               // 42: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),   // 43: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),           // 44: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),         // 45: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil), // 46: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),         // 47: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),     // 48: goosefs.cluster.v1.StartLoadRequest
+	(*StartCopyRequest)(nil),     // 49: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),  // 50: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),        // 51: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),      // 52: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),              // 53: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),     // 54: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                  // 55: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),           // 56: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),              // 57: goosefs.cluster.v1.JobTask
+	(*DecommissionRequest)(nil),  // 58: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),    // 59: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),         // 60: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),        // 61: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),    // 62: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),       // 63: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),        // 64: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),           // 65: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),     // 66: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),         // 67: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),             // 68: goosefs.cluster.v1.LostFile
+	nil,                          // 69: goosefs.cluster.v1.FileSource.OptionsEntry
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	3,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -5461,79 +5559,80 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	22, // 13: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
 	17, // 14: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
 	19, // 15: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	68, // 16: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	69, // 16: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
 	23, // 17: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
 	29, // 18: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	13, // 19: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	36, // 20: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	41, // 21: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	44, // 22: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	10, // 23: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	12, // 24: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	9,  // 25: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	54, // 26: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	55, // 27: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	56, // 28: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	0,  // 29: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	67, // 30: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	29, // 31: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	5,  // 32: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	7,  // 33: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	2,  // 34: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	8,  // 35: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	21, // 36: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	24, // 37: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	25, // 38: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	18, // 39: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	27, // 40: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	39, // 41: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	42, // 42: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	45, // 43: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	34, // 44: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	37, // 45: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	32, // 46: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	47, // 47: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	48, // 48: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	49, // 49: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	50, // 50: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	51, // 51: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	53, // 52: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	59, // 53: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	61, // 54: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	63, // 55: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	65, // 56: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	57, // 57: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	6,  // 58: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 59: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	2,  // 60: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	14, // 61: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	22, // 62: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	22, // 63: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	26, // 64: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	20, // 65: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	28, // 66: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	40, // 67: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	43, // 68: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	46, // 69: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	35, // 70: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	38, // 71: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	33, // 72: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	54, // 73: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	54, // 74: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	54, // 75: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	54, // 76: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	52, // 77: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	54, // 78: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	60, // 79: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	62, // 80: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	64, // 81: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	66, // 82: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	58, // 83: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	58, // [58:84] is the sub-list for method output_type
-	32, // [32:58] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	31, // 19: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	13, // 20: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	37, // 21: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	42, // 22: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	45, // 23: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	10, // 24: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	12, // 25: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	9,  // 26: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	55, // 27: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	56, // 28: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	57, // 29: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	0,  // 30: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	68, // 31: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	29, // 32: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	5,  // 33: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	7,  // 34: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	2,  // 35: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	8,  // 36: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	21, // 37: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	24, // 38: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	25, // 39: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	18, // 40: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	27, // 41: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	40, // 42: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	43, // 43: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	46, // 44: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	35, // 45: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	38, // 46: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	33, // 47: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	48, // 48: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	49, // 49: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	50, // 50: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	51, // 51: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	52, // 52: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	54, // 53: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	60, // 54: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	62, // 55: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	64, // 56: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	66, // 57: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	58, // 58: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	6,  // 59: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 60: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	2,  // 61: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	14, // 62: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	22, // 63: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	22, // 64: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	26, // 65: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	20, // 66: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	28, // 67: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	41, // 68: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	44, // 69: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	47, // 70: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	36, // 71: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	39, // 72: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	34, // 73: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	55, // 74: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	55, // 75: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	55, // 76: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	55, // 77: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	53, // 78: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	55, // 79: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	61, // 80: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	63, // 81: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	65, // 82: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	67, // 83: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	59, // 84: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	59, // [59:85] is the sub-list for method output_type
+	33, // [33:59] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -5541,16 +5640,16 @@ func file_cluster_cluster_proto_init() {
 	if File_cluster_cluster_proto != nil {
 		return
 	}
-	file_cluster_cluster_proto_msgTypes[31].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[46].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[32].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[47].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

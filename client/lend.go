@@ -1,0 +1,53 @@
+package client
+
+import (
+	"os"
+	"sync/atomic"
+
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// A writer that has its bytes in a file lends the descriptor to a worker on this host, which copies whole blocks from it. What that worker
+// does not take is missing when the writer is closed, and is streamed then, see restore.go.
+
+// lentAtOnce is how many blocks are under way: the disk writes one while the worker commits the other.
+const lentAtOnce = 2
+
+type lentBlocks struct {
+	copying errgroup.Group
+	begun   bool
+	failed  atomic.Bool
+}
+
+// CanLend says whether the next block can be written by [Writer.Lend].
+func (w *Writer) CanLend() bool {
+	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.leastCopies() > 1 || w.lent.failed.Load() {
+		return false
+	}
+	return len(w.fs.workers.here(w.ctx)) > 0
+}
+
+// Lend writes the next n bytes, which are a whole block or the end of the file. file has them at their offsets, until the writer has ended.
+func (w *Writer) Lend(file *os.File, n int64) {
+	if !w.lent.begun {
+		w.lent.begun = true
+		w.lent.copying.SetLimit(lentAtOnce)
+	}
+	block := writtenBlock{id: wire.BlockID(w.info.ID, w.length/w.info.BlockSize)}
+	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found {
+		block.at = []Location{at}
+		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: w.length, Length: n, WorkerId: at.WorkerID}}
+		w.lent.copying.Go(func() error {
+			if reply, _, err := w.fs.sockets.send(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, file); !reply.GetStored() {
+				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
+				w.lent.failed.Store(true)
+			}
+			return nil
+		})
+	}
+	w.blocks = append(w.blocks, block)
+	w.length += n
+}

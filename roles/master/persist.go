@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"syscall"
 
@@ -68,7 +69,7 @@ func (s *workersService) Persisted(ctx context.Context, req *clusterpb.Persisted
 		s.persister.failed(req.GetFileId(), req.GetFailure(), syscall.Errno(req.GetErrno()))
 		return &clusterpb.PersistedReply{}, nil
 	}
-	if ufs.Base(req.GetStaged()) != ufs.Staged("", req.GetFileId()) {
+	if ufs.Base(req.GetStaged()) != ufs.Staged("", req.GetFileId()) && (req.GetStaged() != "" || !s.putsContent(req.GetFileId())) {
 		return nil, pathErr("persist", req.GetStaged(), syscall.EINVAL)
 	}
 	s.persister.ended(req.GetFileId(), s.persister.finish(ctx, req.GetFileId(), req.GetStaged(), req.GetMountId()))
@@ -76,7 +77,7 @@ func (s *workersService) Persisted(ctx context.Context, req *clusterpb.Persisted
 }
 
 // finish gives a file that waits under a staged name in a mount its own name, and notes that it is persisted. staged is
-// empty for an empty file. A file that was moved meanwhile goes where it is now.
+// empty if the masters have all bytes. A file that was moved meanwhile goes where it is now.
 func (p *persister) finish(ctx context.Context, file int64, staged string, mount int64) error {
 	for {
 		_, at, err := p.store.Get(file)
@@ -113,20 +114,22 @@ func (p *persister) finishAt(ctx context.Context, file int64, at, staged string,
 	case r.Mount.ReadOnly:
 		return false, pathErr("persist", at, syscall.EROFS)
 	}
-	if staged == "" {
-		staged = ufs.Staged(r.Rel, file)
+	var info ufs.Info
+	content := p.store.Content(file)
+	if staged == "" && content != nil {
+		info, err = p.putContent(ctx, r, content)
+	} else {
+		info, err = p.commitStaged(ctx, r, cmp.Or(staged, ufs.Staged(r.Rel, file)), r.Inode.Length)
 	}
-	info, err := p.commitStaged(ctx, r, staged, r.Inode.Length)
 	if err != nil {
 		return false, commitError(r, err)
 	}
-	keptByWorkers := p.store.Content(file) == nil
 	state, version := metastore.Persisted, string(info.Version)
 	set := metastore.SetAttribute{Header: p.head(nil), Path: at, IfID: file, Persistence: &state, Version: &version}
-	if _, err := p.proposeDone(ctx, set, at); err != nil {
+	if _, err := p.proposeDone(ctx, set); err != nil { // nothing changes that mounts remember
 		return false, err
 	}
-	if keptByWorkers {
+	if content == nil { // workers kept it
 		p.registry.MarkPersisted([]int64{file})
 	}
 	return false, nil

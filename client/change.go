@@ -30,6 +30,8 @@ func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 		Recursive: &o.Recursive, AllowExists: &o.AllowExists, Mode: modeOf(o.Mode),
 		WriteType: &write, CommonOptions: newOperation(),
 	}}
+	ctx, done := f.adding(ctx, path)
+	defer done()
 	return change(ctx, f, "mkdir", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.CreateDirectory(ctx, req)
 		return err
@@ -90,6 +92,8 @@ func (f *FS) rename(ctx context.Context, src, dst string, replace bool) error {
 	if replace {
 		req.Options.Replace = &replace
 	}
+	ctx, done := f.adding(ctx, dst)
+	defer done()
 	return change(ctx, f, "rename", src, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.Rename(ctx, req)
 		return err

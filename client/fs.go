@@ -16,11 +16,13 @@ import (
 // FS is a client of one cluster. It is safe for concurrent use.
 type FS struct {
 	cfg      Config
+	id       string // by which the masters tell this client from others
 	masters  *masters
 	workers  *workers
 	stats    *statBatcher
 	sockets  *sockets
 	reserved reserved
+	leases   nameLeases
 	ahead    sharedAhead
 
 	cluster struct {
@@ -29,6 +31,7 @@ type FS struct {
 	}
 
 	listings   atomic.Int64 // under way
+	watches    atomic.Int64 // the same
 	localReads atomic.Int64 // bytes that are not reported yet
 
 	ctx    context.Context // of what is done in the background
@@ -47,7 +50,7 @@ func New(cfg Config) (*FS, error) {
 		return nil, fmt.Errorf("no master address is configured: set goosefs.master.rpc.addresses, such as m1:9200,m2:9200,m3:9200")
 	}
 	cfg = cfg.WithDefaults()
-	f := &FS{cfg: cfg, masters: newMasters(cfg)}
+	f := &FS{cfg: cfg, id: rand.Text(), masters: newMasters(cfg)}
 	f.workers = newWorkers(cfg, f)
 	f.stats, f.sockets = &statBatcher{fs: f}, newSockets()
 	f.ahead.most = (cfg.ReadAheadTotal + pageSize - 1) / pageSize

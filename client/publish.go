@@ -90,7 +90,11 @@ type Publication struct {
 	Modified time.Time // now by default
 	Default  WriteType // where the bytes go if the namespace says nothing; MustCache by default
 
+	Directory    int64  // id of the directory of a new file, which gets it wherever it is by now; 0: not known
+	Owner, Group string // of a new file, if this client is a superuser; its own by default
+
 	Unfinished bool // another version follows soon: the under file system can wait for it
+	Quiet      bool // the caller of [FS.Watch] need not hear of it, if there is only one
 }
 
 // Publish gives a written file its path, in one step: whoever opens the path gets what was there or the new file, whole. If its
@@ -104,6 +108,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	req := &clusterpb.PublishRequest{
 		Path: p.Path, Operation: operation[:], Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
 		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(p.Default), Unfinished: p.Unfinished, Content: p.Content,
+		Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1,
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs = p.Modified.UnixMilli()
@@ -112,11 +117,21 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	if len(p.Content) > 0 {
 		call = clusterpb.WritesClient.PublishContent
 	}
+	leased := func(*clusterpb.NameLease) {}
+	if p.Over == OverNothing {
+		leased = f.leases.ask(req)
+	}
+	ctx, done := f.adding(ctx, p.Path)
+	defer done()
 	info, err := callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
 		reply, err := call(clusterpb.NewWritesClient(conn), ctx, req)
 		if err != nil {
 			return Info{}, err
 		}
+		if at := reply.GetInfo().GetPath(); at != p.Path {
+			f.leases.added(at)
+		}
+		leased(reply.GetLease())
 		return infoOf(reply.GetInfo()), nil
 	})
 	if len(p.Content) > 0 && errors.Is(err, errors.ErrUnsupported) {

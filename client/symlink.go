@@ -25,6 +25,8 @@ func (f *FS) Symlink(ctx context.Context, target, path string, o SymlinkOptions)
 	if o.Mode != 0 {
 		req.Options.Mode = modeOf(o.Mode)
 	}
+	ctx, done := f.adding(ctx, path)
+	defer done()
 	return change(ctx, f, "symlink", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.CreateSymlink(ctx, req)
 		return err

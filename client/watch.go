@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -15,6 +16,8 @@ const watchPause = 200 * time.Millisecond
 // called with lost set, and everything known must be forgotten. After each lost follows either another, or the first
 // call with no paths, which says that the stream is up again.
 func (f *FS) Watch(ctx context.Context, changed func(paths []string, lost bool)) error {
+	f.watches.Add(1)
+	defer f.watches.Add(-1)
 	up := true // so that the first failure is told
 	for ctx.Err() == nil {
 		leader, err := f.Leader(ctx)
@@ -44,7 +47,7 @@ func (f *FS) watchLeader(ctx context.Context, leader string, changed func([]stri
 	if err != nil {
 		return err
 	}
-	stream, err := clusterpb.NewClusterClient(conn).Invalidations(ctx, &clusterpb.InvalidationsRequest{})
+	stream, err := clusterpb.NewClusterClient(conn).Invalidations(wire.AsClient(ctx, f.id), &clusterpb.InvalidationsRequest{})
 	if err != nil {
 		return err
 	}

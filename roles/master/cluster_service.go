@@ -64,7 +64,7 @@ func (s *clusterService) ListWorkers(ctx context.Context, _ *clusterpb.ListWorke
 
 // Invalidations streams the paths that change, from now on. The first message has none: it says that the stream is up.
 func (s *clusterService) Invalidations(_ *clusterpb.InvalidationsRequest, stream grpc.ServerStreamingServer[clusterpb.Invalidation]) error {
-	l := s.invalidations.subscribe()
+	l := s.invalidations.subscribe(wire.ClientOf(stream.Context()))
 	defer s.invalidations.unsubscribe(l)
 	if err := s.linearize(stream.Context()); err != nil {
 		return err

@@ -12,7 +12,8 @@ type invalidations struct {
 
 // subscriber is one mount's stream. A listener that is too slow is dropped: its stream ends, and the mount forgets all.
 type subscriber struct {
-	paths chan []string // closed when dropped
+	paths  chan []string // closed when dropped
+	client string        // empty: it does not say
 }
 
 const subscriberQueue = 1024
@@ -23,8 +24,8 @@ func newInvalidations() *invalidations {
 	return h
 }
 
-func (h *invalidations) subscribe() *subscriber {
-	l := &subscriber{paths: make(chan []string, subscriberQueue)}
+func (h *invalidations) subscribe(client string) *subscriber {
+	l := &subscriber{paths: make(chan []string, subscriberQueue), client: client}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.subscribers[l] = true
@@ -44,13 +45,19 @@ func (h *invalidations) dropLocked(l *subscriber) {
 	}
 }
 
-func (h *invalidations) publish(paths []string) {
+func (h *invalidations) publish(paths []string) { h.publishExcept("", paths) }
+
+// publishExcept leaves out a client that knows of the change.
+func (h *invalidations) publishExcept(client string, paths []string) {
 	if len(paths) == 0 {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for l := range h.mu.subscribers {
+		if client != "" && l.client == client {
+			continue
+		}
 		select {
 		case l.paths <- paths:
 		default:

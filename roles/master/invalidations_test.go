@@ -9,7 +9,7 @@ import (
 func TestInvalidationStreams(t *testing.T) {
 	h := newInvalidations()
 	h.publish([]string{"/before"})
-	a, b, slow := h.subscribe(), h.subscribe(), h.subscribe()
+	a, b, slow := h.subscribe(""), h.subscribe(""), h.subscribe("")
 	h.publish([]string{"/x", "/"})
 	h.publish(nil)
 	h.unsubscribe(b)

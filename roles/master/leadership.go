@@ -27,6 +27,7 @@ type term struct {
 	reap  chan struct{} // a token: there is something to reap
 	ready bool          // the root is mounted; guarded by the lock of leadership
 	locks *fileLocks
+	names *nameLeases
 }
 
 // leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -102,7 +103,7 @@ func (m *Master) watchLeadership() {
 }
 
 func (m *Master) beginTerm(number uint64) *term {
-	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now())}
+	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now()), names: newNameLeases(time.Now())}
 	t.ctx, t.end = context.WithCancel(m.ctx)
 	m.leadership.mu.Lock()
 	defer m.leadership.mu.Unlock()

@@ -286,8 +286,10 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 			return nil, err
 		}
 	}
+	t := m.currentTerm()
 	v, err := m.raft.ProposeReserved(ctx, c.Encode())
 	if err != nil {
+		m.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
 		return nil, m.notLeading(err)
 	}
 	if err, failed := v.(error); failed {
@@ -303,6 +305,7 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 			t.wakeReaper()
 		}
 	}
+	m.awaitNameLeases(ctx, t, namesAddedBy(c, paths))
 	return result, nil
 }
 

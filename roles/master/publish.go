@@ -9,6 +9,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/ufs"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -28,45 +29,75 @@ const unfinishedFor = time.Minute
 // Publish gives a path a file that was written under a reserved id, in one step. If the file is to be in the under file system
 // when it is closed, it returns when it is.
 func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishRequest) (*clusterpb.PublishedFile, error) {
-	if _, err := s.leads(); err != nil {
+	t, err := s.leads()
+	if err != nil {
 		return nil, err
 	}
-	if err := nameable("publish", req.GetPath()); err != nil {
-		return nil, err
-	}
-	p, blockSize := clean(req.GetPath()), roundBlockSize(0, s.options.BlockSize)
-	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE {
-		if _, at, err := s.store.Get(req.GetReplaces()); err == nil && at != p {
-			p = at // it was moved
-			if err := s.mayPublish(ctx, p); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if err := s.registry.CheckLength(p, req.GetId(), blockSize, req.GetLength()); err != nil {
+	p, err := s.placeOf(ctx, req)
+	if err != nil {
 		return nil, err
 	}
 	kind := s.writeTypeIn(path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
-	publish := metastore.PublishFile{
-		Header: s.headOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(), BlockSize: blockSize,
-		Mode: req.GetMode(), ModTime: req.GetModifiedMs(), Persist: persists(kind) && s.store.MountAt(p).ID != 0,
-		Content: req.GetContent(),
+	n, err := s.newVersion(ctx, req, p, kind)
+	if err != nil {
+		return nil, err
 	}
-	copy(publish.OpID[:], req.GetOperation())
-	if !s.retryCache.applied(publish.OpID, s.now()) { // or the file is counted already
-		if err := s.checkContent(publish); err != nil {
-			return nil, err
-		}
-		if err := s.checkQuota(ctx, p, req.GetLength()-s.replacedLength(req.GetReplaces())); err != nil {
-			return nil, err
+	if n.Persistence == metastore.ToBePersisted {
+		wait := persistWait(req, kind)
+		s.persister.delay(n.ID, wait)
+		if wait == 0 && writesThrough(kind) {
+			err = s.persister.await(ctx, n.ID)
+		} else if wait == 0 {
+			s.persister.wake()
 		}
 	}
-	wait := persistWait(req, kind)
-	if publish.Persist && wait > 0 && publish.ID != 0 {
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.store.Resolve(p)
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.PublishedFile{Info: s.fileInfo(n, p, r.Mount, r.UFSPath), Lease: s.leaseNames(ctx, t, p, req)}, nil
+}
+
+// placeOf is the path that a file is published at: the version before, or the directory of a new file, may have been moved.
+func (s *writesService) placeOf(ctx context.Context, req *clusterpb.PublishRequest) (string, error) {
+	if err := nameable("publish", req.GetPath()); err != nil {
+		return "", err
+	}
+	named := clean(req.GetPath())
+	p := named
+	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE {
+		if _, at, err := s.store.Get(req.GetReplaces()); err == nil {
+			p = at
+		}
+	} else if req.GetDirectory() != 0 {
+		if _, at, err := s.store.Get(req.GetDirectory()); err == nil {
+			p = child(at, path.Base(p))
+		}
+	}
+	if p == named || s.checker == nil {
+		return p, nil
+	}
+	return p, s.checker.Allow(ctx, &clusterpb.PublishRequest{Path: p, Over: req.GetOver()})
+}
+
+// newVersion puts the file into the namespace, and tells mounts.
+func (s *writesService) newVersion(ctx context.Context, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (*metastore.Inode, error) {
+	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE && req.GetId() == req.GetReplaces() {
+		if n, _, err := s.store.Get(req.GetId()); err == nil {
+			return &n, nil
+		}
+	}
+	publish, err := s.commandOf(ctx, req, p, kind)
+	if err != nil {
+		return nil, err
+	}
+	if wait := persistWait(req, kind); publish.Persist && wait > 0 && publish.ID != 0 {
 		s.persister.delay(publish.ID, wait) // before it is in the queue
 	}
 	var result *metastore.Result
-	var err error
 	for try := range publishTries {
 		publish.OpID[0] ^= byte(try) // each is an operation of its own, and the same one when the call is repeated
 		if result, err = s.publish(ctx, publish, req.GetOver()); err == nil || req.GetOver() != clusterpb.PublishRequest_ANY_FILE {
@@ -79,22 +110,32 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case !publish.Persist:
-	case wait > 0:
-		s.persister.delay(result.Inode.ID, wait)
-	case writesThrough(kind):
-		if err := s.persister.await(ctx, result.Inode.ID); err != nil {
-			return nil, err
-		}
-	default:
-		s.persister.wake()
+	knows := ""
+	if req.GetQuiet() && p == req.GetPath() {
+		knows = wire.ClientOf(ctx)
 	}
-	r, err := s.store.Resolve(result.Path)
-	if err != nil {
-		return nil, err
+	s.invalidations.publishExcept(knows, []string{p, path.Dir(p)})
+	return &result.Inode, nil
+}
+
+// commandOf is the command for a request that is not refused.
+func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (metastore.PublishFile, error) {
+	c := metastore.PublishFile{
+		Header: s.headOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(),
+		BlockSize: roundBlockSize(0, s.options.BlockSize), Mode: req.GetMode(), ModTime: req.GetModifiedMs(),
+		Persist: persists(kind) && s.store.MountAt(p).ID != 0, Content: req.GetContent(),
 	}
-	return &clusterpb.PublishedFile{Info: s.fileInfo(&result.Inode, result.Path, r.Mount, r.UFSPath)}, nil
+	copy(c.OpID[:], req.GetOperation())
+	if req.GetOwner()+req.GetGroup() != "" && (s.checker == nil || s.checker.IsSuperuser(ctx)) {
+		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
+	}
+	if err := s.registry.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil || s.retryCache.applied(c.OpID, s.now()) { // and counted
+		return c, err
+	}
+	if err := s.checkContent(c); err != nil {
+		return c, err
+	}
+	return c, s.checkQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
 }
 
 // persistWait is how long a file that is published waits before it is persisted.
@@ -102,7 +143,7 @@ func persistWait(req *clusterpb.PublishRequest, kind pb.WritePType) time.Duratio
 	switch {
 	case req.GetUnfinished():
 		return unfinishedFor
-	case len(req.GetContent()) > 0 && !writesThrough(kind):
+	case int64(len(req.GetContent())) == req.GetLength() && !writesThrough(kind):
 		return contentWait
 	}
 	return 0
@@ -137,19 +178,11 @@ func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, ov
 		return nil, err
 	}
 	failed := mayBeStaged(was) && s.persister.status(was.Inode.ID).GetFailed() > 0
-	result, err := s.proposeNew(ctx, c, c.Path, c.Path)
+	result, err := s.proposeNew(ctx, c, c.Path)
 	if err == nil && failed && was.Inode.ID == c.Replaces {
 		s.dropStaged(ctx, was.Mount, ufs.Staged(was.Rel, was.Inode.ID))
 	}
 	return result, err
-}
-
-// mayPublish checks the permissions of a call that names another path than it is about.
-func (s *writesService) mayPublish(ctx context.Context, p string) error {
-	if s.checker == nil {
-		return nil
-	}
-	return s.checker.Allow(ctx, &clusterpb.PublishRequest{Path: p, Over: clusterpb.PublishRequest_THIS_FILE})
 }
 
 // writeTypeIn is where the bytes of a new file in a directory go, by the policy of its namespace, or otherwise.

@@ -166,12 +166,18 @@ type PublishRequest struct {
 	Id            int64                  `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`              // reserved; 0: the file is empty
 	Length        int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
 	Over          PublishRequest_Over    `protobuf:"varint,5,opt,name=over,proto3,enum=goosefs.cluster.v1.PublishRequest_Over" json:"over,omitempty"`
-	Replaces      int64                  `protobuf:"varint,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                       // id of THIS_FILE
+	Replaces      int64                  `protobuf:"varint,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                       // id of THIS_FILE; the same as id: that file stays as it is, and is not unfinished any more
 	Mode          uint32                 `protobuf:"varint,7,opt,name=mode,proto3" json:"mode,omitempty"`                               // of a new file; the masters' default for 0
 	ModifiedMs    int64                  `protobuf:"varint,8,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"` // 0: now
 	WriteType     int32                  `protobuf:"varint,9,opt,name=write_type,json=writeType,proto3" json:"write_type,omitempty"`    // WritePType where the directory says nothing
 	Unfinished    bool                   `protobuf:"varint,10,opt,name=unfinished,proto3" json:"unfinished,omitempty"`                  // another version follows soon: the under file system can wait for it
 	Content       []byte                 `protobuf:"bytes,11,opt,name=content,proto3" json:"content,omitempty"`                         // all bytes of the file, if they were not written to workers
+	Directory     int64                  `protobuf:"varint,12,opt,name=directory,proto3" json:"directory,omitempty"`                    // id of the directory of a new file, which may have been moved; 0: not known
+	Owner         string                 `protobuf:"bytes,13,opt,name=owner,proto3" json:"owner,omitempty"`                             // of a new file, with the group, if the caller is a superuser; empty: the caller
+	Group         string                 `protobuf:"bytes,14,opt,name=group,proto3" json:"group,omitempty"`
+	Quiet         bool                   `protobuf:"varint,15,opt,name=quiet,proto3" json:"quiet,omitempty"`                                        // no Invalidation to the calling client
+	Lease         uint64                 `protobuf:"varint,16,opt,name=lease,proto3" json:"lease,omitempty"`                                        // number of the NameLease that the caller has of the directory; 0: none
+	LeaseNamesMax int64                  `protobuf:"varint,17,opt,name=lease_names_max,json=leaseNamesMax,proto3" json:"lease_names_max,omitempty"` // a new lease is wanted if the directory has no more entries than this
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,9 +289,52 @@ func (x *PublishRequest) GetContent() []byte {
 	return nil
 }
 
+func (x *PublishRequest) GetDirectory() int64 {
+	if x != nil {
+		return x.Directory
+	}
+	return 0
+}
+
+func (x *PublishRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetQuiet() bool {
+	if x != nil {
+		return x.Quiet
+	}
+	return false
+}
+
+func (x *PublishRequest) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *PublishRequest) GetLeaseNamesMax() int64 {
+	if x != nil {
+		return x.LeaseNamesMax
+	}
+	return 0
+}
+
 type PublishedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Info          *pb.FileInfo           `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
+	Lease         *NameLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -327,6 +376,74 @@ func (x *PublishedFile) GetInfo() *pb.FileInfo {
 	return nil
 }
 
+func (x *PublishedFile) GetLease() *NameLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+// NameLease says which names a directory has. Until it ends, no other client is told that it has added one.
+type NameLease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                           // that of the request: no other client has added a name since that lease began
+	DurationMs    int64                  `protobuf:"varint,2,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"` // from when the request was sent
+	Names         []uint32               `protobuf:"fixed32,3,rep,packed,name=names,proto3" json:"names,omitempty"`                     // with a new number: the CRC-32 (IEEE) of each name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameLease) Reset() {
+	*x = NameLease{}
+	mi := &file_cluster_writes_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameLease) ProtoMessage() {}
+
+func (x *NameLease) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writes_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameLease.ProtoReflect.Descriptor instead.
+func (*NameLease) Descriptor() ([]byte, []int) {
+	return file_cluster_writes_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NameLease) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *NameLease) GetDurationMs() int64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *NameLease) GetNames() []uint32 {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 var File_cluster_writes_proto protoreflect.FileDescriptor
 
 const file_cluster_writes_proto_rawDesc = "" +
@@ -336,7 +453,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\vReservedIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x03R\x03ids\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x02 \x01(\x03R\tblockSize\"\x83\x03\n" +
+	"block_size\x18\x02 \x01(\x03R\tblockSize\"\xa1\x04\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +
@@ -353,13 +470,25 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"unfinished\x18\n" +
 	" \x01(\bR\n" +
 	"unfinished\x12\x18\n" +
-	"\acontent\x18\v \x01(\fR\acontent\"0\n" +
+	"\acontent\x18\v \x01(\fR\acontent\x12\x1c\n" +
+	"\tdirectory\x18\f \x01(\x03R\tdirectory\x12\x14\n" +
+	"\x05owner\x18\r \x01(\tR\x05owner\x12\x14\n" +
+	"\x05group\x18\x0e \x01(\tR\x05group\x12\x14\n" +
+	"\x05quiet\x18\x0f \x01(\bR\x05quiet\x12\x14\n" +
+	"\x05lease\x18\x10 \x01(\x04R\x05lease\x12&\n" +
+	"\x0flease_names_max\x18\x11 \x01(\x03R\rleaseNamesMax\"0\n" +
 	"\x04Over\x12\v\n" +
 	"\aNOTHING\x10\x00\x12\f\n" +
 	"\bANY_FILE\x10\x01\x12\r\n" +
-	"\tTHIS_FILE\x10\x02\"O\n" +
+	"\tTHIS_FILE\x10\x02\"\x84\x01\n" +
 	"\rPublishedFile\x12>\n" +
-	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info2\x83\x02\n" +
+	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x123\n" +
+	"\x05lease\x18\x02 \x01(\v2\x1d.goosefs.cluster.v1.NameLeaseR\x05lease\"Z\n" +
+	"\tNameLease\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1f\n" +
+	"\vduration_ms\x18\x02 \x01(\x03R\n" +
+	"durationMs\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\aR\x05names2\x83\x02\n" +
 	"\x06Writes\x12N\n" +
 	"\aReserve\x12\".goosefs.cluster.v1.ReserveRequest\x1a\x1f.goosefs.cluster.v1.ReservedIDs\x12P\n" +
 	"\aPublish\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12W\n" +
@@ -378,29 +507,31 @@ func file_cluster_writes_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_writes_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_writes_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_cluster_writes_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_cluster_writes_proto_goTypes = []any{
 	(PublishRequest_Over)(0), // 0: goosefs.cluster.v1.PublishRequest.Over
 	(*ReserveRequest)(nil),   // 1: goosefs.cluster.v1.ReserveRequest
 	(*ReservedIDs)(nil),      // 2: goosefs.cluster.v1.ReservedIDs
 	(*PublishRequest)(nil),   // 3: goosefs.cluster.v1.PublishRequest
 	(*PublishedFile)(nil),    // 4: goosefs.cluster.v1.PublishedFile
-	(*pb.FileInfo)(nil),      // 5: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(*NameLease)(nil),        // 5: goosefs.cluster.v1.NameLease
+	(*pb.FileInfo)(nil),      // 6: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_writes_proto_depIdxs = []int32{
 	0, // 0: goosefs.cluster.v1.PublishRequest.over:type_name -> goosefs.cluster.v1.PublishRequest.Over
-	5, // 1: goosefs.cluster.v1.PublishedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	1, // 2: goosefs.cluster.v1.Writes.Reserve:input_type -> goosefs.cluster.v1.ReserveRequest
-	3, // 3: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
-	3, // 4: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
-	2, // 5: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
-	4, // 6: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
-	4, // 7: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 1: goosefs.cluster.v1.PublishedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	5, // 2: goosefs.cluster.v1.PublishedFile.lease:type_name -> goosefs.cluster.v1.NameLease
+	1, // 3: goosefs.cluster.v1.Writes.Reserve:input_type -> goosefs.cluster.v1.ReserveRequest
+	3, // 4: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
+	3, // 5: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
+	2, // 6: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
+	4, // 7: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
+	4, // 8: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_cluster_writes_proto_init() }
@@ -414,7 +545,7 @@ func file_cluster_writes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_writes_proto_rawDesc), len(file_cluster_writes_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

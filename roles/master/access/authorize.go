@@ -66,6 +66,9 @@ func (k *Checker) Allow(ctx context.Context, req any) error {
 	return nil
 }
 
+// IsSuperuser says whether the caller may do everything.
+func (k *Checker) IsSuperuser(ctx context.Context) bool { return k.callerOf(ctx).super }
+
 func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c := k.callerOf(ctx)
 	if c.super {

@@ -1,0 +1,56 @@
+package master
+
+import (
+	"testing"
+	"time"
+
+	"goosefs/metastore"
+)
+
+func TestWhatBreaksANameLease(t *testing.T) {
+	for what, c := range map[string]struct {
+		by      string
+		command command
+		paths   []string
+		breaks  bool
+	}{
+		"a new file":            {"other", metastore.PublishFile{Path: "/a/d/f"}, nil, true},
+		"a file of its own":     {"holder", metastore.PublishFile{Path: "/a/d/f"}, nil, false},
+		"a new version":         {"other", metastore.PublishFile{Path: "/a/d/f", Replaces: 1}, nil, false},
+		"a file further down":   {"other", metastore.PublishFile{Path: "/a/d/e/f"}, nil, false},
+		"directories":           {"", metastore.CreateDirectory{}, []string{"/a/d/e/f", "/a/d/e"}, true},
+		"names from the source": {"", metastore.LoadEntries{Dir: "/a/d"}, nil, true},
+		"a tree in its place":   {"", metastore.Rename{Dst: "/a"}, []string{"/b", "/a"}, true},
+		"a tree beside it":      {"", metastore.Rename{Dst: "/a/dd"}, []string{"/b", "/a/dd"}, false},
+		"a mode":                {"", metastore.SetAttribute{}, []string{"/a/d/f"}, false},
+	} {
+		now := time.Now()
+		l := newNameLeases(now)
+		number := l.grant("/a/d", "holder", 0, true, now)
+		for range 2 { // the second one to come waits as well
+			if waits := l.breakFor(c.by, namesAddedBy(c.command, c.paths), now).Equal(now.Add(nameLeaseFor)); waits != c.breaks {
+				t.Errorf("%s waits for the lease: %t", what, waits)
+			}
+		}
+		if again := l.grant("/a/d", "holder", number, true, now); c.breaks && again != 0 || !c.breaks && again != number {
+			t.Errorf("after %s lease %d is renewed as %d", what, number, again)
+		}
+	}
+}
+
+func TestNameLeaseAfterItsEnd(t *testing.T) {
+	now, added := time.Now(), addedNames{in: []string{"/d"}}
+	l := newNameLeases(now)
+	first := l.grant("/d", "holder", 0, true, now)
+	now = now.Add(time.Second)
+	if end := l.breakFor("other", added, now); end.After(now) {
+		t.Error("a lease that is over is waited for")
+	}
+	if l.grant("/d", "holder", first, false, now) != 0 || l.grant("/d", "holder", first, true, now) == first {
+		t.Error("a lease goes on that lacks a name")
+	}
+	l.breakFor("other", added, now)
+	if l.grant("/d", "other", 0, true, now.Add(time.Second)) != 0 || l.grant("/d", "other", 0, true, now.Add(3*nameLeaseKept)) == 0 {
+		t.Error("a directory with two writers gets a lease at once, or never again")
+	}
+}

@@ -6,11 +6,10 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"goosefs/client"
-
-	"golang.org/x/sys/unix"
 )
 
 // File is a file that is written, or was. Its methods are for any number of goroutines.
@@ -20,15 +19,19 @@ type File struct {
 	resumed bool // see [File.Resumed]
 
 	publishing sync.Mutex // held before mu: one at a time
+	announcing sync.Mutex // held before mu and after publishing, so that nobody waits for a long file to be sent
+
+	unannounced atomic.Pointer[NewFile] // nil: the masters have heard of it; changed with mu held
 
 	// Guarded by the lock of the set.
 	published int64 // id of the version that others see
 	opens     int
 
-	mu      sync.RWMutex
-	changed *sync.Cond  // with the lock for writing: bytes were written or sent, or an upload has ended
-	info    client.Info // of the published version
-	removed bool        // no path leads here any more
+	mu         sync.RWMutex
+	changed    *sync.Cond  // with the lock for writing: bytes were written or sent, or an upload has ended
+	info       client.Info // of the published version
+	removed    bool        // no path leads here any more
+	unfinished bool        // the published version is the empty one that it was made with
 
 	whole   bool         // nothing of what others wrote is in it
 	opening sync.Mutex   // guards base, with mu held for reading
@@ -82,7 +85,7 @@ func (f *File) Number() int64 { return f.number }
 func (f *File) Stat(info client.Info) client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if f.dirty || f.removed {
+	if f.dirty || f.removed || info.Length != f.length { // or info is of a version before
 		info.Length, info.Modified = f.length, f.time
 	}
 	return info
@@ -166,7 +169,7 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 
 func (f *File) writeAt(p []byte, off int64) error {
 	if f.data == nil {
-		data, err := f.openData()
+		data, err := f.files.openData(f.number)
 		if err != nil {
 			return err
 		}
@@ -178,23 +181,6 @@ func (f *File) writeAt(p []byte, off int64) error {
 	f.written = f.written.add(off, off+int64(len(p)))
 	f.length = max(f.length, off+int64(len(p)))
 	return nil
-}
-
-// openData makes a file for what is written. It has a name only if it is to outlive this process.
-func (f *File) openData() (*os.File, error) {
-	dir := f.files.opts.Dir
-	if f.files.journal != nil {
-		return os.OpenFile(f.files.nameOf(f.number), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	}
-	data, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
-	if err == nil {
-		return data, nil
-	}
-	data, err = os.CreateTemp(dir, "goosefs-draft-")
-	if err != nil {
-		return nil, err
-	}
-	return data, os.Remove(data.Name())
 }
 
 // touch notes a change of the bytes. The masters know times in milliseconds.
@@ -272,19 +258,25 @@ func (f *File) Close() {
 	}
 	f.publishing.Lock()
 	defer f.publishing.Unlock()
+	f.announcing.Lock()
+	defer f.announcing.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.IsOpen() {
 		return // again, meanwhile
 	}
-	f.endUpload()
-	if f.data != nil {
-		f.data.Close()
-		if f.files.journal != nil {
-			os.Remove(f.files.nameOf(f.number))
-		}
+	if u := f.endUpload(); u != nil {
+		f.discard(u)
 	}
+	if f.Unannounced() { // the masters refused it
+		f.removed = true
+		f.announced()
+	}
+	data, length := f.data, f.length
 	f.data, f.written = nil, nil
 	f.rebase(f.info)
 	f.noteIfPossible()
+	if data != nil {
+		f.files.closeData(f.number, data, length)
+	}
 }

@@ -10,7 +10,6 @@ package draft
 
 import (
 	"cmp"
-	"context"
 	"os"
 	"sync"
 
@@ -33,6 +32,11 @@ type Files struct {
 		sync.Mutex
 		numbers  map[int64]*File // by the number that programs see
 		versions map[int64]*File // by the id of the version that is published
+
+		unannounced map[*File]string // and their names, see create.go
+		announcing  bool             // a timer runs for them
+		models      map[NewFile]client.Info
+		spares      map[int64]*os.File // by the number of the file that had them, see data_file.go
 	}
 }
 
@@ -46,20 +50,9 @@ func New(fs *client.FS, o Options) *Files {
 	}
 	x := &Files{fs: fs, opts: o}
 	x.mu.numbers, x.mu.versions = make(map[int64]*File), make(map[int64]*File)
+	x.mu.unannounced, x.mu.models = make(map[*File]string), make(map[NewFile]client.Info)
+	x.mu.spares = make(map[int64]*os.File)
 	return x
-}
-
-// Create makes an empty file at a path, which must not exist, and opens it.
-func (x *Files) Create(ctx context.Context, path string, mode uint32) (*File, error) {
-	id, err := x.fs.Reserve(ctx)
-	if err != nil {
-		return nil, err
-	}
-	info, err := x.fs.Publish(ctx, client.Publication{Path: path, Written: id, Mode: mode, Default: x.opts.Type, Unfinished: true})
-	if err != nil {
-		return nil, err
-	}
-	return x.Open(info), nil
 }
 
 // Open opens the version of a file that info describes, by its id or by the number of the file that it is a version of.
@@ -69,11 +62,18 @@ func (x *Files) Open(info client.Info) *File {
 	f := cmp.Or(x.mu.versions[info.ID], x.mu.numbers[info.ID])
 	if f == nil {
 		f = newFile(x, info)
-		x.mu.numbers[info.ID], x.mu.versions[info.ID] = f, f
+		x.addLocked(f)
 		f.noteIfPossible()
 	}
 	x.countLocked(f, 1)
 	return f
+}
+
+func (x *Files) addLocked(f *File) {
+	x.mu.numbers[f.number], x.mu.versions[f.published] = f, f
+	if f.Unannounced() {
+		x.announceLaterLocked(f)
+	}
 }
 
 // countLocked notes that a file is opened, or closed.

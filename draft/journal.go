@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
-	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -20,7 +18,7 @@ import (
 // process goes on with them, see [Files.Resume]. Both are to outlive a process, not the host: nothing is synced.
 
 // journalMost is how many bytes the journal gets before it is written anew.
-const journalMost = 64 << 20
+const journalMost = 8 << 20
 
 // journal notes each change of a file, after the bytes were written and before anybody is told. Its methods do nothing if it is nil.
 type journal struct {
@@ -45,28 +43,47 @@ type entry struct {
 
 // state is what the next process must know of a file.
 type state struct {
-	Opens     int         `json:",omitempty"`
-	Published client.Info // without what the masters tell anew
-	Sent      int64       `json:",omitempty"` // see [File]
-	Removed   bool        `json:",omitempty"`
-	Whole     bool        `json:",omitempty"`
-	Dirty     bool        `json:",omitempty"`
-	Based     int64       `json:",omitempty"`
-	Length    int64       `json:",omitempty"`
+	Opens     int `json:"-"`
+	Published version
+	Sent      int64 `json:",omitempty"` // see [File]
+	Removed   bool  `json:",omitempty"`
+	Whole     bool  `json:",omitempty"`
+	Dirty     bool  `json:",omitempty"`
+	Based     int64 `json:",omitempty"`
+	Length    int64 `json:",omitempty"`
 	Time      time.Time
 	Written   ranges `json:",omitempty"`
+
+	Unannounced *NewFile `json:",omitempty"`
 }
 
-// apply is what an entry makes of the files.
+// version is a [client.Info] without what the masters tell anew.
+type version struct {
+	Path                  string
+	ID, Length, BlockSize int64
+	Mode                  uint32
+	Owner, Group          string
+	Modified              time.Time
+	Completed, Cacheable  bool
+	ReadPolicy            client.ReadPolicy `json:",omitempty"`
+}
+
+func versionOf(i client.Info) version {
+	return version{i.Path, i.ID, i.Length, i.BlockSize, i.Mode, i.Owner, i.Group, i.Modified, i.Completed, i.Cacheable, i.ReadPolicy}
+}
+
+func (v version) info() client.Info {
+	return client.Info{
+		Path: v.Path, Name: path.Base(v.Path), ID: v.ID, Length: v.Length, BlockSize: v.BlockSize, Mode: v.Mode, Owner: v.Owner, Group: v.Group,
+		Modified: v.Modified, Completed: v.Completed, Cacheable: v.Cacheable, ReadPolicy: v.ReadPolicy,
+	}
+}
+
+// apply is what an entry that counts makes of the files.
 func (e entry) apply(files map[int64]*state) {
 	s := files[e.File]
 	switch {
-	case e.Forgotten:
-		delete(files, e.File)
 	case e.Now != nil:
-		if s != nil {
-			e.Now.Opens = s.Opens
-		}
 		files[e.File] = e.Now
 	case s == nil:
 	case e.Opens != nil:
@@ -84,43 +101,91 @@ func openJournal(dir string) (*journal, map[int64]*state, error) {
 		return nil, nil, err
 	}
 	j := &journal{path: filepath.Join(dir, "journal"), dir: lock}
-	files, err := j.read()
-	if err == nil {
-		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_SH)
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_SH); err != nil {
+		return nil, nil, err
 	}
-	if err == nil {
-		err = j.rewrite(files)
+	if j.file, err = os.OpenFile(j.path, os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
+		return nil, nil, err
 	}
-	return j, files, err
+	text, err := os.ReadFile(j.path)
+	if err != nil {
+		return nil, nil, err
+	}
+	text = text[:bytes.LastIndexByte(text, '\n')+1] // the last line may be half written: nobody was told
+	files, needed := make(map[int64]*state), int64(0)
+	for _, lines := range linesByFile(text) {
+		if err := replay(lines, files); err != nil {
+			return nil, nil, err
+		}
+		needed += int64(len(lines[0]))
+	}
+	j.size, j.most = int64(len(text)), max(journalMost, 2*needed)
+	return j, files, j.file.Truncate(j.size)
 }
 
-func (j *journal) read() (map[int64]*state, error) {
-	files := make(map[int64]*state)
-	file, err := os.Open(j.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return files, nil
+// linesByFile are the lines that still count: of each file the last state, what was written since, and how often it is open, if it is. They
+// are told apart by their beginnings, which is many times faster than to decode them.
+func linesByFile(text []byte) (files [][][]byte) {
+	type kept struct {
+		lines [][]byte
+		opens []byte
 	}
-	if err != nil {
-		return nil, err
+	all := make(map[string]*kept)
+	for line := range bytes.Lines(text) {
+		file, rest, _ := bytes.Cut(line, []byte(","))
+		switch k := all[string(file)]; {
+		case bytes.HasPrefix(rest, []byte(`"Now"`)) && k == nil:
+			all[string(file)] = &kept{lines: [][]byte{line}}
+		case k == nil:
+		case bytes.HasPrefix(rest, []byte(`"Now"`)):
+			k.lines = append(k.lines[:0], line)
+		case bytes.HasPrefix(rest, []byte(`"Forgotten"`)):
+			delete(all, string(file))
+		case bytes.HasPrefix(rest, []byte(`"Opens":0`)):
+			k.opens = nil
+		case bytes.HasPrefix(rest, []byte(`"Opens"`)):
+			k.opens = line
+		default:
+			k.lines = append(k.lines, line)
+		}
 	}
-	defer file.Close()
-	for lines := json.NewDecoder(file); ; {
+	for _, k := range all {
+		if k.opens != nil {
+			k.lines = append(k.lines, k.opens)
+		}
+		files = append(files, k.lines)
+	}
+	return files
+}
+
+func replay(lines [][]byte, files map[int64]*state) error {
+	for _, line := range lines {
 		var e entry
-		switch err := lines.Decode(&e); {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // the last one may be half written: nobody was told
-			return files, nil
-		case err != nil:
-			return nil, err
+		if err := json.Unmarshal(line, &e); err != nil {
+			return err
 		}
 		e.apply(files)
 	}
+	return nil
 }
 
 // rewrite puts a journal in the place of the one that is there, which says only what files are now.
-func (j *journal) rewrite(files map[int64]*state) error {
+func (j *journal) rewrite() error {
+	before, err := os.ReadFile(j.path)
+	if err != nil {
+		return err
+	}
 	var text bytes.Buffer
+	open := make(map[int64]*state)
+	for _, lines := range linesByFile(before) {
+		if len(lines) == 1 {
+			text.Write(lines[0])
+		} else if err := replay(lines, open); err != nil {
+			return err
+		}
+	}
 	lines := json.NewEncoder(&text)
-	for number, s := range files {
+	for number, s := range open {
 		if err := errors.Join(lines.Encode(entry{File: number, Now: s}), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
 			return err
 		}
@@ -137,9 +202,7 @@ func (j *journal) rewrite(files map[int64]*state) error {
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	if j.file != nil {
-		j.file.Close()
-	}
+	j.file.Close()
 	j.file, j.size = file, int64(text.Len())
 	j.most = max(journalMost, 2*j.size)
 	return nil
@@ -162,11 +225,7 @@ func (j *journal) note(e entry) error {
 	if j.size < j.most {
 		return nil
 	}
-	files, err := j.read()
-	if err == nil {
-		err = j.rewrite(files)
-	}
-	if err != nil {
+	if err := j.rewrite(); err != nil {
 		j.most = 2 * j.size // the one that is there is as good
 	}
 	return nil
@@ -177,79 +236,3 @@ func (j *journal) close() error {
 	defer j.mu.Unlock()
 	return errors.Join(j.file.Close(), j.dir.Close())
 }
-
-// Resume has the files outlive this process, in a folder of their own, and goes on with those that an earlier one left there, if they are
-// still known by their numbers. It is called before anything else.
-func (x *Files) Resume(dir string, known map[int64]bool) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	j, files, err := openJournal(dir)
-	if err != nil {
-		return err
-	}
-	x.opts.Dir, x.journal = dir, j
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for number, s := range files {
-		if !known[number] {
-			_ = j.note(entry{File: number, Forgotten: true})
-			os.Remove(x.nameOf(number))
-			continue
-		}
-		f, err := x.resume(number, s)
-		if err != nil {
-			continue
-		}
-		x.mu.numbers[number], x.mu.versions[f.published] = f, f
-		if f.sent != 0 {
-			x.mu.versions[f.sent] = f // it may be published
-		}
-	}
-	return nil
-}
-
-// resume is the file that an earlier process wrote. Without its bytes there is none.
-func (x *Files) resume(number int64, s *state) (*File, error) {
-	f := newFile(x, s.Published)
-	f.number, f.opens, f.resumed, f.sent = number, s.Opens, s.Opens > 0, s.Sent
-	f.removed, f.whole, f.dirty = s.Removed, s.Whole, s.Dirty
-	f.based, f.length, f.time, f.written = s.Based, s.Length, s.Time, s.Written
-	if len(f.written) == 0 {
-		return f, nil
-	}
-	var err error
-	f.data, err = os.OpenFile(x.nameOf(number), os.O_RDWR, 0)
-	return f, err
-}
-
-// Resumed says whether an earlier process had the file open, and this one goes on with it.
-func (f *File) Resumed() bool { return f.resumed }
-
-// End removes what [Files.Resume] would go on with: no program has a file open any more.
-func (x *Files) End() error {
-	if x.journal == nil {
-		return nil
-	}
-	return errors.Join(x.journal.close(), os.RemoveAll(x.opts.Dir))
-}
-
-// nameOf is where the bytes of a file are.
-func (x *Files) nameOf(number int64) string {
-	return filepath.Join(x.opts.Dir, strconv.FormatInt(number, 10))
-}
-
-// note has the next process know what the file is now.
-func (f *File) note() error {
-	if f.files.journal == nil {
-		return nil
-	}
-	info := f.info
-	info.Blocks, info.Xattr, info.ACL, info.DefaultACL = nil, nil, nil, nil
-	return f.files.journal.note(entry{File: f.number, Now: &state{
-		Published: info, Sent: f.sent, Removed: f.removed, Whole: f.whole, Dirty: f.dirty, Based: f.based, Length: f.length, Time: f.time, Written: f.written,
-	}})
-}
-
-// noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.
-func (f *File) noteIfPossible() { _ = f.note() }

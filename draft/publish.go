@@ -62,19 +62,25 @@ func (f *File) run(u *upload) {
 	if err == nil {
 		u.to.ResendFrom(f.data)
 	}
+	lend := err == nil && u.info.BlockSize <= backlog && u.to.CanLend()
 	for err == nil && !u.spoiled && !u.stopping {
-		ready := min(f.written.prefix(), f.length) - u.sent
-		if ready < piece {
+		step := int64(piece)
+		if lend {
+			step = u.info.BlockSize
+		}
+		if min(f.written.prefix(), f.length)-u.sent < step {
 			f.changed.Wait()
 			continue
 		}
 		data, at := f.data, u.sent
-		u.sent += piece
+		u.sent += step
 		f.mu.Unlock()
-		_, err = data.ReadAt(buf, at)
-		if err == nil {
+		if lend {
+			u.to.Lend(data, step)
+		} else if _, err = data.ReadAt(buf, at); err == nil {
 			_, err = u.to.Write(buf)
 		}
+		lend = lend && u.to.CanLend()
 		f.mu.Lock()
 		f.changed.Broadcast()
 	}
@@ -133,10 +139,16 @@ func (f *File) discard(u *upload) {
 func (f *File) Publish(ctx context.Context, path string) error {
 	f.publishing.Lock()
 	defer f.publishing.Unlock()
+	if err := f.announce(ctx, true); err != nil {
+		return err
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.dirty || f.removed {
+	switch {
+	case f.removed, !f.dirty && !f.unfinished:
 		return nil
+	case !f.dirty:
+		return f.finish(ctx, path)
 	}
 	if f.upload == nil && f.files.fs.TakesContent(f.length) {
 		if err := f.publish(ctx, path, f.enclose); !errors.Is(err, errors.ErrUnsupported) {
@@ -148,7 +160,7 @@ func (f *File) Publish(ctx context.Context, path string) error {
 
 // publish makes a version of the bytes that fill brings on their way.
 func (f *File) publish(ctx context.Context, path string, fill func(context.Context, *client.Publication) error) error {
-	p := client.Publication{Path: path, Over: client.OverThisFile, Replaces: f.info.ID, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type}
+	p := client.Publication{Path: path, Over: client.OverThisFile, Replaces: f.info.ID, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type, Quiet: f.unfinished}
 	err := fill(ctx, &p)
 	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, path) {
 		p.Replaces = f.info.ID
@@ -173,7 +185,7 @@ func (f *File) publish(ctx context.Context, path string, fill func(context.Conte
 	f.files.republished(f, info.ID)
 	length := f.length
 	f.rebase(info)
-	f.length = length
+	f.length, f.unfinished = length, false
 	f.noteIfPossible()
 	return nil
 }
@@ -208,7 +220,7 @@ func (f *File) resolve(ctx context.Context, p client.Publication, earlier int64,
 	case !f.whole:
 		return client.Info{}, why
 	}
-	p.Over = client.OverAnyFile
+	p.Over, p.Quiet = client.OverAnyFile, false
 	return f.files.fs.Publish(ctx, p)
 }
 
@@ -221,10 +233,17 @@ type lockedReader struct {
 // ReadAt implements [io.ReaderAt].
 func (r lockedReader) ReadAt(p []byte, off int64) (int, error) { return r.readAt(r.ctx, p, off) }
 
+func (f *File) content(ctx context.Context) ([]byte, error) {
+	all := make([]byte, f.length)
+	if n, err := f.readAt(ctx, all, 0); n < len(all) {
+		return nil, err
+	}
+	return all, nil
+}
+
 // enclose puts all of a small file into its publication.
 func (f *File) enclose(ctx context.Context, p *client.Publication) (err error) {
-	p.Content = make([]byte, f.length)
-	if n, err := f.readAt(ctx, p.Content, 0); n < len(p.Content) {
+	if p.Content, err = f.content(ctx); err != nil {
 		return err
 	}
 	p.Written, err = f.files.fs.Reserve(ctx)
@@ -259,6 +278,11 @@ func (f *File) send(ctx context.Context, p *client.Publication) error {
 
 func (f *File) sendRest(ctx context.Context, u *upload) error {
 	u.to.ResendFrom(lockedReader{ctx, f})
+	for u.sent < f.length && f.written.prefix() >= f.length && u.to.CanLend() {
+		n := min(u.info.BlockSize, f.length-u.sent)
+		u.to.Lend(f.data, n)
+		u.sent += n
+	}
 	buf := make([]byte, min(piece, f.length-u.sent))
 	for u.sent < f.length {
 		part := buf[:min(int64(len(buf)), f.length-u.sent)]

@@ -11,11 +11,11 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Create makes a file and opens it. Others see it at once, empty, and what is written when it is closed.
+// Create makes a file and opens it. Others soon see it, empty, and what is written when it is closed.
 func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
 	ctx, stop := change(cancel, &in.InHeader)
 	defer stop()
-	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, &out.EntryOut)
+	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 	if errno == syscall.EEXIST && in.Flags&syscall.O_EXCL == 0 {
 		errno = syscall.ESTALE // another host was faster: the kernel looks again, and opens that file if it may
 	}
@@ -41,32 +41,42 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 	}
 	ctx, stop := change(cancel, &in.InHeader)
 	defer stop()
-	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, out)
+	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, syscall.O_EXCL, out)
 	if errno == 0 {
 		f.Close()
 	}
 	return status(errno)
 }
 
-func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {
+func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode, flags uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {
 	dir, at, errno := s.place(header.NodeId, name)
 	if errno != 0 {
 		return nil, errno
 	}
-	f, err := s.m.changes.files.Create(ctx, at, mode&modeBits)
+	as := draft.NewFile{Mode: mode & modeBits, Replace: flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC}
+	as.Owner, as.Group = dir.ownerFor(header.Caller)
+	if last := dir.last(); last != nil {
+		as.Directory = last.info.ID
+	}
+	if repeated(header) {
+		s.m.changes.files.Announce(ctx)
+	}
+	asked := s.m.trust.now()
+	f, err := s.m.changes.files.CreateAs(ctx, at, as)
 	if errnoOf(err) == syscall.EEXIST && repeated(header) {
 		var info client.Info
 		if info, err = s.m.tree.Stat(ctx, at, client.StatOptions{}); err == nil {
 			f = s.openDraft(info, header.Unique)
 		}
 	}
-	dir.changed(at)
 	if err != nil {
+		dir.changed(at)
 		return nil, s.m.failed("create", at, err)
 	}
+	dir.created(at, f.Info().Created)
 	s.m.kept.carryOut(header.Unique)
 	info := dir.owned(ctx, at, f.Info(), header.Caller, mode&modeBits)
-	if errno := dir.tell(info, name, s.m.trust.now(), time.Now(), out); errno != 0 {
+	if errno := dir.tell(info, name, asked, time.Now(), out); errno != 0 {
 		f.Close()
 		return nil, errno
 	}

@@ -134,7 +134,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		return nil, err
 	}
 	if changes != nil {
-		tree = writableTree{tree, changes.files}
+		tree = writableTree{tree, changes}
 	}
 	prefetcher := newPrefetcher(tree, o.Prefetch)
 	if !o.ACL {
@@ -241,7 +241,7 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 		m.notifier.close()
 		return nil, &fs.PathError{Op: "mount", Path: m.at.point, Err: fmt.Errorf("%w (%v)", syscall.EIO, err)}
 	}
-	holdPages(server)
+	holdPages(server, m.changes != nil)
 	return server, nil
 }
 
@@ -257,7 +257,9 @@ func (m *Mounted) start(server *gofuse.Server) {
 		defer close(served)
 		server.Serve()
 	}()
-	waitUntilServing(m.at.point)
+	if m.handles.process == 1 { // a process that is killed while it uses its own mount holds up the next one
+		waitUntilServing(m.at.point)
+	}
 	if e, ok, err := mountinfo.At(m.at.point); err == nil && ok {
 		m.dev = e.Dev
 	}

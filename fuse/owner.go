@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"os"
 	"strconv"
 	"sync"
 
@@ -13,7 +14,8 @@ type owners struct {
 
 	mu struct {
 		sync.Mutex
-		users, groups map[string]uint32
+		users, groups         map[string]uint32
+		userNames, groupNames map[uint32]string
 	}
 }
 
@@ -21,6 +23,7 @@ func newOwners(uid, gid int) *owners {
 	o := &owners{uid: uid, gid: gid}
 	o.mu.users = make(map[string]uint32)
 	o.mu.groups = make(map[string]uint32)
+	o.mu.userNames, o.mu.groupNames = make(map[uint32]string), make(map[uint32]string)
 	return o
 }
 
@@ -45,13 +48,22 @@ func pick(fixed int, name string, known map[string]uint32, find func(string) (st
 
 // names are the owner and group to tell the masters, of this host's numbers.
 func (o *owners) names(uid, gid uint32) (owner, group string) {
-	return nameOf(uid, accounts.UserName), nameOf(gid, accounts.GroupName)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return nameOf(uid, o.mu.userNames, accounts.UserName), nameOf(gid, o.mu.groupNames, accounts.GroupName)
 }
 
-func nameOf(id uint32, find func(string) (string, error)) string {
-	number := strconv.FormatUint(uint64(id), 10)
-	if name, err := find(number); err == nil && name != "" {
-		return name
+func nameOf(id uint32, known map[uint32]string, find func(string) (string, error)) string {
+	if known[id] == "" {
+		known[id] = strconv.FormatUint(uint64(id), 10)
+		if name, err := find(known[id]); err == nil && name != "" {
+			known[id] = name
+		}
 	}
-	return number
+	return known[id]
+}
+
+// isDefault says whether new files of a user need no owner of their own: it is the user of the mount, or is shown for everything.
+func (o *owners) isDefault(uid, gid uint32) bool {
+	return int(uid) == os.Geteuid() && int(gid) == os.Getegid() || int(uid) == o.uid && int(gid) == o.gid
 }

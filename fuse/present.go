@@ -12,19 +12,25 @@ import (
 const requestMost = 16 << 10
 
 // holdPages has the kernel find memory in the buffers that it copies requests to. It takes what is missing while it copies; for a
-// process that was killed meanwhile it cannot, and fails the request, which the next process would have been sent.
-func holdPages(server *gofuse.Server) {
+// process that was killed meanwhile it cannot, and fails the request, which the next process would have been sent. writes says that requests
+// may fill the buffers.
+func holdPages(server *gofuse.Server, writes bool) {
 	pool := (*sync.Pool)(reflect.ValueOf(server).Elem().FieldByName("readPool").Addr().UnsafePointer())
 	bare := pool.New
-	pool.New = func() any { return touched(bare().([]byte)) }
+	pool.New = func() any { return touched(bare().([]byte), writes) }
 	first := pool.Get() // it was there for the first request
-	touched(first.([]byte))
+	touched(first.([]byte), writes)
 	pool.Put(first)
 }
 
-func touched(buffer []byte) []byte {
-	for at := 0; at < min(len(buffer), requestMost); at += os.Getpagesize() {
-		buffer[at] = 0
+func touched(buffer []byte, whole bool) []byte {
+	used := buffer
+	if !whole {
+		used = buffer[:min(len(buffer), requestMost)]
 	}
+	for at := 0; at < len(used); at += os.Getpagesize() {
+		used[at] = 0
+	}
+	used[len(used)-1] = 0 // it need not begin at a page
 	return buffer
 }

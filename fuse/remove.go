@@ -28,7 +28,7 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	}
 	removed, err := s.keepOpen(ctx, dir, name)
 	if err == nil {
-		err = s.m.changes.fs.Remove(ctx, at, client.RemoveOptions{})
+		err = s.m.changes.masters(ctx).Remove(ctx, at, client.RemoveOptions{})
 	}
 	if err != nil && !(repeated(header) && errnoOf(err) == syscall.ENOENT) {
 		return s.m.failed("remove", at, err)

@@ -19,13 +19,14 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	ctx, stop := change(cancel, &in.InHeader)
 	defer stop()
-	rename, removed := s.m.changes.fs.Replace, func() {}
+	masters := s.m.changes.masters(ctx)
+	rename, removed := masters.Replace, func() {}
 	var err error
 	switch in.Flags {
 	case 0:
 		removed, err = s.keepOpen(ctx, to, newName)
 	case unix.RENAME_NOREPLACE:
-		rename = s.m.changes.fs.Rename
+		rename = masters.Rename
 	default:
 		return gofuse.EINVAL
 	}

@@ -38,7 +38,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		wanted = false // tar and cp -p give each new file the owner and mode that it has
 	}
 	if wanted && at != "" {
-		if err := s.m.changes.fs.SetAttributes(ctx, at, change); err != nil {
+		if err := s.m.changes.masters(ctx).SetAttributes(ctx, at, change); err != nil {
 			return status(s.m.failed("setattr", at, err))
 		}
 		s.m.dirs.forget(at)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"path"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -32,6 +33,12 @@ func (t clientTree) Writer() *client.FS { return t.FS }
 type changes struct {
 	fs    *client.FS
 	files *draft.Files
+}
+
+// masters is the client for a change that may concern new files: the masters have heard of all.
+func (c *changes) masters(ctx context.Context) *client.FS {
+	c.files.Announce(ctx)
+	return c.fs
 }
 
 // newChanges is nil for a mount that takes none.
@@ -64,16 +71,22 @@ func (c *changes) resume(kept *os.File, dir string, nodes *nodeTable) error {
 // writableTree shows files that this mount writes, or has written, by the id of the version that it first knew, and as long as they are here.
 type writableTree struct {
 	Tree
-	files *draft.Files
+	*changes
 }
 
-func (t writableTree) Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error) {
-	info, err := t.Tree.Stat(ctx, path, o)
+func (t writableTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
+	if t.files.HasUnannounced(path.Base(at)) {
+		t.files.Announce(ctx)
+	} else if !o.Sync && t.fs.KnownAbsent(at) {
+		return client.Info{}, &fs.PathError{Op: "stat", Path: at, Err: syscall.ENOENT}
+	}
+	info, err := t.Tree.Stat(ctx, at, o)
 	return t.shown(info), err
 }
 
 func (t writableTree) List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
+		t.files.Announce(ctx)
 		for info, err := range t.Tree.List(ctx, path, o) {
 			if !yield(t.shown(info), err) {
 				return
@@ -136,8 +149,8 @@ func (n node) learnDraft(f *draft.File) {
 	if last := n.last(); last != nil {
 		info := last.info
 		now := f.Info()
-		info.Length, info.Modified = now.Length, now.Modified
-		n.learn(info, n.m.trust.now(), time.Now())
+		info.Length, info.Modified, info.Blocks = now.Length, now.Modified, now.Blocks
+		n.learn(info, last.asked, last.learned)
 	}
 }
 
@@ -162,6 +175,19 @@ func (n node) changed(at string) {
 	n.m.pushes.note(n.id, n.m.trust.tick(), false)
 }
 
+// created notes that this mount has made a file in directory n. The masters push nothing about that, and need not be asked what the
+// directory is now: the kernel wants to know before each new file.
+func (n node) created(at string, when time.Time) {
+	n.m.dirs.forget(at)
+	n.m.dirs.forgetListing(path.Dir(path.Dir(at))) // which has the directory's time
+	n.m.listings.forgotten(map[uint64]bool{n.id: true})
+	if last := n.m.answers.find(n.id); last != nil {
+		info := last.info
+		info.Modified = when
+		n.learn(info, last.asked, last.learned)
+	}
+}
+
 // tellNew tells the kernel of what was just made at a path.
 func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
 	n.changed(at)
@@ -173,25 +199,28 @@ func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller
 	return n.tell(n.owned(ctx, at, info, caller, mode), name, asked, time.Now(), out)
 }
 
+// ownerFor is the owner and the group of what a caller makes in directory n. Empty is what the masters choose.
+func (n node) ownerFor(caller gofuse.Caller) (owner, group string) {
+	if !n.m.owners.isDefault(caller.Uid, caller.Gid) {
+		owner, group = n.m.owners.names(caller.Uid, caller.Gid)
+	}
+	if dir := n.last(); dir != nil && dir.info.Mode&syscall.S_ISGID != 0 {
+		group = dir.info.Group
+	}
+	return owner, group
+}
+
 // owned gives what was made in directory n to who made it, where that is another than the user of the mount and the masters allow it. It
 // has the mode that was asked for, which masters take for none if it is 0. A directory with the set-group-ID bit hands on its group, and
 // to directories the bit.
 func (n node) owned(ctx context.Context, at string, info client.Info, caller gofuse.Caller, mode uint32) client.Info {
 	var change client.Attributes
-	uid, gid := n.m.owners.ids(info.Owner, info.Group)
-	wantUID, wantGID := caller.Uid, caller.Gid
-	if wantUID == uint32(os.Geteuid()) && wantGID == uint32(os.Getegid()) {
-		wantUID, wantGID = uid, gid
-	}
-	if dir := n.last(); dir != nil && dir.info.Mode&syscall.S_ISGID != 0 {
-		_, wantGID = n.m.owners.ids(dir.info.Owner, dir.info.Group)
-		if info.Dir {
-			mode |= syscall.S_ISGID
-		}
-	}
-	if uid != wantUID || gid != wantGID {
-		owner, group := n.m.owners.names(wantUID, wantGID)
+	owner, group := n.ownerFor(caller)
+	if owner, group = cmp.Or(owner, info.Owner), cmp.Or(group, info.Group); owner != info.Owner || group != info.Group {
 		change.Owner, change.Group = &owner, &group
+	}
+	if dir := n.last(); info.Dir && dir != nil {
+		mode |= dir.info.Mode & syscall.S_ISGID
 	}
 	if mode != 0 {
 		mode = mode&^0o777 | info.Mode&0o777 // an access control list may have its say in these
@@ -202,7 +231,7 @@ func (n node) owned(ctx context.Context, at string, info client.Info, caller gof
 	if change == (client.Attributes{}) {
 		return info
 	}
-	if err := n.m.changes.fs.SetAttributes(ctx, at, change); err != nil {
+	if err := n.m.changes.masters(ctx).SetAttributes(ctx, at, change); err != nil {
 		n.m.log.Debug("cannot set the owner and mode of a new file", "path", at, "err", err)
 		return info
 	}

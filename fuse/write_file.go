@@ -143,20 +143,30 @@ func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 		return gofuse.OK // it is only read
 	}
 	n := node{s.m, id}
+	if err := n.publish(f); err != nil {
+		return status(s.m.failed("write", n.path(), err))
+	}
+	return gofuse.OK
+}
+
+func (n node) publish(f *draft.File) error {
 	at := n.path()
 	if at == "" {
 		f.Removed()
-		return gofuse.OK
+		return nil
 	}
-	was := f.Published().ID
+	was, unannounced := f.Published().ID, f.Unannounced()
 	if err := f.Publish(context.Background(), at); err != nil {
-		return status(s.m.failed("write", at, err))
+		return err
 	}
-	if f.Published().ID != was {
-		s.m.dirs.forget(at)
+	if unannounced {
+		node{n.m, n.m.nodes.parent(n.id)}.created(at, f.Published().Created)
+	}
+	if unannounced || f.Published().ID != was {
+		n.m.dirs.forget(at)
 		n.learnDraft(f)
 	}
-	return gofuse.OK
+	return nil
 }
 
 // closeWriter ends a file that was opened for writing. Pages that were mapped may have been written after its close.
@@ -169,10 +179,13 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 		return
 	}
 	n := node{s.m, in.NodeId}
-	if at := n.path(); at != "" {
-		if err := f.Publish(context.Background(), at); err != nil {
-			s.m.log.Error("lost what was written to a file after it was closed", "path", at, "err", err)
-		}
+	if err := n.publish(f); err != nil {
+		at := n.path()
+		s.m.log.Error("lost what was written to a file after it was closed", "path", at, "err", err)
+		defer func() { // the kernel believes in what was written
+			s.m.mark(at, s.m.trust.tick(), false)
+			s.m.notify(at)
+		}()
 	}
 	if !s.m.kept.carriedOut(in.Unique) {
 		s.m.kept.carryOut(in.Unique)

@@ -32,11 +32,13 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 	if !fuse.CanOutlive() {
 		need(t, errors.New("a mount ends with its process before Linux 6.9"))
 	}
-	faults := len(mountFaults) // every one once
+	kinds, long := mountFaults, false
+	faults := len(kinds) // every one once
 	builds := []string{program(t)}
 	if lasts, err := time.ParseDuration(os.Getenv("GOOSEFS_TEST_MOUNT_FOR")); err == nil {
 		faults = int(lasts / time.Second)
-		builds = append(builds, otherBuild(t))
+		builds, long = append(builds, otherBuild(t)), true
+		kinds = append([]mountFault{{name: "the server is out of memory", group: smallMemoryGroup(t)}}, kinds...)
 	}
 	root, home := publicDir(t), publicDir(t)
 	must(t, os.Mkdir(filepath.Join(root, writtenDir), 0o777))
@@ -60,17 +62,30 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 	}
 	random := rand.New(rand.NewPCG(3, 4))
 	for i := range faults {
-		fault := mountFaults[i%len(mountFaults)]
+		fault := kinds[i%len(kinds)]
 		time.Sleep(time.Duration(random.IntN(int(300 * time.Millisecond))))
 		began := time.Now()
 		k.disturb(fault)
-		if faults > len(mountFaults) {
+		if long {
 			time.Sleep(time.Until(began.Add(time.Second)))
 		}
 	}
 	for _, u := range users {
 		u.end()
 	}
+}
+
+// smallMemoryGroup is a control group in which the kernel soon kills a process that takes more memory.
+func smallMemoryGroup(t *testing.T) string {
+	root, limit := "/sys/fs/cgroup", "memory.max"
+	if _, err := os.Stat(root + "/memory/memory.limit_in_bytes"); err == nil {
+		root, limit = root+"/memory", "memory.limit_in_bytes"
+	}
+	group, err := os.MkdirTemp(root, "goosefs-test-")
+	must(t, err)
+	t.Cleanup(func() { os.Remove(group) })
+	must(t, os.WriteFile(filepath.Join(group, limit), []byte("512K"), 0))
+	return group
 }
 
 // otherBuild builds the program with another version in it.
@@ -88,9 +103,10 @@ func otherBuild(t *testing.T) string {
 type mountFault struct {
 	name     string
 	signal   syscall.Signal
-	holder   bool // to the one that holds it, not to the one that serves it
-	upgraded bool // the program is replaced before
-	broken   bool // by one that does not work, for a moment
+	holder   bool   // to the one that holds it, not to the one that serves it
+	upgraded bool   // the program is replaced before
+	broken   bool   // by one that does not work, for a moment
+	group    string // instead of a signal, the process is moved to this control group
 }
 
 var mountFaults = []mountFault{
@@ -263,7 +279,11 @@ func (k *mountKeeper) disturb(f mountFault) {
 		defer k.install()
 	}
 	began := time.Now()
-	must(k.t, syscall.Kill(pid, f.signal))
+	if f.group != "" {
+		must(k.t, os.WriteFile(filepath.Join(f.group, "cgroup.procs"), fmt.Append(nil, pid), 0))
+	} else {
+		must(k.t, syscall.Kill(pid, f.signal))
+	}
 	k.awaitReady(f.name)
 	k.t.Logf("%s: %d ms until the next one was ready", f.name, time.Since(began).Milliseconds())
 	if f.upgraded {
@@ -385,7 +405,7 @@ func useMount(what string) int {
 			return 1
 		}
 		began := time.Now()
-		switch r.IntN(10) {
+		switch r.IntN(11) {
 		case 0:
 			err = sameBytes(want, func() ([]byte, error) { return os.ReadFile(filepath.Join(mounted, name)) })
 		case 1:
@@ -416,6 +436,8 @@ func useMount(what string) int {
 			err = w.lock()
 		case 9:
 			err = w.open.use(r)
+		case 10:
+			err = w.unpack(r)
 		}
 		calls, longest = calls+1, max(longest, time.Since(began))
 		if err != nil {

@@ -59,6 +59,28 @@ func (w *mountWriter) save(r *rand.Rand) error {
 	return sameBytes(want, func() ([]byte, error) { return os.ReadFile(at) })
 }
 
+// unpack fills a new directory with small files, as archivers do, and removes it.
+func (w *mountWriter) unpack(r *rand.Rand) error {
+	dir := filepath.Join(w.own, "unpacked")
+	if err := os.Mkdir(dir, 0o777); err != nil {
+		return err
+	}
+	files := make(map[string][]byte)
+	for i := range 6 {
+		at := filepath.Join(dir, fmt.Sprint(i))
+		files[at] = bytes.Repeat(fmt.Append(nil, r.Uint64()), r.IntN(500))
+		if err := os.WriteFile(at, files[at], 0o666); err != nil {
+			return err
+		}
+	}
+	for at, want := range files {
+		if err := errors.Join(sameBytes(want, func() ([]byte, error) { return os.ReadFile(at) }), os.Remove(at)); err != nil {
+			return err
+		}
+	}
+	return os.Remove(dir)
+}
+
 // log appends a line to a file.
 func (w *mountWriter) log() error {
 	line := fmt.Appendf(nil, "line %d\n", bytes.Count(w.said, []byte("\n")))

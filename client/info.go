@@ -19,6 +19,9 @@ func infoOf(p *pb.FileInfo) Info {
 		UFSPath: p.GetUfsPath(), Fingerprint: p.GetUfsFingerprint(), Xattr: p.GetXattr(),
 		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
 	}
+	if ms := p.GetChangeTimeMs(); ms != 0 {
+		i.Changed = millis(ms)
+	}
 	if i.Dir {
 		i.Length = p.GetChildren()
 	}

@@ -12,9 +12,12 @@ import (
 type Quota struct{ Bytes, Used int64 }
 
 // Quota tells the quota that leaves the least room at a path: its own, or that of a directory above it.
-func (f *FS) Quota(ctx context.Context, path string) (Quota, error) {
+func (f *FS) Quota(ctx context.Context, path string) (Quota, error) { return f.QuotaFor(ctx, path, 0) }
+
+// QuotaFor is Quota for a caller that wants room for more bytes: if the answer says that they do not fit, it is up to date.
+func (f *FS) QuotaFor(ctx context.Context, path string, more int64) (Quota, error) {
 	reply, err := callLeader(ctx, f, "quota", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.QuotaUsage, error) {
-		return clusterpb.NewPathsClient(conn).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path})
+		return clusterpb.NewPathsClient(conn).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
 	})
 	return Quota{reply.GetBytes(), reply.GetUsed()}, err
 }

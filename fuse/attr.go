@@ -64,7 +64,11 @@ func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 	if accessed.IsZero() {
 		accessed = modified
 	}
-	out.SetTimes(&accessed, &modified, &modified)
+	changed := modified
+	if info.Changed.After(modified) {
+		changed = info.Changed
+	}
+	out.SetTimes(&accessed, &modified, &changed)
 }
 
 // blksize is 1 MiB, or less if blocks are smaller; a power of two, as the kernel keeps only its logarithm.

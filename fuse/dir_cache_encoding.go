@@ -67,6 +67,7 @@ func (s *encodedDir) add(info client.Info) error {
 	b = binary.AppendUvarint(b, s.owner(info.Group))
 	b = appendTime(b, info.Modified)
 	b = appendTime(b, info.Accessed)
+	b = appendTime(b, info.Changed)
 	if info.Symlink != "" {
 		b = appendBytes(b, info.Symlink)
 	}
@@ -205,7 +206,7 @@ func (r *encodedDirReader) entry(name []byte) (info client.Info) {
 	info.ID, info.Length, info.BlockSize = r.signed(), r.signed(), r.signed()
 	info.Mode, info.Percent = uint32(r.unsigned()), int(r.unsigned())
 	info.Owner, info.Group = r.s.owners[r.unsigned()], r.s.owners[r.unsigned()]
-	info.Modified, info.Accessed = r.time(), r.time()
+	info.Modified, info.Accessed, info.Changed = r.time(), r.time(), r.time()
 	if flags&16 != 0 {
 		info.Symlink = string(r.bytes())
 	}

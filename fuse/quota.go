@@ -2,54 +2,124 @@ package fuse
 
 import (
 	"context"
+	"fmt"
+	"path"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"goosefs/client"
+	"goosefs/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // quotaTeller is the ability of a [Tree] to tell the quota that holds at a path.
 type quotaTeller interface {
-	Quota(ctx context.Context, path string) (client.Quota, error)
+	QuotaFor(ctx context.Context, path string, more int64) (client.Quota, error)
 }
 
-// quotas has df show the quota of a directory, where there is one, in place of the cluster's room.
-type quotas struct {
-	tree quotaTeller // nil: there are none
+const (
+	quotasMax  = 256               // paths whose quotas are remembered
+	quotaPause = 10 * capacityWait // after no master answered: writes are not to wait again and again
+	largeHole  = 64 << 20          // bytes from which on a hole is compared with the size of the caches
+)
 
-	mu struct {
-		sync.Mutex // held while the tree is asked
-		path       string
-		last       client.Quota
-		until      time.Time
-	}
+// quotas has df show the quota of a directory, where there is one, and refuses the write that exceeds it. The masters decide when the
+// file is closed, but many programs do not look at what close says.
+type quotas struct {
+	tree  quotaTeller  // nil: there are none
+	grown atomic.Int64 // bytes by which all files have grown
+
+	mu    sync.Mutex
+	paths map[string]knownQuota
+}
+
+type knownQuota struct {
+	client.Quota
+	grown int64 // the part of quotas.grown that Used includes
+	until time.Time
+	stale bool // no master answered
 }
 
 func (q *quotas) fill(ctx context.Context, path string, out *gofuse.StatfsOut) {
-	if quota := q.at(ctx, path); quota.Bytes > 0 {
+	quota := q.known(path)
+	if time.Now().After(quota.until) {
+		quota = q.ask(ctx, path, 0)
+	}
+	if quota.Bytes > 0 {
 		out.Blocks = uint64(quota.Bytes) / statfsBlock
 		out.Bfree = uint64(max(0, quota.Bytes-quota.Used)) / statfsBlock
 		out.Bavail = out.Bfree
 	}
 }
 
-// at is the quota at a path as of a second ago or, if no master answers in time, as it last was known.
-func (q *quotas) at(ctx context.Context, path string) client.Quota {
+// allow says whether a file in a directory may grow by more bytes. It then has so many unpublished ones. Only a fresh answer refuses.
+func (q *quotas) allow(dir string, more, unpublished int64) bool {
+	grown, quota := q.grown.Add(more), q.known(dir)
+	if time.Now().Before(quota.until) && (quota.stale || quota.Bytes == 0 || quota.Used+max(unpublished, grown-quota.grown) <= quota.Bytes) {
+		return true
+	}
+	ctx, stop := context.WithTimeout(context.Background(), capacityWait)
+	defer stop()
+	quota = q.ask(ctx, dir, unpublished)
+	return quota.stale || quota.Bytes == 0 || quota.Used+unpublished <= quota.Bytes
+}
+
+func (q *quotas) known(path string) knownQuota {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.paths[path]
+}
+
+// ask gives the quota at a path or, if no master answers in time, what it last was.
+func (q *quotas) ask(ctx context.Context, path string, unpublished int64) (quota knownQuota) {
 	if q.tree == nil || path == "" {
-		return client.Quota{}
+		return quota
+	}
+	quota = q.known(path)
+	quota.grown = q.grown.Load() - unpublished
+	if now, err := q.tree.QuotaFor(ctx, path, unpublished); err == nil {
+		quota.Quota, quota.stale, quota.until = now, false, time.Now().Add(capacityAge)
+	} else {
+		quota.stale, quota.until = true, time.Now().Add(quotaPause)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.mu.path != path {
-		q.mu.path, q.mu.last = path, client.Quota{}
-	} else if time.Now().Before(q.mu.until) {
-		return q.mu.last
+	if q.paths == nil || len(q.paths) >= quotasMax {
+		q.paths = make(map[string]knownQuota)
 	}
-	if quota, err := q.tree.Quota(ctx, path); err == nil {
-		q.mu.last = quota
+	q.paths[path] = quota
+	return quota
+}
+
+// mayGrow is why a file cannot reach up to an offset. Holes are stored like other bytes: one that is too large would only empty the caches.
+func (n node) mayGrow(f *draft.File, end int64) error {
+	more, unpublished := end-f.Info().Length, end-f.Published().Length
+	at := n.path()
+	if more <= 0 || unpublished <= 0 || at == "" {
+		return nil
 	}
-	q.mu.until = time.Now().Add(capacityAge)
-	return q.mu.last
+	if more >= largeHole {
+		if total := n.m.capacity.usage(n.m.serving).total; total > 0 && end > total {
+			return fmt.Errorf("%d bytes are more than the caches of all workers hold: %w", end, syscall.EFBIG)
+		}
+	}
+	if !n.m.quotas.allow(path.Dir(at), more, unpublished) {
+		return syscall.EDQUOT
+	}
+	return nil
+}
+
+// resize makes a file so long, if it may be.
+func (n node) resize(f *draft.File, length int64) syscall.Errno {
+	err := n.mayGrow(f, length)
+	if err == nil {
+		err = f.Truncate(length)
+	}
+	if err != nil {
+		return n.m.failed("truncate", n.path(), err)
+	}
+	return 0
 }

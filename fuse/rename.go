@@ -38,6 +38,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	removed()
 	s.m.nodes.moveName(from.id, oldName, to.id, newName)
+	s.m.mark(dst, s.m.trust.tick(), false) // it has another time of change
 	from.changed(src)
 	to.changed(dst)
 	return gofuse.OK

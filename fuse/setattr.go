@@ -24,7 +24,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 			return status(errno)
 		}
 	}
-	at, f := n.path(), n.draft()
+	at, f, asked := n.path(), n.draft(), s.m.trust.now()
 	info, left, err := n.current(ctx)
 	if err != nil && f == nil {
 		return status(s.m.failed("setattr", at, err))
@@ -42,12 +42,14 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 			return status(s.m.failed("setattr", at, err))
 		}
 		s.m.dirs.forget(at)
+		s.m.pushes.note(n.id, s.m.trust.tick(), false) // only the masters know the time of the change
+		info.Changed, left = time.Now(), 0
 	}
 	if f != nil {
 		now := f.Info()
 		info.Length, info.Modified = now.Length, now.Modified
 	}
-	n.learn(info, s.m.trust.now(), time.Now())
+	n.learn(info, asked, time.Now())
 	n.fillAttr(info, &out.Attr)
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
@@ -66,7 +68,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		f = s.writer(n.id, fh)
 	}
 	if f != nil {
-		return errnoOf(f.Truncate(size))
+		return n.resize(f, size)
 	}
 	info, _, err := n.current(ctx)
 	if err != nil {
@@ -74,10 +76,10 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 	}
 	f = s.m.changes.files.Open(info)
 	defer f.Close()
-	if err = f.Truncate(size); err == nil {
-		err = f.Publish(ctx, n.path())
+	if errno := n.resize(f, size); errno != 0 {
+		return errno
 	}
-	if err != nil {
+	if err := f.Publish(ctx, n.path()); err != nil {
 		return s.m.failed("truncate", n.path(), err)
 	}
 	return 0

@@ -91,7 +91,10 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	if f == nil {
 		return 0, gofuse.EIO
 	}
-	n, err := f.WriteAt(data, int64(in.Offset))
+	n, err := 0, node{s.m, in.NodeId}.mayGrow(f, int64(in.Offset)+int64(len(data)))
+	if err == nil {
+		n, err = f.WriteAt(data, int64(in.Offset))
+	}
 	if err != nil {
 		return 0, status(s.m.failed("write", node{s.m, in.NodeId}.path(), err))
 	}
@@ -108,7 +111,7 @@ func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse
 		return gofuse.EIO
 	}
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
-		return status(errnoOf(f.Truncate(end)))
+		return status(node{s.m, in.NodeId}.resize(f, end))
 	}
 	return gofuse.OK
 }

@@ -69,7 +69,8 @@ func (h Header) head() Header { return h }
 //	4  jobs that do more than load, CreateFile.CopyOf
 //	5  ReserveIDs, PublishFile, Rename.Replace
 //	6  PublishFile.Content
-const Format = 6
+//	7  Inode.ChangeTime
+const Format = 7
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {

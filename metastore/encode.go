@@ -9,8 +9,11 @@ import (
 // The records that every command writes are encoded and decoded here, field by
 // field, as package proto would do it but five times as fast. A test compares.
 
-// copyOfField is behind the fields of what is rare.
-const copyOfField = 23
+// These are behind the fields of what is rare.
+const (
+	copyOfField     = 23
+	changeTimeField = 25
+)
 
 // encodeInode is metapb.InodeRecord.
 func encodeInode(n *Inode) []byte {
@@ -42,7 +45,8 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendBool(b, 16, n.ChildrenLoaded)
 	b = appendInt(b, 17, n.SyncTime)
 	b = appendInt(b, 18, n.Children)
-	return appendInt(b, copyOfField, n.CopyOf)
+	b = appendInt(b, copyOfField, n.CopyOf)
+	return appendInt(b, changeTimeField, n.ChangeTime)
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -113,7 +117,7 @@ func (n *Inode) decode(parent int64, name string, raw []byte, like *Inode) {
 func (n *Inode) decodeFields(b []byte, like *Inode) bool {
 	for len(b) > 0 {
 		field, kind, size := protowire.ConsumeTag(b)
-		if size < 0 || field > 18 && field != copyOfField {
+		if size < 0 || field > 18 && field != copyOfField && field != changeTimeField {
 			return false
 		}
 		b = b[size:]
@@ -176,6 +180,8 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.SyncTime = int64(v)
 	case 18:
 		n.Children = int64(v)
+	case changeTimeField:
+		n.ChangeTime = int64(v)
 	case copyOfField:
 		n.CopyOf = int64(v)
 	default:

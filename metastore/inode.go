@@ -38,6 +38,7 @@ type Inode struct {
 	CreateTime int64 // this and all times: ms since 1970
 	ModTime    int64
 	AccessTime int64
+	ChangeTime int64 // of name or attributes; 0: none is known
 
 	Completed   bool // always true for directories
 	Persistence Persistence

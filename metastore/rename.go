@@ -70,7 +70,7 @@ func (c Rename) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := t.move(&moving, to.dir.ID, to.name())
+	n := t.move(t.stamp(&moving), to.dir.ID, to.name())
 	if n.Persistence == Persisted {
 		t.persistUp(n.ParentID)
 	}

@@ -69,12 +69,12 @@ func (c SetACL) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.update(n)
+	t.update(t.stamp(n))
 	if c.Recursive {
 		err = t.eachBelow(n, func(below *Inode) error {
 			changed, err := c.changed(below, f.path)
 			if err == nil {
-				t.update(changed)
+				t.update(t.stamp(changed))
 			}
 			return err
 		})

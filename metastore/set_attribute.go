@@ -88,10 +88,13 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 	if c.Persistence != nil && *c.Persistence == Persisted && n.ID != RootID {
 		t.persistUp(n.ParentID)
 	}
+	if !c.FromSource && c.Persistence == nil && c.Version == nil { // programs see nothing of these
+		t.stamp(n)
+	}
 	t.update(n)
 	if c.Recursive {
 		err = t.eachBelow(n, func(below *Inode) error {
-			t.update(c.changed(below))
+			t.update(t.stamp(c.changed(below)))
 			return nil
 		})
 	}

@@ -3100,6 +3100,7 @@ type InodeRecord struct {
 	DefaultAcl     []*ACLEntry            `protobuf:"bytes,22,rep,name=default_acl,json=defaultAcl" json:"default_acl,omitempty"` // the same, whole
 	CopyOf         int64                  `protobuf:"varint,23,opt,name=copy_of,json=copyOf" json:"copy_of,omitempty"`            // id of the file that a job copied
 	Outdated       string                 `protobuf:"bytes,24,opt,name=outdated" json:"outdated,omitempty"`                       // version of the object that the under file system still has under this name
+	ChangeTime     int64                  `protobuf:"varint,25,opt,name=change_time,json=changeTime" json:"change_time,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3300,6 +3301,13 @@ func (x *InodeRecord) GetOutdated() string {
 		return x.Outdated
 	}
 	return ""
+}
+
+func (x *InodeRecord) GetChangeTime() int64 {
+	if x != nil {
+		return x.ChangeTime
+	}
+	return 0
 }
 
 // ReservedRecord is about a group of ids. Its key is the group's number.
@@ -4290,7 +4298,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\x94\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xb5\x06\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -4320,7 +4328,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\vdefault_acl\x18\x16 \x03(\v2\x1b.goosefs.metastore.ACLEntryR\n" +
 	"defaultAcl\x12\x17\n" +
 	"\acopy_of\x18\x17 \x01(\x03R\x06copyOf\x12\x1a\n" +
-	"\boutdated\x18\x18 \x01(\tR\boutdated\"8\n" +
+	"\boutdated\x18\x18 \x01(\tR\boutdated\x12\x1f\n" +
+	"\vchange_time\x18\x19 \x01(\x03R\n" +
+	"changeTime\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\xf2\x03\n" +

@@ -41,6 +41,9 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 	if p := mount.Policy.Read; p != metastore.NoReadPolicy {
 		info.ReadPolicy = pb.ReadPType(p).Enum()
 	}
+	if n.ChangeTime != 0 {
+		info.ChangeTimeMs = &n.ChangeTime
+	}
 	if n.Symlink != "" {
 		info.Symlink = &n.Symlink
 	}

@@ -36,7 +36,7 @@ const (
 // checkQuota refuses more bytes at a clean path if a quota forbids them.
 func (m *Master) checkQuota(ctx context.Context, at string, more int64) error {
 	for _, set := range m.settings.now().Quotas(at) {
-		used, there, err := m.useQuota(ctx, set, more)
+		used, there, err := m.useQuota(ctx, set, more, true)
 		if err != nil {
 			return err
 		}
@@ -51,13 +51,17 @@ func (m *Master) checkQuota(ctx context.Context, at string, more int64) error {
 	return nil
 }
 
-// useQuota is [quotas.add] for the directory that has a quota, if it is still there.
-func (m *Master) useQuota(ctx context.Context, set *clusterpb.PathSettings, more int64) (used int64, there bool, err error) {
+// useQuota is [quotas.add] for the directory that has a quota, if it is still there. Without take nothing is counted on top.
+func (m *Master) useQuota(ctx context.Context, set *clusterpb.PathSettings, more int64, take bool) (used int64, there bool, err error) {
 	r, err := m.store.Resolve(set.GetPath())
 	if err != nil || r.Inode == nil || !r.Inode.Dir {
 		return 0, false, nil
 	}
-	used, err = m.quotas.add(r.Inode.ID, more, set.GetQuota(), m.now(), func() (sum int64, err error) {
+	most := set.GetQuota()
+	if !take {
+		more, most = 0, most-more
+	}
+	used, err = m.quotas.add(r.Inode.ID, more, most, m.now(), func() (sum int64, err error) {
 		err = m.walkFrom(ctx, r.Inode.ID, r.Path, func(_ string, n *metastore.Inode) { sum += n.Length })
 		return sum, err
 	})
@@ -71,7 +75,7 @@ func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequ
 	}
 	least := &clusterpb.QuotaUsage{}
 	for _, set := range s.settings.now().Quotas(clean(req.GetPath())) {
-		used, there, err := s.useQuota(ctx, set, 0)
+		used, there, err := s.useQuota(ctx, set, req.GetMore(), false)
 		if err != nil {
 			return nil, err
 		}

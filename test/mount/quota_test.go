@@ -29,3 +29,29 @@ func TestQuotaInDf(t *testing.T) {
 		})
 	}
 }
+
+// The call that exceeds a quota, or the caches, is refused. What was written before is closed without an error.
+func TestGrowthIsRefusedAtTheCall(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 64 << 20})
+	dir := writable(t, c)
+	err := errors.Join(os.Mkdir(dir+"/q", 0o755), c.Client().ChangeSettings(t.Context(), "/q", client.SettingsChange{Quota: new(int64(1000))}),
+		os.WriteFile(dir+"/q/first", make([]byte, 600), 0o644), os.WriteFile(dir+"/q/first", make([]byte, 700), 0o644), os.WriteFile(dir+"/free", nil, 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.Create(dir + "/q/second")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, fits := f.Write(make([]byte, 300))
+	_, exceeds := f.Write([]byte{1})
+	for i, c := range []struct{ got, want error }{
+		{fits, nil}, {exceeds, unix.EDQUOT}, {f.Truncate(301), unix.EDQUOT}, {unix.Fallocate(int(f.Fd()), 0, 0, 301), unix.EDQUOT}, {f.Close(), nil},
+		{os.Truncate(dir+"/free", 1<<40), unix.EFBIG},
+		{os.Remove(dir + "/q/first"), nil}, {os.WriteFile(dir+"/q/third", make([]byte, 700), 0o644), nil},
+	} {
+		if errnoOf(c.got) != errnoOf(c.want) {
+			t.Errorf("call %d: %v, want %v", i, c.got, c.want)
+		}
+	}
+}

@@ -26,6 +26,7 @@ const (
 type GetQuotaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	More          int64                  `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // bytes that are wanted: if they do not seem to fit, what is used is added up anew
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +66,13 @@ func (x *GetQuotaRequest) GetPath() string {
 		return x.Path
 	}
 	return ""
+}
+
+func (x *GetQuotaRequest) GetMore() int64 {
+	if x != nil {
+		return x.More
+	}
+	return 0
 }
 
 type QuotaUsage struct {
@@ -382,9 +390,10 @@ var File_cluster_paths_proto protoreflect.FileDescriptor
 
 const file_cluster_paths_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/paths.proto\x12\x12goosefs.cluster.v1\"%\n" +
+	"\x13cluster/paths.proto\x12\x12goosefs.cluster.v1\"9\n" +
 	"\x0fGetQuotaRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\"6\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\x03R\x04more\"6\n" +
 	"\n" +
 	"QuotaUsage\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x12\n" +

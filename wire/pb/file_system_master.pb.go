@@ -3407,7 +3407,9 @@ type FileInfo struct {
 	Ttl       *int64     `protobuf:"varint,1001,opt,name=ttl" json:"ttl,omitempty"`
 	TtlAction *TtlAction `protobuf:"varint,1002,opt,name=ttlAction,enum=com.qcloud.cos.goosefs.grpc.file.TtlAction" json:"ttlAction,omitempty"`
 	// Ours: of all that is in a namespace; unset where there is no policy.
-	ReadPolicy    *ReadPType `protobuf:"varint,1003,opt,name=readPolicy,enum=com.qcloud.cos.goosefs.grpc.file.ReadPType" json:"readPolicy,omitempty"`
+	ReadPolicy *ReadPType `protobuf:"varint,1003,opt,name=readPolicy,enum=com.qcloud.cos.goosefs.grpc.file.ReadPType" json:"readPolicy,omitempty"`
+	// Ours: when name or attributes were changed last; unset if that is not known.
+	ChangeTimeMs  *int64 `protobuf:"varint,1004,opt,name=changeTimeMs" json:"changeTimeMs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3671,6 +3673,13 @@ func (x *FileInfo) GetReadPolicy() ReadPType {
 		return *x.ReadPolicy
 	}
 	return ReadPType_UNSPECIFIED_READ_TYPE
+}
+
+func (x *FileInfo) GetChangeTimeMs() int64 {
+	if x != nil && x.ChangeTimeMs != nil {
+		return *x.ChangeTimeMs
+	}
+	return 0
 }
 
 type GetFilePathPResponse struct {
@@ -8419,7 +8428,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\x87\v\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xac\v\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8462,7 +8471,8 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tttlAction\x18\xea\a \x01(\x0e2+.com.qcloud.cos.goosefs.grpc.file.TtlActionR\tttlAction\x12L\n" +
 	"\n" +
 	"readPolicy\x18\xeb\a \x01(\x0e2+.com.qcloud.cos.goosefs.grpc.file.ReadPTypeR\n" +
-	"readPolicy\x1a8\n" +
+	"readPolicy\x12#\n" +
+	"\fchangeTimeMs\x18\xec\a \x01(\x03R\fchangeTimeMs\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/ufs/s3/s3test"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,13 +27,47 @@ type writer struct {
 // settle waits for what a mount has left to do, which is not to disturb the next one.
 func (w *writer) settle() {
 	for w.busy() {
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(500 * time.Millisecond)
 	}
 	unix.Sync()
 }
 
 // rates of writing, a value a round.
-type rates struct{ large, small []float64 }
+type rates struct{ large, small, stored, together, mkdir, rename, unlink []float64 }
+
+const writersTogether = 8
+
+// perSecond is how often do runs in a second, when so many goroutines share n calls.
+func perSecond(t *testing.T, n, goroutines int, do func(i int) error) float64 {
+	var all errgroup.Group
+	began := time.Now()
+	for first := range goroutines {
+		all.Go(func() (err error) {
+			for i := first; i < n && err == nil; i += goroutines {
+				err = do(i)
+			}
+			return err
+		})
+	}
+	must(t, all.Wait())
+	return float64(n) / time.Since(began).Seconds()
+}
+
+// smallRound measures small files in a new directory, and changes of their names once the store has them.
+func (w *writer) smallRound(t *testing.T, dir string, files int, data []byte) {
+	must(t, os.Mkdir(dir, 0o755))
+	name := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
+	began := time.Now()
+	w.small = append(w.small, perSecond(t, files, 1, func(i int) error { return w.writeFile(name(i), data, 1) }))
+	w.settle()
+	w.stored = append(w.stored, float64(files)/time.Since(began).Seconds())
+	w.together = append(w.together, perSecond(t, files, writersTogether, func(i int) error { return w.writeFile(name(files+i), data, 1) }))
+	w.settle()
+	w.rename = append(w.rename, perSecond(t, files/10, 1, func(i int) error { return unix.Rename(name(i), name(i)+".moved") }))
+	w.unlink = append(w.unlink, perSecond(t, files/10, 1, func(i int) error { return unix.Unlink(name(i) + ".moved") }))
+	w.mkdir = append(w.mkdir, perSecond(t, files/10, 1, func(i int) error { return os.Mkdir(name(i), 0o755) }))
+	w.settle()
+}
 
 // TestWrites measures how fast files are written through a mount, and through one of JuiceFS. Both keep them in a folder, then in
 // an S3 server on this host.
@@ -83,14 +118,7 @@ func compareWrites(t *testing.T, s settings, over string, source []string, stora
 			w.settle()
 		}
 		for _, w := range all {
-			dir := filepath.Join(w.dir, fmt.Sprint("small-", round))
-			must(t, os.Mkdir(dir, 0o755))
-			began := time.Now()
-			for i := range files {
-				must(t, w.writeFile(filepath.Join(dir, fmt.Sprint(i)), data[:10<<10], 1))
-			}
-			w.small = append(w.small, float64(files)/time.Since(began).Seconds())
-			w.settle()
+			w.smallRound(t, filepath.Join(w.dir, fmt.Sprint("small-", round)), files, data[:10<<10])
 		}
 	}
 	t.Log("\n" + writesTable(all, mib, files))
@@ -122,10 +150,15 @@ func (w *writer) writeFile(name string, piece []byte, pieces int) error {
 // writesTable is the result of [TestWrites] in Markdown.
 func writesTable(all []*writer, mib, files int) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s; medians of %d rounds, each mount in turn.%s\n\n| | one file of %d MiB, MB/s | goosefs is | %d files of 10 KiB, files/s | goosefs is |\n|---|--:|--:|--:|--:|\n",
-		machine(), len(all[0].large), load(), mib, files)
+	fmt.Fprintf(&b, "%s; medians of %d rounds, each mount in turn.%s\n\n", machine(), len(all[0].large), load())
+	fmt.Fprintf(&b, "| | %d MiB, MB/s | %d files of 10 KiB, files/s | until the store has them | by %d writers | mkdir/s | rename/s | unlink/s |\n|---|%s\n",
+		mib, files, writersTogether, strings.Repeat("--:|", 7))
 	for _, w := range all {
-		fmt.Fprintf(&b, "| %s | %.0f | %s | %.0f | %s |\n", w.name, middle(w.large), pair{all[0].large, w.large}.part(), middle(w.small), pair{all[0].small, w.small}.part())
+		fmt.Fprintf(&b, "| %s |", w.name)
+		for _, rounds := range [][]float64{w.large, w.small, w.stored, w.together, w.mkdir, w.rename, w.unlink} {
+			fmt.Fprintf(&b, " %.0f |", middle(rounds))
+		}
+		b.WriteString("\n")
 	}
 	return b.String()
 }

@@ -70,7 +70,7 @@ func (p *persister) forgetWaits() {
 	now := p.now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.mu.waits, func(_ int64, until time.Time) bool { return until.Before(now) })
+	maps.DeleteFunc(p.mu.waits, func(_ int64, until *time.Time) bool { return until.Before(now) })
 }
 
 // persistRound gives files to the workers that have room at one moment.
@@ -142,9 +142,9 @@ func (r *persistRound) due(file int64) bool {
 	defer r.mu.Unlock()
 	next := r.mu.waits[file]
 	if j := r.mu.jobs[file]; j != nil {
-		next = j.next
+		next = &j.next
 	}
-	return r.mu.running[file] == nil && !r.at.Before(next)
+	return r.mu.running[file] == nil && (next == nil || !r.at.Before(*next))
 }
 
 func queued(n metastore.Inode) bool { return n.Completed && n.Persistence == metastore.ToBePersisted }

@@ -32,8 +32,9 @@ type persister struct {
 		jobs    map[int64]*persistJob // by file
 		running map[int64]*persistTry // by file
 		awaited map[int64]int         // callers, by file
-		waits   map[int64]time.Time   // not before, of files whose first try is to wait
-		tried   chan struct{}         // closed and replaced when a try has ended, well or not
+		waits   map[int64]*time.Time  // not before, of files whose first try is to wait
+		burst   burst
+		tried   chan struct{} // closed and replaced when a try has ended, well or not
 	}
 }
 
@@ -57,7 +58,7 @@ func newPersister(m *Master) *persister {
 	p.mu.jobs = make(map[int64]*persistJob)
 	p.mu.running = make(map[int64]*persistTry)
 	p.mu.awaited = make(map[int64]int)
-	p.mu.waits = make(map[int64]time.Time)
+	p.mu.waits = make(map[int64]*time.Time)
 	p.mu.tried = make(chan struct{})
 	return p
 }
@@ -68,7 +69,7 @@ func (p *persister) delay(file int64, wait time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	until := p.now().Add(wait)
-	p.mu.waits[file] = until
+	p.mu.waits[file] = &until
 	if j := p.mu.jobs[file]; j != nil {
 		j.next = until
 	}

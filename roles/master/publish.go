@@ -42,17 +42,13 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	if n.Persistence == metastore.ToBePersisted {
-		wait := persistWait(req, kind)
-		s.persister.delay(n.ID, wait)
-		if wait == 0 && writesThrough(kind) {
-			err = s.persister.await(ctx, n.ID)
-		} else if wait == 0 {
-			s.persister.wake()
+	if n.Persistence == metastore.ToBePersisted && !s.delayPersisting(n.ID, req, kind) {
+		s.persister.wake()
+		if writesThrough(kind) {
+			if err := s.persister.await(ctx, n.ID); err != nil {
+				return nil, err
+			}
 		}
-	}
-	if err != nil {
-		return nil, err
 	}
 	r, err := s.store.Resolve(p)
 	if err != nil {
@@ -94,8 +90,8 @@ func (s *writesService) newVersion(ctx context.Context, req *clusterpb.PublishRe
 	if err != nil {
 		return nil, err
 	}
-	if wait := persistWait(req, kind); publish.Persist && wait > 0 && publish.ID != 0 {
-		s.persister.delay(publish.ID, wait) // before it is in the queue
+	if publish.Persist && publish.ID != 0 {
+		s.delayPersisting(publish.ID, req, kind) // before it is in the queue
 	}
 	var result *metastore.Result
 	for try := range publishTries {
@@ -138,15 +134,18 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	return c, s.checkQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
 }
 
-// persistWait is how long a file that is published waits before it is persisted.
-func persistWait(req *clusterpb.PublishRequest, kind pb.WritePType) time.Duration {
+// delayPersisting sets how long a file that is published waits before it is persisted, and says whether it does.
+func (s *writesService) delayPersisting(file int64, req *clusterpb.PublishRequest, kind pb.WritePType) (waits bool) {
 	switch {
 	case req.GetUnfinished():
-		return unfinishedFor
+		s.persister.delay(file, unfinishedFor)
 	case int64(len(req.GetContent())) == req.GetLength() && !writesThrough(kind):
-		return contentWait
+		s.persister.delayInBurst(file)
+	default:
+		s.persister.delay(file, 0)
+		return false
 	}
-	return 0
+	return true
 }
 
 // replacedLength is how long a file is that another takes the place of; 0 if there is none.

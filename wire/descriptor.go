@@ -94,6 +94,22 @@ func Peer(conn *net.UnixConn) (uid uint32, err error) {
 	return cred.Uid, nil
 }
 
+// HungUp says whether the other end has closed a connection. In doubt it has.
+func HungUp(conn *net.UnixConn) (closed bool) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return true
+	}
+	err = raw.Control(func(fd uintptr) {
+		n, err := 0, error(unix.EINTR)
+		for err == unix.EINTR {
+			n, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		}
+		closed = err != nil || n > 0
+	})
+	return closed || err != nil
+}
+
 // SendPacket sends a message, and a descriptor if there is one. The file stays the caller's.
 func SendPacket(conn *net.UnixConn, m proto.Message, f *os.File) error {
 	b, err := proto.Marshal(m)

@@ -111,7 +111,7 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 			}
 			return
 		}
-		reply, f := h.answer(&req, lent)
+		reply, f := h.answer(conn, &req, lent)
 		if lent != nil {
 			lent.Close()
 		}
@@ -126,13 +126,13 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 }
 
 // answer answers one request. lent is the descriptor that came with it, if any.
-func (h *shortCircuit) answer(req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File) {
+func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	if req.GetClusterId() == "" || !w.cache.InCluster(req.GetClusterId()) {
 		return &clusterpb.HandoutReply{Refused: "the worker belongs to another cluster", Foreign: true}, nil
 	}
 	if req.GetStore() != nil {
-		if err := w.storeBlock(req.GetStore(), lent); err != nil {
+		if err := w.storeBlock(conn, req.GetStore(), lent); err != nil {
 			return &clusterpb.HandoutReply{Refused: err.Error()}, nil
 		}
 		return &clusterpb.HandoutReply{Stored: true}, nil

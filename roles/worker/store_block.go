@@ -2,10 +2,13 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -13,7 +16,7 @@ import (
 const storeStep = 256 << 10
 
 // storeBlock is WriteBlock for a client on this host that lends the file which has the bytes.
-func (w *Worker) storeBlock(req *clusterpb.StoreBlock, from *os.File) error {
+func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from *os.File) error {
 	if st, err := from.Stat(); err != nil || !st.Mode().IsRegular() || req.GetWorkerId() != w.ID() {
 		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
 	}
@@ -24,6 +27,9 @@ func (w *Worker) storeBlock(req *clusterpb.StoreBlock, from *os.File) error {
 		}
 		if n != req.GetLength() {
 			return io.ErrUnexpectedEOF
+		}
+		if wire.HungUp(conn) {
+			return errors.New("the client stopped waiting, and may have changed the bytes")
 		}
 		return to.commit(ctx)
 	})

@@ -1,11 +1,16 @@
 package write
 
 import (
+	"errors"
+	"os"
+	"strings"
 	"testing"
 
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 )
 
 // The worker on the writer's host gets all of a file. Others get what it has no room for, or takes along when it dies.
@@ -44,5 +49,32 @@ func TestWorkerOnThisHostGetsTheFile(t *testing.T) {
 			}
 			same(t, c.Client(), "/f", data)
 		})
+	}
+}
+
+// A writer that has stopped waiting may change its file. A worker that comes to it late keeps nothing of it, nor of a file that is too short.
+func TestLentBlockThatIsRefused(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	f := c.ClientOn(0)
+	put(t, f, "/f", []byte("bytes"), client.CreateOptions{Type: client.CacheThrough})
+	at := stat(t, f, "/f").Blocks[0].Locations[0]
+	for want, length := range map[string]int64{"stopped waiting": 5, "unexpected EOF": 6} {
+		cluster, err1 := f.Cluster(t.Context())
+		id, err2 := f.Reserve(t.Context())
+		lent, err3 := os.Open(c.Root + "/f")
+		conn, err4 := wire.DialHandouts(at.Socket)
+		if err := errors.Join(err1, err2, err3, err4); err != nil {
+			t.Fatal(err)
+		}
+		c.Isolate(rolestest.WorkerName(0)) // it asks the masters first
+		store := &clusterpb.StoreBlock{BlockId: wire.BlockID(id.ID, 0), Length: length, WorkerId: at.WorkerID}
+		sent := errors.Join(wire.SendPacket(conn, &clusterpb.HandoutRequest{ClusterId: cluster.ID, Store: store}, lent), conn.CloseWrite(), lent.Close())
+		c.Join(rolestest.WorkerName(0))
+		var reply clusterpb.HandoutReply
+		_, err := wire.ReceivePacket(conn, &reply)
+		if err = errors.Join(sent, err, conn.Close()); err != nil || !strings.Contains(reply.GetRefused(), want) {
+			t.Errorf("the worker says %v, want %q; %v", &reply, want, err)
+		}
 	}
 }

@@ -57,7 +57,7 @@ func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, err
 
 func (x *Files) creation(at string, id int64, as NewFile) client.Publication {
 	return client.Publication{
-		Path: at, Directory: as.Directory, Written: client.Info{ID: id}, Mode: as.Mode, Owner: as.Owner, Group: as.Group,
+		Path: at, Written: client.Info{ID: id}, Mode: as.Mode, Owner: as.Owner, Group: as.Group,
 		Default: x.opts.Type, Unfinished: true, Quiet: true,
 	}
 }
@@ -150,6 +150,7 @@ func (f *File) announce(ctx context.Context, publish bool) error {
 	defer f.mu.Unlock()
 	x := f.files
 	p := x.creation(f.info.Path, f.number, *as)
+	p.Directory = as.Directory // which may have been moved since
 	if publish && f.upload == nil && (f.length == 0 || x.fs.TakesContent(f.length)) {
 		if info, err := f.publishNew(ctx, p); err == nil {
 			x.setModel(*as, info)

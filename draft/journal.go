@@ -2,6 +2,7 @@ package draft
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -35,6 +36,7 @@ type journal struct {
 type entry struct {
 	File      int64     // its number
 	Now       *state    `json:",omitempty"` // all but Opens
+	New       *state    `json:",omitempty"` // the same of an unannounced file: older programs overlook it and answer EIO, or they would drop it in silence
 	Opens     *int      `json:",omitempty"`
 	Written   *span     `json:",omitempty"` // and so the last change was at Time
 	Time      time.Time `json:",omitzero"`
@@ -55,6 +57,13 @@ type state struct {
 	Written   ranges `json:",omitempty"`
 
 	Unannounced *NewFile `json:",omitempty"`
+}
+
+func (s *state) entry(file int64) entry {
+	if s.Unannounced != nil {
+		return entry{File: file, New: s}
+	}
+	return entry{File: file, Now: s}
 }
 
 // version is a [client.Info] without what the masters tell anew.
@@ -83,8 +92,8 @@ func (v version) info() client.Info {
 func (e entry) apply(files map[int64]*state) {
 	s := files[e.File]
 	switch {
-	case e.Now != nil:
-		files[e.File] = e.Now
+	case e.Now != nil || e.New != nil:
+		files[e.File] = cmp.Or(e.Now, e.New)
 	case s == nil:
 	case e.Opens != nil:
 		s.Opens = *e.Opens
@@ -133,11 +142,12 @@ func linesByFile(text []byte) (files [][][]byte) {
 	all := make(map[string]*kept)
 	for line := range bytes.Lines(text) {
 		file, rest, _ := bytes.Cut(line, []byte(","))
+		isState := bytes.HasPrefix(rest, []byte(`"Now"`)) || bytes.HasPrefix(rest, []byte(`"New"`))
 		switch k := all[string(file)]; {
-		case bytes.HasPrefix(rest, []byte(`"Now"`)) && k == nil:
+		case isState && k == nil:
 			all[string(file)] = &kept{lines: [][]byte{line}}
 		case k == nil:
-		case bytes.HasPrefix(rest, []byte(`"Now"`)):
+		case isState:
 			k.lines = append(k.lines[:0], line)
 		case bytes.HasPrefix(rest, []byte(`"Forgotten"`)):
 			delete(all, string(file))
@@ -186,7 +196,7 @@ func (j *journal) rewrite() error {
 	}
 	lines := json.NewEncoder(&text)
 	for number, s := range open {
-		if err := errors.Join(lines.Encode(entry{File: number, Now: s}), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
+		if err := errors.Join(lines.Encode(s.entry(number)), lines.Encode(entry{File: number, Opens: &s.Opens})); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -43,7 +44,7 @@ func (f *File) sendAhead(off int64) {
 
 // waitForRoom returns when the workers have followed far enough. If they take no more it says so.
 func (f *File) waitForRoom() error {
-	for u := f.upload; u != nil && u == f.upload && !u.ended && !u.spoiled && f.length-u.sent > backlog; {
+	for u := f.upload; u != nil && u == f.upload && !u.ended && !u.spoiled && f.written.prefix()-u.sent > backlog; {
 		f.changed.Wait()
 	}
 	if u := f.upload; u != nil && errors.Is(u.err, syscall.ENOSPC) {
@@ -135,7 +136,7 @@ func (f *File) discard(u *upload) {
 // Publish makes the file at a path, which is where it is now, be what was written. If nothing was, it does nothing.
 //
 // If another client has changed the file meanwhile, one that was written as a whole replaces what is there. One that was changed in part fails
-// with ESTALE: it is made of what is no more.
+// with ESTALE: it is made of what is no more. So does one whose path is empty, which says that it is not known where the file is.
 func (f *File) Publish(ctx context.Context, path string) error {
 	f.publishing.Lock()
 	defer f.publishing.Unlock()
@@ -148,7 +149,7 @@ func (f *File) Publish(ctx context.Context, path string) error {
 	case f.removed, !f.dirty && !f.unfinished:
 		return nil
 	case !f.dirty:
-		return f.finish(ctx, path)
+		return f.finish(ctx, cmp.Or(path, f.info.Path))
 	}
 	if f.upload == nil && f.files.fs.TakesContent(f.length) {
 		if err := f.publish(ctx, path, f.enclose); !errors.Is(err, errors.ErrUnsupported) {
@@ -160,9 +161,9 @@ func (f *File) Publish(ctx context.Context, path string) error {
 
 // publish makes a version of the bytes that fill brings on their way.
 func (f *File) publish(ctx context.Context, path string, fill func(context.Context, *client.Publication) error) error {
-	p := client.Publication{Path: path, Over: client.OverThisFile, Replaces: f.info.ID, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type, Quiet: f.unfinished}
+	p := client.Publication{Path: cmp.Or(path, f.info.Path), Over: client.OverThisFile, Replaces: f.info.ID, Mode: f.info.Mode, Modified: f.time, Default: f.files.opts.Type, Quiet: f.unfinished}
 	err := fill(ctx, &p)
-	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, path) {
+	if errors.Is(err, syscall.ESTALE) && f.readSent(ctx, p.Path) {
 		p.Replaces = f.info.ID
 		err = fill(ctx, &p)
 	}
@@ -174,7 +175,7 @@ func (f *File) publish(ctx context.Context, path string, fill func(context.Conte
 	f.noteIfPossible()
 	info, err := f.files.fs.Publish(ctx, p)
 	if errors.Is(err, syscall.ESTALE) || errors.Is(err, syscall.ENOENT) {
-		info, err = f.resolve(ctx, p, before, err)
+		info, err = f.resolve(ctx, p, before, f.whole && path != "", err)
 	}
 	if errors.Is(err, errors.ErrUnsupported) { // it is known that this one is not published
 		f.sent = before
@@ -206,7 +207,7 @@ func (f *File) readSent(ctx context.Context, path string) bool {
 }
 
 // resolve publishes a file that is not at its path any more. What is there may be what an earlier try published, of which no answer came.
-func (f *File) resolve(ctx context.Context, p client.Publication, earlier int64, why error) (client.Info, error) {
+func (f *File) resolve(ctx context.Context, p client.Publication, earlier int64, mayReplace bool, why error) (client.Info, error) {
 	now, err := f.files.fs.Stat(ctx, p.Path, client.StatOptions{})
 	switch {
 	case errors.Is(err, syscall.ENOENT):
@@ -217,7 +218,7 @@ func (f *File) resolve(ctx context.Context, p client.Publication, earlier int64,
 	case earlier != 0 && now.ID == earlier:
 		p.Replaces = earlier
 		return f.files.fs.Publish(ctx, p)
-	case !f.whole:
+	case !mayReplace:
 		return client.Info{}, why
 	}
 	p.Over, p.Quiet = client.OverAnyFile, false

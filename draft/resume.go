@@ -71,10 +71,11 @@ func (f *File) note() error {
 	if f.files.journal == nil {
 		return nil
 	}
-	return f.files.journal.note(entry{File: f.number, Now: &state{
+	s := &state{
 		Published: versionOf(f.info), Sent: f.sent, Removed: f.removed, Whole: f.whole, Dirty: f.dirty, Based: f.based, Length: f.length, Time: f.time, Written: f.written,
 		Unannounced: f.unannounced.Load(),
-	}})
+	}
+	return f.files.journal.note(s.entry(f.number))
 }
 
 // noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.

@@ -55,7 +55,7 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	}
 	as := draft.NewFile{Mode: mode & modeBits, Replace: flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC}
 	as.Owner, as.Group = dir.ownerFor(header.Caller)
-	if last := dir.last(); last != nil {
+	if last, left := dir.cached(); left > 0 && s.m.trust.confirmed(last.asked) {
 		as.Directory = last.info.ID
 	}
 	if repeated(header) {

@@ -14,7 +14,7 @@ type kernelListing struct {
 	asked   moment    // the moment of the oldest; meaningless unless began is set
 	began   time.Time // when that was; zero: what the kernel keeps is not to be shown
 	filling int       // open handles that the kernel keeps names from
-	partly  bool      // the kernel was asked to forget nodes of some names: it would ask for each of them
+	partly  bool      // it lacks a new name, or the kernel was asked to forget nodes of some: it would ask for each of them
 }
 
 // kernelListings has those of directories that were listed lately.
@@ -76,7 +76,7 @@ func (n node) beginListing() (flags uint32) {
 	return gofuse.FOPEN_CACHE_DIR | gofuse.FOPEN_KEEP_CACHE
 }
 
-// forgotten notes that the kernel is asked to forget nodes in these directories.
+// forgotten notes that the kernel is asked to forget nodes in these directories, or that they have new names.
 func (k *kernelListings) forgotten(dirs map[uint64]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

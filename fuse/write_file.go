@@ -155,8 +155,7 @@ func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 func (n node) publish(f *draft.File) error {
 	at := n.path()
 	if at == "" {
-		f.Removed()
-		return nil
+		return f.Publish(context.Background(), "") // another host may have moved it
 	}
 	was, unannounced := f.Published().ID, f.Unannounced()
 	if err := f.Publish(context.Background(), at); err != nil {
@@ -185,10 +184,12 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 	if err := n.publish(f); err != nil {
 		at := n.path()
 		s.m.log.Error("lost what was written to a file after it was closed", "path", at, "err", err)
-		defer func() { // the kernel believes in what was written
-			s.m.mark(at, s.m.trust.tick(), false)
-			s.m.notify(at)
-		}()
+		if at != "" {
+			defer func() { // the kernel believes in what was written
+				s.m.mark(at, s.m.trust.tick(), false)
+				s.m.notify(at)
+			}()
+		}
 	}
 	if !s.m.kept.carriedOut(in.Unique) {
 		s.m.kept.carryOut(in.Unique)

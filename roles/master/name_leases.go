@@ -115,7 +115,7 @@ func namesAddedBy(c command, paths []string) (a addedNames) {
 		a.below = clean(c.Path)
 	}
 	for _, p := range paths {
-		a.in = append(a.in, path.Dir(p))
+		a.in = append(a.in, path.Dir(p), p)
 	}
 	return a
 }

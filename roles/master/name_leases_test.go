@@ -22,6 +22,7 @@ func TestWhatBreaksANameLease(t *testing.T) {
 		"names from the source": {"", metastore.LoadEntries{Dir: "/a/d"}, nil, true},
 		"a tree in its place":   {"", metastore.Rename{Dst: "/a"}, []string{"/b", "/a"}, true},
 		"a tree beside it":      {"", metastore.Rename{Dst: "/a/dd"}, []string{"/b", "/a/dd"}, false},
+		"a move of it":          {"", metastore.Rename{Dst: "/b"}, []string{"/a/d", "/b"}, true},
 		"a mode":                {"", metastore.SetAttribute{}, []string{"/a/d/f"}, false},
 	} {
 		now := time.Now()

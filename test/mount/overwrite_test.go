@@ -3,8 +3,10 @@ package mount
 import (
 	"errors"
 	"os"
+	"syscall"
 	"testing"
 
+	"goosefs/client"
 	"goosefs/roles/rolestest"
 )
 
@@ -46,4 +48,34 @@ func TestModeOfAnOpenFile(t *testing.T) {
 			t.Errorf("the masters do not know mode %o; %v", mode, err)
 		}
 	}
+}
+
+// Another host takes the name of an open file, and a program here looks for it. What was written is not dropped in silence.
+func TestOpenFileLosesItsName(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	dir, other, ctx := writable(t, c), c.Client(), t.Context()
+	for name, test := range map[string]struct {
+		change func(at string) error
+		closes syscall.Errno
+	}{
+		"/renamed":  {change: func(at string) error { return other.Rename(ctx, at, "/new") }},
+		"/removed":  {change: func(at string) error { return other.Remove(ctx, at, client.RemoveOptions{}) }},
+		"/replaced": {func(at string) error { return errors.Join(other.Touch(ctx, "/next"), other.Replace(ctx, "/next", at)) }, syscall.ESTALE},
+	} {
+		f, err := os.OpenFile(dir+name, os.O_CREATE|os.O_WRONLY, 0o644)
+		if err == nil {
+			_, err = f.WriteString("written")
+		}
+		if err = errors.Join(err, test.change(name)); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the mount knows that it is "+name, func() bool {
+			now, err := os.Stat(dir + name)
+			return err != nil || now.Size() == 0
+		})
+		if err := f.Close(); errnoOf(err) != test.closes {
+			t.Errorf("%s: close says %v", name, err)
+		}
+	}
+	readOnce(t, dir+"/new", []byte("written"))
 }

@@ -389,3 +389,20 @@ func TestDraftsOutliveTheirProcess(t *testing.T) {
 		t.Error("a file is there that nobody knows")
 	}
 }
+
+// A writer does not wait for the workers to take a hole, which is sent only at the end.
+func TestWriteBehindALargeHole(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	f, err := draft.New(c.Client(), draft.Options{}).Create(t.Context(), "/f", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	go func() {
+		for _, at := range []int64{0, 1, 2, 3, 4, 500, 501} {
+			f.WriteAt(make([]byte, mib), at*mib)
+		}
+	}()
+	eventually(t, "all is written", func() bool { return f.Info().Length == 502*mib })
+}

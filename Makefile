@@ -96,7 +96,7 @@ record:
 chaos:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestChaos$$' ./test/chaos -for $(or $(DURATION),1h) -docs $(CURDIR)/docs
 
-# mount-chaos has the processes of a mount killed, hung and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
+# mount-chaos has the processes of a mount killed, hung, starved of memory and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
 # the mount; needs root and Linux 6.9.
 mount-chaos:
 	GOOSEFS_TEST_MOUNT_FOR=$(or $(DURATION),10m) $(GO) test -count=1 -timeout 0 -v -run 'TestMountOutlivesItsProcesses$$' ./test/e2e

@@ -11,6 +11,7 @@ package draft
 import (
 	"cmp"
 	"os"
+	"slices"
 	"sync"
 
 	"goosefs/client"
@@ -106,6 +107,22 @@ func (x *Files) Forget(number int64) {
 		f.closeBase()
 		_ = x.journal.note(entry{File: number, Forgotten: true})
 	}
+}
+
+// Excess are the numbers of the oldest closed files, if more than so many files are known: without them a quarter of that is free.
+func (x *Files) Excess(most int) (numbers []int64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.mu.numbers) <= most {
+		return nil
+	}
+	for number, f := range x.mu.numbers {
+		if f.opens == 0 {
+			numbers = append(numbers, number)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers[:min(len(numbers), len(x.mu.numbers)-most*3/4)]
 }
 
 // republished notes that a file has another version now.

@@ -18,6 +18,8 @@ import (
 const (
 	nodesShare    = 8                      // nodes take at most so much of the mount's memory, an eighth
 	listingsShare = 10                     // and listings
+	draftsShare   = 16                     // and files that were written, which the next process has to read about, too
+	draftBytes    = 1000                   // of such a file, about
 	nodeBytes     = 100                    // of a node, about
 	forgetEvery   = 100 * time.Millisecond // a listing brings some 15,000 nodes in that time
 	quietTicks    = 20                     // without a node to drop, before memory is given back
@@ -40,7 +42,7 @@ func (m *Mounted) forgetNodes(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		drop := m.nodes.excess(m.maxListed, m.maxUsed)
+		drop := append(m.nodes.excess(m.maxListed, m.maxUsed), m.excessDrafts()...)
 		m.askToForget(drop)
 		switch {
 		case len(drop) > 0:
@@ -54,6 +56,17 @@ func (m *Mounted) forgetNodes(ctx context.Context) {
 			quiet = -1
 		}
 	}
+}
+
+// excessDrafts are the nodes of written files that take more than their share.
+func (m *Mounted) excessDrafts() (nodes []uint64) {
+	if m.changes == nil {
+		return nil
+	}
+	for _, number := range m.changes.files.Excess(int(m.opts.Memory / draftsShare / draftBytes)) {
+		nodes = append(nodes, m.staleInodes.identity(uint64(number)))
+	}
+	return nodes
 }
 
 // askToForget has the kernel drop nodes that nobody uses. Before Linux 6.18 it can only be told to drop names, which would remove the

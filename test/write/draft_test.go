@@ -406,3 +406,16 @@ func TestWriteBehindALargeHole(t *testing.T) {
 	}()
 	eventually(t, "all is written", func() bool { return f.Info().Length == 502*mib })
 }
+
+// Of too many files the oldest are to be forgotten, but none that is open.
+func TestExcessDrafts(t *testing.T) {
+	files := draft.New(nil, draft.Options{})
+	for id := range int64(6) {
+		if f := files.Open(client.Info{ID: id}); id != 1 {
+			f.Close()
+		}
+	}
+	if none, some := files.Excess(6), files.Excess(4); none != nil || !slices.Equal(some, []int64{0, 2, 3}) {
+		t.Errorf("to be forgotten: %v of no more than may be, %v of too many", none, some)
+	}
+}

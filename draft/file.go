@@ -42,6 +42,7 @@ type File struct {
 	length  int64
 	time    time.Time // of the last change
 	dirty   bool      // it is another than the published version
+	mapped  bool      // by pages of a mapping, see [File.Mapped]
 	sent    int64     // id that was to be published, if it is not known whether that was done; 0: none
 	upload  *upload   // under way; nil: none
 }
@@ -56,7 +57,8 @@ func newFile(x *Files, info client.Info) *File {
 // rebase makes the file be what a published version is.
 func (f *File) rebase(info client.Info) {
 	f.closeBase()
-	f.info, f.length, f.based, f.time, f.dirty, f.sent = info, info.Length, info.Length, info.Modified, false, 0
+	f.info, f.length, f.based, f.time = info, info.Length, info.Length, info.Modified
+	f.dirty, f.mapped, f.sent = false, false, 0
 }
 
 // reader reads the published version.
@@ -99,10 +101,12 @@ func (f *File) Published() client.Info {
 }
 
 // IsOpen says whether the file is open.
-func (f *File) IsOpen() bool {
+func (f *File) IsOpen() bool { return f.openings() > 0 }
+
+func (f *File) openings() int {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
-	return f.opens > 0
+	return f.opens
 }
 
 // Info is the file as it is now.
@@ -191,7 +195,7 @@ func (f *File) Truncate(length int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if length == 0 {
-		f.whole = true
+		f.whole, f.mapped = true, false
 	}
 	if length == f.length && (length > 0 || f.info.Length == 0) {
 		return nil
@@ -249,34 +253,4 @@ func (f *File) Removed() {
 	defer f.mu.Unlock()
 	f.removed = true
 	f.noteIfPossible()
-}
-
-// Close ends an opening of the file. The last one frees what this host holds of it.
-func (f *File) Close() {
-	if !f.files.close(f) {
-		return
-	}
-	f.publishing.Lock()
-	defer f.publishing.Unlock()
-	f.announcing.Lock()
-	defer f.announcing.Unlock()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.IsOpen() {
-		return // again, meanwhile
-	}
-	if u := f.endUpload(); u != nil {
-		f.discard(u)
-	}
-	if f.Unannounced() { // the masters refused it
-		f.removed = true
-		f.announced()
-	}
-	data, length := f.data, f.length
-	f.data, f.written = nil, nil
-	f.rebase(f.info)
-	f.noteIfPossible()
-	if data != nil {
-		f.files.closeData(f.number, data, length)
-	}
 }

@@ -145,6 +145,10 @@ func (f *File) Publish(ctx context.Context, path string) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.publishLocked(ctx, path)
+}
+
+func (f *File) publishLocked(ctx context.Context, path string) error {
 	switch {
 	case f.removed, !f.dirty && !f.unfinished:
 		return nil

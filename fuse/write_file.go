@@ -98,6 +98,9 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	if err != nil {
 		return 0, status(s.m.failed("write", node{s.m, in.NodeId}.path(), err))
 	}
+	if in.WriteFlags&gofuse.WRITE_CACHE != 0 {
+		f.Mapped()
+	}
 	return uint32(n), gofuse.OK
 }
 
@@ -146,19 +149,19 @@ func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 		return gofuse.OK // it is only read
 	}
 	n := node{s.m, id}
-	if err := n.publish(f); err != nil {
+	if err := n.publish(f, f.Publish); err != nil {
 		return status(s.m.failed("write", n.path(), err))
 	}
 	return gofuse.OK
 }
 
-func (n node) publish(f *draft.File) error {
+func (n node) publish(f *draft.File, do func(ctx context.Context, path string) error) error {
 	at := n.path()
 	if at == "" {
-		return f.Publish(context.Background(), "") // another host may have moved it
+		return do(context.Background(), "") // another host may have moved it
 	}
 	was, unannounced := f.Published().ID, f.Unannounced()
-	if err := f.Publish(context.Background(), at); err != nil {
+	if err := do(context.Background(), at); err != nil {
 		return err
 	}
 	if unannounced {
@@ -175,25 +178,22 @@ func (n node) publish(f *draft.File) error {
 func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 	f := s.writer(in.NodeId, in.Fh)
 	if s.m.handles.removeWriter(in.Fh) != nil {
-		s.m.stats.openNow.Add(-1)
+		defer s.m.stats.openNow.Add(-1)
 	}
-	if f == nil {
+	if f == nil || s.m.kept.carriedOut(in.Unique) {
 		return
 	}
 	n := node{s.m, in.NodeId}
-	if err := n.publish(f); err != nil {
+	err := n.publish(f, func(ctx context.Context, path string) error {
+		return f.Release(ctx, path, func() { s.m.kept.carryOut(in.Unique) })
+	})
+	if err != nil {
 		at := n.path()
 		s.m.log.Error("lost what was written to a file after it was closed", "path", at, "err", err)
-		if at != "" {
-			defer func() { // the kernel believes in what was written
-				s.m.mark(at, s.m.trust.tick(), false)
-				s.m.notify(at)
-			}()
+		if at != "" { // the kernel believes in what was written
+			s.m.mark(at, s.m.trust.tick(), false)
+			s.m.notify(at)
 		}
-	}
-	if !s.m.kept.carriedOut(in.Unique) {
-		s.m.kept.carryOut(in.Unique)
-		f.Close()
 	}
 }
 

@@ -277,8 +277,8 @@ END`},
 			t.Log("left out:", err)
 			continue
 		}
-		cmd := exec.Command("sh", "-ec", p.script)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+home)
+		cmd := exec.Command("sh", "-ec", `cd "$0"; `+p.script, dir) // not cmd.Dir: until the exec this process may be unable to answer
+		cmd.Env = append(os.Environ(), "HOME="+home)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", p.needs, err, out)
 		}

@@ -53,18 +53,21 @@ func (p *pathSettings) now() pathsettings.Settings {
 }
 
 func (p *pathSettings) reread() pathsettings.Settings {
+	old := p.known.Load()
 	root, _, err := p.store.Get(metastore.RootID)
 	if err != nil {
 		return pathsettings.Settings{}
 	}
-	value, old := root.Xattr[settingsXattr], p.known.Load()
+	value := root.Xattr[settingsXattr]
 	k := &knownSettings{value: value, read: time.Now()}
 	if old != nil && bytes.Equal(old.value, value) {
 		k.settings = old.settings
 	} else if k.settings, err = pathsettings.Decode(value); err != nil {
 		p.log.Error("cannot read what is set for paths: it has no effect", "err", err)
 	}
-	p.known.Store(k)
+	if !p.known.CompareAndSwap(old, k) { // what another goroutine read may be newer, or older
+		return p.reread()
+	}
 	return k.settings
 }
 

@@ -283,8 +283,7 @@ func TestWorkingDirectorySurvivesInvalidation(t *testing.T) {
 	tree := newMemTree()
 	tree.put("/d/sub/f", []byte("x"))
 	dir, _ := mounted(t, tree, Options{})
-	sh := exec.Command("sh", "-c", "echo in; read go; pwd -P; cat f; ls")
-	sh.Dir = dir + "/d/sub"
+	sh := exec.Command("sh", "-c", `cd "$0"; echo in; read go; pwd -P; cat f; ls`, dir+"/d/sub")
 	in, _ := sh.StdinPipe()
 	out, _ := sh.StdoutPipe()
 	if err := sh.Start(); err != nil {

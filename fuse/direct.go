@@ -201,6 +201,17 @@ func (h *handle) begin(ctx context.Context, info client.Info, flags uint32) erro
 	return nil
 }
 
+// hasDescriptor says whether the file is open by a descriptor of a worker's file.
+func (n node) hasDescriptor() bool {
+	i := n.m.inodes.find(n.id)
+	if i == nil {
+		return false
+	}
+	i.mode.mu.Lock()
+	defer i.mode.mu.Unlock()
+	return i.mode.mu.descriptor != nil
+}
+
 // readDirect reads from the descriptor.
 func (h *handle) readDirect(want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	n, err := h.direct.ReadAt(want, off)

@@ -31,7 +31,7 @@ func (s *fileSystem) Forget(id, lookups uint64) {
 
 // forgotten forgets what goes with a node.
 func (m *Mounted) forgotten(id uint64) {
-	if m.changes != nil {
+	if m.changes != nil && m.staleInodes.current(id) { // or another inode stands for the file
 		m.changes.files.Forget(int64(fileIno(id)))
 	}
 	m.answers.drop(id)

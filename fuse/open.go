@@ -113,7 +113,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 
 func (n node) open(ctx context.Context, flags uint32) (*handle, syscall.Errno) {
 	info, _, err := n.current(ctx)
-	if err == nil && !n.m.staleInodes.current(n.id) {
+	if err == nil && n.givenUp() {
 		err = syscall.ESTALE
 	}
 	if err != nil {
@@ -137,6 +137,14 @@ func (n node) open(ctx context.Context, flags uint32) (*handle, syscall.Errno) {
 		}
 	}
 	return h, 0
+}
+
+// givenUp says whether the file has to be opened by another inode. One that the kernel reads directly is given up when the file is written.
+func (n node) givenUp() bool {
+	if n.draft() != nil && n.m.open.passed(n.id) {
+		n.m.staleInodes.add(n.id)
+	}
+	return !n.m.staleInodes.current(n.id)
 }
 
 // end is for a handle that is closed, but for its file.

@@ -65,6 +65,14 @@ func (o *openFiles) opened(node, request uint64, pass func() int32) (backing int
 	return s.backing, true
 }
 
+// passed says whether the kernel reads a worker's file for a node.
+func (o *openFiles) passed(node uint64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s := o.slotLocked(node, false)
+	return s != nil && s.backing != 0
+}
+
 // released notes the end of a handle. unused is the kernel's number of a worker's file that nobody reads any more, or 0.
 func (o *openFiles) released(node, request uint64, passed bool) (unused int32) {
 	o.mu.Lock()

@@ -20,7 +20,7 @@ func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
 	mode := &h.inode.mode
 	backing, noted := m.open.opened(h.n.id, request, func() int32 {
 		fd, ok := mode.passthroughFd()
-		if !ok || m.passthrough.unable.Load() {
+		if !ok || m.passthrough.unable.Load() || h.n.wantedByWriter() {
 			return 0
 		}
 		id, errno := m.register(fd)
@@ -34,6 +34,11 @@ func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
 		mode.refusePassthrough()
 	}
 	return backing
+}
+
+// wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
+func (n node) wantedByWriter() bool {
+	return n.m.changes != nil && (n.id != fileIno(n.id) || n.draft() != nil)
 }
 
 // register gives the kernel a descriptor.

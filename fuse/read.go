@@ -15,7 +15,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	s.m.stats.reads.Add(1)
 	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
 	h := s.m.handles.file(in.Fh)
-	if f := n.draft(); f != nil && (h == nil || h.direct == nil) {
+	if f := n.draft(); f != nil {
 		result, errno := n.readDraft(ctx, f, buf, off)
 		return result, status(errno)
 	}

@@ -48,9 +48,9 @@ func (s *fileSystem) keepOpen(ctx context.Context, dir node, name string) (remov
 		return func() {}, nil
 	}
 	f := n.draft()
-	if f == nil {
+	if f == nil || n.isOpen() {
 		info, there := n.version()
-		if !there || n.isPassed() {
+		if !there || f == nil && n.hasDescriptor() {
 			return func() {}, nil // the worker's file is open
 		}
 		f = s.m.changes.files.Open(info)

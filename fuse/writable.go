@@ -107,10 +107,11 @@ func (t writableTree) shown(info client.Info) client.Info {
 
 // OpenInfo opens a file for reading that may be written later.
 func (t writableTree) OpenInfo(info client.Info) File {
-	if f := t.files.Number(info.ID); f != nil {
+	number := info.ID
+	if f := t.files.Number(number); f != nil {
 		info = f.Published()
 	}
-	return &changingFile{File: t.Tree.OpenInfo(info), files: t.files, number: info.ID}
+	return &changingFile{File: t.Tree.OpenInfo(info), files: t.files, number: number}
 }
 
 // changingFile is read from where it is written, once it is.

@@ -19,11 +19,10 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	}
 	n := node{s.m, in.NodeId}
 	info, _, err := n.current(ctx)
-	if err == nil && !s.m.staleInodes.current(n.id) {
-		err = syscall.ESTALE
+	if err == nil && n.draft() == nil {
+		s.m.changes.files.Open(info).Close() // from now on no reader is the first to be passed through
 	}
-	if err == nil && n.isPassed() {
-		s.m.staleInodes.add(n.id)
+	if err == nil && n.givenUp() {
 		err = syscall.ESTALE
 	}
 	if err != nil {
@@ -62,17 +61,6 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 		return f
 	}
 	return nil
-}
-
-// isPassed says whether the file is open by a descriptor of a worker's file.
-func (n node) isPassed() bool {
-	i := n.m.inodes.find(n.id)
-	if i == nil {
-		return false
-	}
-	i.mode.mu.Lock()
-	defer i.mode.mu.Unlock()
-	return i.mode.mu.descriptor != nil
 }
 
 func (s *fileSystem) openWriter(f *draft.File, flags uint32, out *gofuse.OpenOut) {

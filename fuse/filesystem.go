@@ -35,6 +35,7 @@ func (m *Mounted) forgotten(id uint64) {
 		m.changes.files.Forget(int64(fileIno(id)))
 	}
 	m.answers.drop(id)
+	m.firstReads.drop(id)
 	m.pushes.drop(id)
 	if unused := m.open.forgotten(id); unused != 0 {
 		m.notifier.UnregisterBackingFd(unused)

@@ -33,6 +33,7 @@ type Mounted struct {
 	owners      *owners
 	capacity    capacity
 	quotas      quotas
+	firstReads  firstReads
 	trust       trust
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation

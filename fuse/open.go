@@ -2,14 +2,10 @@ package fuse
 
 import (
 	"context"
-	"errors"
-	"io"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 
-	"goosefs/client"
 	"goosefs/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -151,43 +147,6 @@ func (n node) givenUp() bool {
 func (h *handle) end() {
 	h.n.m.inodes.close(h.n.id)
 	h.n.m.stats.openNow.Add(-1)
-}
-
-// firstBlockCached says if a worker has bytes of the file's beginning.
-func firstBlockCached(info client.Info) bool {
-	return len(info.Blocks) > 0 && slices.ContainsFunc(info.Blocks[0].Locations, client.Location.Cached)
-}
-
-const (
-	smallFile = 1 << 20 // is read at once when it is opened for the first time
-	firstLook = 64 << 10
-)
-
-// firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
-// only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
-// during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
-func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno {
-	if info.Length == 0 {
-		return 0
-	}
-	look := info.Length
-	if look > smallFile {
-		look = firstLook
-	}
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
-	m, p := h.n.m, h.n.path()
-	_, err := h.file.ReadAt(ctx, make([]byte, look), 0)
-	if err == nil || errors.Is(err, io.EOF) {
-		return 0
-	}
-	if errnoOf(err) == syscall.ESTALE && p != "" {
-		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
-			m.dirs.forget(p)
-			m.staleInodes.add(h.n.id)
-		}
-	}
-	return m.failed("open", p, err)
 }
 
 // Release closes a file. The kernel asks for it when no read runs any more.

@@ -111,6 +111,7 @@ func wantMapped(t *testing.T, file string, want []byte) {
 func TestPagesAreKeptBetweenOpens(t *testing.T) {
 	tree := newMemTree()
 	tree.put("/f", randomBytes(300_000))
+	tree.infos["/f"].Blocks[0].Locations = nil // as the mount hears of a file before its first read
 	dir, _ := mounted(t, tree, Options{})
 	f := filepath.Join(dir, "f")
 	wantContent(t, f, string(randomBytes(300_000)))

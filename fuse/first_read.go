@@ -1,0 +1,79 @@
+package fuse
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+)
+
+// firstReads are the times at which files were first read. An older answer still says that no worker has the file.
+type firstReads struct {
+	mu    sync.Mutex
+	nodes map[uint64]int64 // Unix nanoseconds
+}
+
+func (r *firstReads) note(node uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.nodes == nil {
+		r.nodes = make(map[uint64]int64)
+	}
+	r.nodes[node] = time.Now().UnixNano()
+}
+
+// since says whether a file was read after an answer about it came.
+func (r *firstReads) since(node uint64, a *answer) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return a != nil && r.nodes[node] > a.learned.UnixNano()
+}
+
+func (r *firstReads) drop(node uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.nodes, node)
+}
+
+// firstBlockCached says if a worker has bytes of the file's beginning.
+func firstBlockCached(info client.Info) bool {
+	return len(info.Blocks) > 0 && slices.ContainsFunc(info.Blocks[0].Locations, client.Location.Cached)
+}
+
+const (
+	smallFile = 1 << 20 // is read at once when it is opened for the first time
+	firstLook = 64 << 10
+)
+
+// firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
+// only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
+// during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
+func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno {
+	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
+		return 0
+	}
+	look := info.Length
+	if look > smallFile {
+		look = firstLook
+	}
+	ctx, stop := withInterruptGrace(ctx)
+	defer stop()
+	m, p := h.n.m, h.n.path()
+	_, err := h.file.ReadAt(ctx, make([]byte, look), 0)
+	if err == nil || errors.Is(err, io.EOF) {
+		m.firstReads.note(h.n.id)
+		return 0
+	}
+	if errnoOf(err) == syscall.ESTALE && p != "" {
+		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
+			m.dirs.forget(p)
+			m.staleInodes.add(h.n.id)
+		}
+	}
+	return m.failed("open", p, err)
+}

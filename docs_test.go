@@ -49,7 +49,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		top[e.Name()] = e.IsDir()
+		top[e.Name()] = e.IsDir() && e.Name() != ".goosefs" // which goosefs up leaves
 	}
 	named := 0
 	for page, text := range pages(t) {

@@ -15,42 +15,43 @@ import (
 
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
-	".":                    {"roles", "shell", "ufs/scheme"},
-	"roles":                {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen"},
-	"roles/master":         {"roles/usage", "raftlog", "metastore", "filelock", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics"},
-	"roles/master/access":  {"metastore", "wire"},
-	"roles/master/workers": {"metastore", "wire"},
-	"roles/worker":         {"roles/usage", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets"},
-	"roles/usage":          {"ufs", "wire"},
-	"roles/metrics":        {"latency", "ufs", "wire"},
-	"roles/web":            {"roles/metrics"},
-	"roles/up":             {"client", "fuse/mountinfo", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace"},
-	"roles/apply":          {"client", "conf", "manifest"},
-	"roles/csi":            {"fuse", "wire"},
-	"roles/systemd":        {"conf", "manifest"},
-	"roles/trial":          {"conf", "ufs"},
-	"roles/rolestest":      {"roles", "client", "wire", "blockcache"},
-	"roles/inspect":        {"conf", "hostcheck", "wire"},
-	"filelock":             {},
-	"draft":                {"client"},
-	"fuse":                 {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen"},
-	"shell":                {"client", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen"},
-	"client":               {"wire", "filelock"},
-	"manifest":             {"conf"},
-	"accounts":             {},
-	"raftlog":              {"diskspace", "latency"},
-	"latency":              {},
-	"metastore":            {"secrets"},
-	"blockcache":           {"diskspace"},
-	"diskspace":            {},
-	"hostcheck":            {"conf"},
-	"ufs":                  {"accounts"},
-	"ufs/options":          {"ufs", "conf"},
-	"wire":                 {"accounts", "filelock"},
-	"conf":                 {"secrets"},
-	"secrets":              {},
-	"kubernetes":           {"client", "manifest", "conf", "wire", "roles/apply"},
-	"test":                 {},
+	".":                               {"roles", "shell", "ufs/scheme"},
+	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen"},
+	"roles/master":                    {"roles/usage", "raftlog", "metastore", "filelock", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics"},
+	"roles/master/access":             {"metastore", "wire"},
+	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
+	"roles/master/workers":            {"metastore", "wire"},
+	"roles/worker":                    {"roles/usage", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets"},
+	"roles/usage":                     {"ufs", "wire"},
+	"roles/metrics":                   {"latency", "ufs", "wire"},
+	"roles/web":                       {"roles/metrics"},
+	"roles/up":                        {"client", "fuse/mountinfo", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace"},
+	"roles/apply":                     {"client", "conf", "manifest"},
+	"roles/csi":                       {"fuse", "wire"},
+	"roles/systemd":                   {"conf", "manifest"},
+	"roles/trial":                     {"conf", "ufs"},
+	"roles/rolestest":                 {"roles", "client", "wire", "blockcache"},
+	"roles/inspect":                   {"conf", "hostcheck", "wire"},
+	"filelock":                        {},
+	"draft":                           {"client"},
+	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen"},
+	"shell":                           {"client", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen"},
+	"client":                          {"wire", "filelock"},
+	"manifest":                        {"conf"},
+	"accounts":                        {},
+	"raftlog":                         {"diskspace", "latency"},
+	"latency":                         {},
+	"metastore":                       {"secrets"},
+	"blockcache":                      {"diskspace"},
+	"diskspace":                       {},
+	"hostcheck":                       {"conf"},
+	"ufs":                             {"accounts"},
+	"ufs/options":                     {"ufs", "conf"},
+	"wire":                            {"accounts", "filelock"},
+	"conf":                            {"secrets"},
+	"secrets":                         {},
+	"kubernetes":                      {"client", "manifest", "conf", "wire", "roles/apply"},
+	"test":                            {},
 }
 
 // Which folders may use a library that is one folder's business.
@@ -162,4 +163,63 @@ func ruleOf(dir string) string {
 // within says whether p is dir or below it.
 func within(p, dir string) bool {
 	return p == dir || strings.HasPrefix(p, dir+"/")
+}
+
+// The folders at the top are released import paths. New packages go below them, or below internal.
+func TestTopLevel(t *testing.T) {
+	allowed := strings.Fields(`accounts blockcache client conf diskspace draft filelock fuse hostcheck internal kubernetes latency manifest
+		metastore raftlog roles secrets shell test ufs wire`)
+	for file := range sources(t) {
+		if top, _, below := strings.Cut(file, "/"); below && !slices.Contains(allowed, top) {
+			t.Errorf("%s: the top level gets no further folder", file)
+		}
+	}
+}
+
+// Types of the master that embed all of it. The list only gets shorter: a new type gets what it needs.
+const embedMaster = `adminService clusterService consistencyCheck copyTask fileService fileWalk jobs jobsService journalService loadTask
+	locksService metadataSync metricsService pathSettings pathsService persistTask treeJob treeListing ttlScan
+	versionService workerManagerService workersService writesService`
+
+// What changes an under file system. In the master only the write-back log may call these.
+const changeStores = `ChangerOf MkdirAll EnsureDir Stage Publish Discard Changer Attributer Linker Mover Replacer Putter Trees Sweeper`
+
+func TestMasterStructure(t *testing.T) {
+	embedding := strings.Fields(embedMaster)
+	for file := range sources(t) {
+		if !within(file, "roles/master") || within(file, "roles/master/internal/writeback") || strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(parsed, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.TypeSpec:
+				if embedsAny(n, append([]string{"Master"}, embedding...)) && !slices.Contains(embedding, n.Name.Name) {
+					t.Errorf("%s: %s embeds the whole master: give it what it needs", file, n.Name.Name)
+				}
+			case *ast.SelectorExpr:
+				from, _ := n.X.(*ast.Ident)
+				if from != nil && (from.Name == "ufs" && slices.Contains(strings.Fields(changeStores), n.Sel.Name) ||
+					from.Name == "u" && slices.Contains([]string{"Create", "Mkdir", "Remove", "Rename"}, n.Sel.Name)) {
+					t.Errorf("%s uses %s.%s: only the write-back log changes an under file system", file, from.Name, n.Sel.Name)
+				}
+			}
+			return true
+		})
+	}
+}
+
+func embedsAny(spec *ast.TypeSpec, names []string) bool {
+	s, ok := spec.Type.(*ast.StructType)
+	return ok && slices.ContainsFunc(s.Fields.List, func(f *ast.Field) bool {
+		kind := f.Type
+		if star, ok := kind.(*ast.StarExpr); ok {
+			kind = star.X
+		}
+		name, ok := kind.(*ast.Ident)
+		return ok && len(f.Names) == 0 && slices.Contains(names, name.Name)
+	})
 }

@@ -19,7 +19,7 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 		if b != nil || retired {
 			return b, false
 		}
-		d := c.chooseDir(e.info, near)
+		d := chooseDir(c.tiers, e.info, near)
 		if d == nil {
 			return nil, false
 		}
@@ -60,16 +60,16 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 }
 
 // chooseDir returns the directory that planDir chooses. Near copies only go where there is room.
-func (c *Cache) chooseDir(info FileInfo, near bool) *dir {
+func chooseDir(tiers []*tier, info FileInfo, near bool) *dir {
 	choose := planDir
 	if near {
 		choose = planRoomy
 	}
-	t, d, ok := choose(c.states(), whole(info)+pageSize)
+	t, d, ok := choose(statesOf(tiers), whole(info)+pageSize)
 	if !ok {
 		return nil
 	}
-	return c.tiers[t].dirs[d]
+	return tiers[t].dirs[d]
 }
 
 // create creates the body's files, whose cost is reserved, unless another call was faster. If it fails, nothing is left and

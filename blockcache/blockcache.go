@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strconv"
 	"syscall"
+	"time"
 )
 
 // ChunkSize is the unit of presence and of checksums.
@@ -38,6 +39,15 @@ type Options struct {
 	// Notes is a folder, not on the disks of the cache, where it notes on which disk each directory is. So it notices one
 	// that is not mounted. Empty: it does not.
 	Notes string
+
+	// Memory are the paths of those directories that a restart of the host empties. Those on tmpfs need not be named.
+	Memory []string
+	// Spool takes durable files if all directories are in memory, see [Cache.CreateDurable]. Without a path there is none. A quota of 0 is
+	// that of all tiers together.
+	Spool Dir
+
+	ScrubRate     int64         // bytes a second that the scrubber reads; 0: there is none
+	ScrubInterval time.Duration // between the beginnings of its passes; default 10 minutes
 
 	open opener // how files are opened; nil is the operating system
 }
@@ -109,6 +119,9 @@ type Stats struct {
 	Quarantined   int64 // files found that are not ours, or torn
 	NotKept       int64 // Puts refused or failed, in part or whole
 	NotKeptBytes  int64
+	Scrubbed      int64 // bytes that the scrubber checked
+	ScrubPasses   int64 // that it ended
+	Rotten        int64 // chunks that it found damaged
 }
 
 // validate refuses what cannot be cached: the arithmetic on offsets below

@@ -113,7 +113,7 @@ func (f *File) Share() float64 {
 	e.mu.Unlock()
 	var limit int64
 	for _, d := range f.cache.dirs {
-		if b == nil || b.dir == d {
+		if b == nil && d != f.cache.spool || b != nil && b.dir == d {
 			limit = max(limit, d.state().limit)
 		}
 	}

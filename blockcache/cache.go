@@ -19,8 +19,10 @@ type Cache struct {
 	open    opener
 	storeID int64
 	tiers   []*tier
-	dirs    []*dir // of all tiers
-	evicts  bool   // the policy evicts
+	dirs    []*dir  // of all tiers, and the spool
+	disks   []*tier // where durable files go: the tiers without their directories in memory, or the spool
+	spool   *dir    // nil: none is open
+	evicts  bool    // the policy evicts
 
 	fds        *descriptors
 	changes    *changeLog
@@ -31,9 +33,10 @@ type Cache struct {
 	writers    atomic.Uint64 // ever
 	scratch    sync.Pool     // of *scratch
 
-	kick    chan struct{} // wakes the evictor; holds one
-	stop    context.CancelFunc
-	evictor sync.WaitGroup // and the one that verifies
+	kick      chan struct{} // wakes the evictor; holds one
+	spoolKick chan struct{} // the same for the goroutine that empties the spool
+	stop      context.CancelFunc
+	evictor   sync.WaitGroup // and the other goroutines
 
 	// running is read-held by each call; Close takes it to set closed.
 	running sync.RWMutex
@@ -60,6 +63,7 @@ type counters struct {
 	evictedBlocks, evictedBytes        atomic.Int64
 	damaged, quarantined               atomic.Int64
 	notKept, notKeptBytes              atomic.Int64
+	scrubbed, scrubPasses, rotten      atomic.Int64
 }
 
 // File is a handle on a file's cached bytes. It pins nothing: what is cached

@@ -34,7 +34,7 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 		if d.isFailed() { // it keeps its old cluster, and will be asked again
 			continue
 		}
-		if err := d.writeIdentity(identity{c.storeID, cluster}); err != nil {
+		if err := d.writeIdentity(identity{d.storeID, cluster}); err != nil {
 			if judge(err) != faultDevice {
 				return dropped, err
 			}

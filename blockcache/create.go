@@ -19,10 +19,11 @@ const writeBackStep = 4 << 20
 // Writer receives the bytes of a new file of unknown length, in order. They cannot be read before Commit. Use it from one
 // goroutine, and end it with exactly one of Commit and Abort.
 type Writer struct {
-	cache *Cache
-	dir   *dir
-	id    int64
-	kept  bool
+	cache    *Cache
+	dir      *dir
+	id       int64
+	kept     bool
+	replaces *body // in another directory, whose place it takes; nil: the file is new
 
 	path    string   // of the data
 	data    diskFile // nil when the writer has ended
@@ -37,6 +38,10 @@ type Writer struct {
 // A file that is kept is the only copy of its bytes: Commit makes it durable, and it is never evicted, even after a
 // restart, until [Cache.LetGo]. ENOSPC says that no space could be freed.
 func (c *Cache) Create(id, about int64, kept bool) (*Writer, error) {
+	return c.createIn(c.tiers, id, about, kept)
+}
+
+func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, error) {
 	if id <= 0 || about < 0 {
 		return nil, FileInfo{ID: id}.failure("create", syscall.EINVAL)
 	}
@@ -47,7 +52,7 @@ func (c *Cache) Create(id, about int64, kept bool) (*Writer, error) {
 	}
 	about = min(about, maxLength/2)
 	for range len(c.dirs) + 1 {
-		d := c.chooseDir(FileInfo{ID: id, Length: about, BlockSize: max(about, 1)}, false)
+		d := chooseDir(tiers, FileInfo{ID: id, Length: about, BlockSize: max(about, 1)}, false)
 		if d == nil {
 			break
 		}
@@ -193,7 +198,7 @@ func (w *Writer) commit(info FileInfo) error {
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
-	taken := e.mu.body != nil || e.mu.retired
+	taken := e.mu.body != w.replaces || e.mu.retired
 	e.mu.Unlock()
 	if e.info != info || taken {
 		return w.failure("commit", syscall.EEXIST)
@@ -211,7 +216,9 @@ func (w *Writer) commit(info FileInfo) error {
 	if !w.install(e, index, cost) {
 		return w.failure("commit", syscall.EIO)
 	}
-	c.counts.bytesKept.Add(w.length)
+	if w.replaces == nil {
+		c.counts.bytesKept.Add(w.length)
+	}
 	c.changes.note(blockKey{w.id, 0})
 	return nil
 }
@@ -244,7 +251,7 @@ func (w *Writer) publish(info FileInfo) (index diskFile, err error) {
 	if index, err = c.open(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL); err != nil {
 		return nil, err
 	}
-	_, err = index.WriteAt(append(header{c.storeID, info, w.kept}.encode(), encodeSlots(w.records)...), 0)
+	_, err = index.WriteAt(append(header{w.dir.storeID, info, w.kept}.encode(), encodeSlots(w.records)...), 0)
 	if err == nil && w.kept {
 		err = errors.Join(w.data.Sync(), index.Sync())
 	}
@@ -307,6 +314,7 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	e.mu.Lock()
 	alive := !d.isFailed()
 	if alive {
+		b.pinned.Store(w.replaces != nil && w.replaces.pinned.Load())
 		e.mu.body = b
 	} else {
 		b.gone = true
@@ -385,7 +393,7 @@ func (c *Cache) LetGo(id int64) {
 	defer c.unpin(b, k)
 	files, err := c.fds.get(b)
 	if err == nil {
-		_, err = files.index.WriteAt(header{c.storeID, e.info, false}.encode(), 0)
+		_, err = files.index.WriteAt(header{b.dir.storeID, e.info, false}.encode(), 0)
 		c.fds.release(files)
 	}
 	if err != nil {
@@ -394,4 +402,7 @@ func (c *Cache) LetGo(id int64) {
 	}
 	b.kept.Store(false)
 	b.dir.touch(k, c.touches.Add(1))
+	if b.dir == c.spool {
+		c.wakeSpool()
+	}
 }

@@ -21,10 +21,11 @@ type tier struct {
 
 // dir is a directory in service, or failed.
 type dir struct {
-	path  string
-	quota atomic.Int64 // see [Cache.SetQuota]
-	tier  *tier
-	lock  *flock.Flock // nil if the directory failed at Open
+	path    string
+	quota   atomic.Int64 // see [Cache.SetQuota]
+	tier    *tier
+	lock    *flock.Flock // nil if the directory failed at Open
+	storeID int64        // in its indexes: that of the cache, or the spool's own
 	// cluster is whose file ids lie here; guarded by Cache.cluster.
 	cluster string
 

@@ -51,6 +51,8 @@
 // temporary name, and Commit turns them into a cached file of one block. A file
 // that is kept is the only copy of its bytes: it is synced first and never
 // evicted, also after a restart, until LetGo says that there is another copy.
+// CreateDurable keeps it out of memory, too: it goes to a tier on a disk, or to
+// the spool (spool.go). No kept file ever moves.
 //
 // # Space
 //
@@ -82,7 +84,7 @@
 // was truncated or replaced is dropped, never repaired in place, because the gap
 // would read as zeros. Not detected are writes to a file that is still being
 // filled, until the chunk is read; writes through a mapping to a page that is
-// already dirty; and silent corruption on disk.
+// already dirty; and silent corruption on disk, until the scrubber comes by (scrub.go).
 //
 // # Chunks in memory
 //

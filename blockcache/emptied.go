@@ -103,7 +103,7 @@ func (c *Cache) remake(d *dir) error {
 		_ = old.Unlock() // of a file that has no name
 	}
 	c.cluster.Lock()
-	err = d.writeIdentity(identity{c.storeID, d.cluster})
+	err = d.writeIdentity(identity{d.storeID, d.cluster})
 	c.cluster.Unlock()
 	if err != nil {
 		return err

@@ -94,7 +94,7 @@ func (c *Cache) round(ctx context.Context) {
 
 // victims returns the blocks that a round has to evict.
 func (c *Cache) victims() []candidate {
-	tiers := c.states()
+	tiers := statesOf(c.tiers)
 	for i, t := range tiers {
 		tier, dirs := t.needs()
 		for j := range t.dirs {
@@ -104,10 +104,10 @@ func (c *Cache) victims() []candidate {
 	return plan(tiers)
 }
 
-// states is what decisions are made on.
-func (c *Cache) states() []tierState {
-	tiers := make([]tierState, len(c.tiers))
-	for i, t := range c.tiers {
+// statesOf is what decisions are made on.
+func statesOf(of []*tier) []tierState {
+	tiers := make([]tierState, len(of))
+	for i, t := range of {
 		tiers[i] = tierState{high: t.high, low: t.low}
 		for _, d := range t.dirs {
 			tiers[i].dirs = append(tiers[i].dirs, d.state())
@@ -133,7 +133,7 @@ func (c *Cache) makeRoom(d *dir, n int64, near bool) bool {
 			return true
 		}
 		s.cold = d.cold(n - (s.limit - s.used))
-		if near || !c.evicts {
+		if near || !c.evicts && d != c.spool {
 			s.cold = slices.DeleteFunc(s.cold, func(k candidate) bool { return k.heat.class != nearClass })
 		}
 		victims := planRoom(s, n)

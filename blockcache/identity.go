@@ -89,6 +89,9 @@ func (c *Cache) identify() error {
 	if c.storeID == 0 {
 		c.storeID = newStoreID()
 	}
+	for _, d := range c.dirs {
+		d.storeID = c.storeID
+	}
 	for _, d := range fresh {
 		if err := d.writeIdentity(identity{StoreID: c.storeID}); err != nil {
 			switch judge(err) {

@@ -188,7 +188,7 @@ func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
 			FileFormat, filepath.Join(d.path, "blocks"))
 	case err != nil:
 		return loaded{}, err
-	case h.storeID != c.storeID, h.info.ID != id:
+	case h.storeID != d.storeID, h.info.ID != id:
 		return loaded{}, errForeign
 	case stat.Size() != indexSize(h.info):
 		return loaded{}, errLength

@@ -66,7 +66,7 @@ func (f *File) HasNearRoom() bool {
 	}
 	f.entry.mu.Unlock()
 	if b == nil {
-		return f.cache.chooseDir(info, true) != nil
+		return chooseDir(f.cache.tiers, info, true) != nil
 	}
 	s := b.dir.state()
 	others := s.used - s.owed - (s.near - near)

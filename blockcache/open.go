@@ -26,29 +26,34 @@ func Open(o Options) (*Cache, error) {
 		shared:     newSharedFiles(o.open, o.SharedFiles),
 		unverified: newVerifyQueue(),
 		kick:       make(chan struct{}, 1),
+		spoolKick:  make(chan struct{}, 1),
 	}
 	c.files.byID = map[int64]*entry{}
 	for _, t := range o.Tiers {
 		tt := &tier{alias: t.Alias, high: t.High, low: t.Low}
 		for _, od := range t.Dirs {
-			d := &dir{path: od.Path, tier: tt}
-			d.quota.Store(od.Quota)
-			d.mu.policy, d.mu.shards = newPolicy(o.Policy), map[string]bool{}
-			d.setLimitLocked(od.Quota)
-			tt.dirs = append(tt.dirs, d)
-			c.dirs = append(c.dirs, d)
+			c.dirs = append(c.dirs, tt.addDir(od, o.Policy))
 		}
 		c.tiers = append(c.tiers, tt)
 	}
-	if err := c.start(); err != nil {
+	if err := c.start(o); err != nil {
 		_ = unlockAll(c.dirs)
 		return nil, err
 	}
 	return c, nil
 }
 
+func (t *tier) addDir(o Dir, policy string) *dir {
+	d := &dir{path: o.Path, tier: t}
+	d.quota.Store(o.Quota)
+	d.mu.policy, d.mu.shards = newPolicy(policy), map[string]bool{}
+	d.setLimitLocked(o.Quota)
+	t.dirs = append(t.dirs, d)
+	return d
+}
+
 // start brings the directories into service.
-func (c *Cache) start() error {
+func (c *Cache) start(o Options) error {
 	if err := c.eachDir(c.prepare); err != nil {
 		return err
 	}
@@ -61,6 +66,7 @@ func (c *Cache) start() error {
 	if err := c.eachDir((*dir).makeFolders); err != nil {
 		return err
 	}
+	c.findDisks(o)
 	for _, d := range c.dirs {
 		d.mu.used = ownNames * pageSize
 	}
@@ -75,6 +81,12 @@ func (c *Cache) start() error {
 	c.stop = cancel
 	c.evictor.Go(func() { c.run(ctx) })
 	c.evictor.Go(func() { c.verify(ctx) })
+	if c.spool != nil {
+		c.evictor.Go(func() { c.emptySpool(ctx) })
+	}
+	if o.ScrubRate > 0 {
+		c.evictor.Go(func() { c.scrub(ctx, o.ScrubRate, o.ScrubInterval) })
+	}
 	c.wake()
 	return nil
 }

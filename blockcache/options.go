@@ -5,14 +5,17 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"syscall"
+	"time"
 )
 
 const (
-	defaultHigh        = 0.95
-	defaultLow         = 0.7
-	defaultOpenFiles   = 512
-	defaultSharedFiles = 1024
+	defaultHigh          = 0.95
+	defaultLow           = 0.7
+	defaultOpenFiles     = 512
+	defaultSharedFiles   = 1024
+	defaultScrubInterval = 10 * time.Minute
 )
 
 // withDefaults returns the options with every default filled in, or the first
@@ -66,6 +69,21 @@ func (o Options) withDefaults() (Options, error) {
 		return o, refuse("", "a cache needs at least one directory")
 	}
 	o.Tiers = tiers
+	if o.ScrubInterval <= 0 {
+		o.ScrubInterval = defaultScrubInterval
+	}
+	o.Memory = slices.Clone(o.Memory)
+	for i, path := range o.Memory {
+		o.Memory[i], _ = filepath.Abs(path) // that of its tier was checked
+	}
+	if o.Spool.Path == "" {
+		return o, nil
+	}
+	path, err := filepath.Abs(o.Spool.Path)
+	if err != nil || seen[path] || o.Spool.Quota < 0 {
+		return o, refuse(o.Spool.Path, "the spool needs a directory of its own, and no quota below 0")
+	}
+	o.Spool.Path = path
 	return o, nil
 }
 

@@ -29,7 +29,7 @@ func (c *Cache) SetQuota(path string, quota int64) error {
 // aboveQuota says whether a directory holds more than it may, because its quota was lowered.
 func (c *Cache) aboveQuota() bool {
 	for _, d := range c.dirs {
-		if s := d.state(); s.used > s.limit {
+		if s := d.state(); s.used > s.limit && d != c.spool {
 			return true
 		}
 	}

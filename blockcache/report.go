@@ -16,10 +16,7 @@ func (c *Cache) Usage() []TierUsage {
 	for _, t := range c.tiers {
 		u := TierUsage{Alias: t.alias}
 		for _, d := range t.dirs {
-			d.mu.Lock()
-			du := DirUsage{Path: d.path, Quota: d.quota.Load(), Used: d.mu.used, Failed: d.mu.failed}
-			folders := int64(ownNames+len(d.mu.shards)) * pageSize
-			d.mu.Unlock()
+			du, folders := d.usage()
 			u.Dirs = append(u.Dirs, du)
 			if du.Failed == nil {
 				u.Quota += du.Quota
@@ -29,6 +26,13 @@ func (c *Cache) Usage() []TierUsage {
 		all = append(all, u)
 	}
 	return all
+}
+
+// usage also tells how much of it the folders take.
+func (d *dir) usage() (u DirUsage, folders int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return DirUsage{Path: d.path, Quota: d.quota.Load(), Used: d.mu.used, Failed: d.mu.failed}, int64(ownNames+len(d.mu.shards)) * pageSize
 }
 
 // Blocks yields every block of which something is present, a file at a time.
@@ -104,5 +108,8 @@ func (c *Cache) Stats() Stats {
 		Quarantined:   c.counts.quarantined.Load(),
 		NotKept:       c.counts.notKept.Load(),
 		NotKeptBytes:  c.counts.notKeptBytes.Load(),
+		Scrubbed:      c.counts.scrubbed.Load(),
+		ScrubPasses:   c.counts.scrubPasses.Load(),
+		Rotten:        c.counts.rotten.Load(),
 	}
 }

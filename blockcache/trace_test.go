@@ -138,7 +138,7 @@ func (p *paper) read(id int64) (hit bool) {
 		}
 		return true
 	}
-	tier, i, _ := planDir(p.cache.states(), mib)
+	tier, i, _ := planDir(statesOf(p.cache.tiers), mib)
 	d := p.cache.tiers[tier].dirs[i]
 	b := &block{body: &body{entry: &entry{info: FileInfo{ID: id + 1, Length: mib, BlockSize: mib}}, dir: d}}
 	for range mib / paperStep {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"goosefs/wire/pb"
 
@@ -15,27 +16,6 @@ func change(ctx context.Context, f *FS, op, path string, call func(context.Conte
 		return struct{}{}, call(ctx, pb.NewFileSystemMasterClientServiceClient(conn))
 	})
 	return err
-}
-
-// Mkdir makes the directory path, here and, unless o.CacheOnly, in the under file system.
-func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
-	if o.Mode == 0 {
-		o.Mode = 0o777 &^ f.cfg.Umask
-	}
-	write := pb.WritePType_CACHE_THROUGH
-	if o.CacheOnly {
-		write = pb.WritePType_MUST_CACHE
-	}
-	req := &pb.CreateDirectoryPRequest{Path: &path, Options: &pb.CreateDirectoryPOptions{
-		Recursive: &o.Recursive, AllowExists: &o.AllowExists, Mode: modeOf(o.Mode),
-		WriteType: &write, CommonOptions: newOperation(),
-	}}
-	ctx, done := f.adding(ctx, path)
-	defer done()
-	return change(ctx, f, "mkdir", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CreateDirectory(ctx, req)
-		return err
-	})
 }
 
 // Touch makes an empty file at path, which must not exist: as its namespace says, and else here and in the under file
@@ -55,14 +35,7 @@ func (f *FS) Touch(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	complete := &pb.CompleteFilePRequest{Path: &path, Options: &pb.CompleteFilePOptions{UfsLength: proto.Int64(0), CommonOptions: newOperation()}}
-	if kind == AsyncThrough {
-		complete.Options.AsyncPersistOptions = &pb.ScheduleAsyncPersistencePOptions{}
-	}
-	return change(ctx, f, "touch", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CompleteFile(ctx, complete)
-		return err
-	})
+	return f.complete(ctx, "touch", path, 0, kind)
 }
 
 // Remove removes path from the cache and, unless o.CacheOnly, from the under file system.
@@ -70,10 +43,22 @@ func (f *FS) Remove(ctx context.Context, path string, o RemoveOptions) error {
 	req := &pb.DeletePRequest{Path: &path, Options: &pb.DeletePOptions{
 		Recursive: &o.Recursive, GoosefsOnly: &o.CacheOnly, Unchecked: &o.Unchecked, CommonOptions: newOperation(),
 	}}
-	return change(ctx, f, "remove", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
+	ctx, done := f.changing(ctx, path)
+	if o.Quiet {
+		ctx = f.quietly(ctx)
+	}
+	sent := time.Now()
+	err := change(ctx, f, "remove", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.Remove(ctx, req)
 		return err
 	})
+	done()
+	if !o.CacheOnly && err == nil {
+		f.note(path, noLonger, sent)
+	} else if o.CacheOnly || o.Recursive {
+		f.note(path, anything, sent)
+	}
+	return err
 }
 
 // Rename moves src to dst, which must not exist.
@@ -92,12 +77,20 @@ func (f *FS) rename(ctx context.Context, src, dst string, replace bool) error {
 	if replace {
 		req.Options.Replace = &replace
 	}
-	ctx, done := f.adding(ctx, dst)
+	ctx, done := f.changing(ctx, dst)
 	defer done()
-	return change(ctx, f, "rename", src, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
+	sent := time.Now()
+	err := change(ctx, f, "rename", src, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.Rename(ctx, req)
 		return err
 	})
+	if err == nil {
+		f.note(src, noLonger, sent)
+	} else {
+		f.note(src, anything, sent)
+	}
+	f.note(dst, anything, sent)
+	return err
 }
 
 // Free drops the bytes of path from all workers. Names, attributes and the under file system stay. It returns when no

@@ -40,6 +40,10 @@ type Config struct {
 	NoFill         bool          // what a reader in order left unread is not fetched, see [File.Close]
 	NoNear         bool          // workers on this host keep no copies of what others own
 
+	// Writes is the write type that the user chose for publications and for changes of names and attributes. It comes before
+	// those of directories and namespaces; 0 leaves it to them.
+	Writes WriteType
+
 	DurableCopies int // workers, on hosts of their own, that hold each block of an [AsyncThrough] file before it is complete; 1 by default
 }
 

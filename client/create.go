@@ -50,16 +50,18 @@ func (f *FS) create(ctx context.Context, path string, kind WriteType, o CreateOp
 
 // Complete gives a file that [FS.Create] made its length: from now on it can be read.
 func (f *FS) Complete(ctx context.Context, path string, length int64) error {
-	return f.complete(ctx, path, length, false)
+	return f.complete(ctx, "complete", path, length, 0)
 }
 
-// complete also has the file persisted in the background, if persist says so.
-func (f *FS) complete(ctx context.Context, path string, length int64, persist bool) error {
+// complete also has the file persisted in the background, if that is its type; 0 is not known.
+func (f *FS) complete(ctx context.Context, op, path string, length int64, kind WriteType) error {
 	req := &pb.CompleteFilePRequest{Path: &path, Options: &pb.CompleteFilePOptions{UfsLength: proto.Int64(length), CommonOptions: newOperation()}}
-	if persist {
+	if kind == AsyncThrough {
 		req.Options.AsyncPersistOptions = &pb.ScheduleAsyncPersistencePOptions{}
 	}
-	return change(ctx, f, "complete", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
+	ctx, done := f.changingAs(ctx, path, kind, 0)
+	defer done()
+	return change(ctx, f, op, path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.CompleteFile(ctx, req)
 		return err
 	})

@@ -28,6 +28,9 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	if x.fs.cfg.NoShortCircuit {
 		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("goosefs.user.short.circuit.enabled is false")}
 	}
+	if x.checked {
+		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was opened for checked reads")}
+	}
 	var last error
 	asked := make(map[string]bool)
 	keeper, found := nearKeeper(x.fs.workers.here(ctx), x.info.ID)

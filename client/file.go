@@ -14,6 +14,7 @@ type File struct {
 	ctx          context.Context // ends with Close
 	cancel       context.CancelFunc
 	shortCircuit shortCircuit // what workers of this host lent
+	checked      bool         // it borrows nothing, see [FS.OpenChecked]
 	stale        sync.Once    // the masters have been told to look at the source again
 
 	mu struct {
@@ -47,6 +48,14 @@ func (f *FS) OpenInfo(info Info) *File {
 	x.ctx, x.cancel = context.WithCancel(f.ctx)
 	x.mu.window = newWindow(info.Length, f.cfg.ReadAhead)
 	x.mu.pages = make(map[int64]*page)
+	return x
+}
+
+// OpenChecked is [FS.OpenInfo] for bytes that are written somewhere again. A worker checks each of them against its checksum: none is read
+// through a descriptor that a worker has lent.
+func (f *FS) OpenChecked(info Info) *File {
+	x := f.OpenInfo(info)
+	x.checked = true
 	return x
 }
 

@@ -23,6 +23,7 @@ type FS struct {
 	sockets  *sockets
 	reserved reserved
 	leases   nameLeases
+	claims   claims
 	ahead    sharedAhead
 
 	cluster struct {

@@ -31,7 +31,14 @@ func (w *Writer) CanLend() bool {
 }
 
 // Lend writes the next n bytes, which are a whole block or the end of the file. file has them at their offsets, until the writer has ended.
-func (w *Writer) Lend(file *os.File, n int64) {
+func (w *Writer) Lend(file *os.File, n int64) { w.LendChecked(file, n, nil) }
+
+// lentChecksums is how many checksums fit into one request.
+const lentChecksums = 1024
+
+// LendChecked is [Writer.Lend] with the checksums of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is
+// not known. The worker does not take a block that has other bytes.
+func (w *Writer) LendChecked(file *os.File, n int64, checksums []uint32) {
 	if !w.lent.begun {
 		w.lent.begun = true
 		w.lent.copying.SetLimit(lentAtOnce)
@@ -40,6 +47,7 @@ func (w *Writer) Lend(file *os.File, n int64) {
 	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found {
 		block.at = []Location{at}
 		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: w.length, Length: n, WorkerId: at.WorkerID}}
+		req.Store.Checksums = checksums[:min(len(checksums), lentChecksums)]
 		w.lent.copying.Go(func() error {
 			if reply, _, err := w.fs.sockets.send(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, file); !reply.GetStored() {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)

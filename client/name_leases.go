@@ -33,8 +33,11 @@ type filledDir struct {
 }
 
 // KnownAbsent says whether it is known, without a call, that nothing is at a clean path. That is so in a directory in which this
-// client has just published files, and no other one has made any.
+// client has just published files, and no other one has made any; and under a [Claim].
 func (f *FS) KnownAbsent(at string) bool {
+	if f.claims.free(at) {
+		return true
+	}
 	l := &f.leases
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,12 +56,7 @@ func (l *nameLeases) ask(req *clusterpb.PublishRequest) (got func(*clusterpb.Nam
 	defer l.mu.Unlock()
 	d := l.dirs[dir]
 	if d == nil || asked.Sub(d.last) > fillingPause || len(d.names) > wire.MaxLeasedNames {
-		maps.DeleteFunc(l.dirs, func(_ string, d *filledDir) bool { return asked.Sub(d.last) > fillingPause })
-		if l.dirs == nil || len(l.dirs) >= filledDirs {
-			l.dirs = make(map[string]*filledDir)
-		}
-		d = &filledDir{names: make(map[uint32]struct{})}
-		l.dirs[dir] = d
+		d = l.beginLocked(dir, asked)
 	}
 	req.Lease, req.LeaseNamesMax = d.lease, d.files*namesPerFile
 	d.files, d.last = d.files+1, asked
@@ -78,15 +76,40 @@ func (l *nameLeases) ask(req *clusterpb.PublishRequest) (got func(*clusterpb.Nam
 	}
 }
 
-// adding is the context of a call that may add something at a path, without ending the leases of this client. done must be called
+// adding is the context of a call that may add or load something at a path, without ending the leases of this client. done must be called
 // after it, whatever came of it.
 func (f *FS) adding(ctx context.Context, at string) (call context.Context, done func()) {
-	return wire.AsClient(ctx, f.id), func() { f.leases.added(at) }
+	return wire.AsClient(ctx, f.id), func() { f.note(at, mayExist, time.Time{}) }
 }
 
-// added notes that a path may exist, with all above it and anything below it.
-func (l *nameLeases) added(at string) {
+// note tells leases and claims what a call, which was sent at a time, has left at a path.
+func (f *FS) note(at string, is outcome, sent time.Time) {
 	at = path.Clean("/" + at)
+	f.leases.added(at)
+	if is == emptyDir {
+		f.leases.made(at)
+	}
+	f.claims.note(at, is, sent)
+}
+
+// made notes a new directory: its names are few, so the first file in it asks for a lease.
+func (l *nameLeases) made(dir string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.beginLocked(dir, time.Now()).files = 1
+}
+
+func (l *nameLeases) beginLocked(dir string, now time.Time) *filledDir {
+	maps.DeleteFunc(l.dirs, func(_ string, d *filledDir) bool { return now.Sub(d.last) > fillingPause })
+	if l.dirs == nil || len(l.dirs) >= filledDirs {
+		l.dirs = make(map[string]*filledDir)
+	}
+	l.dirs[dir] = &filledDir{names: make(map[uint32]struct{}), last: now}
+	return l.dirs[dir]
+}
+
+// added notes that a clean path may exist, with all above it and anything below it.
+func (l *nameLeases) added(at string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	tree := at + "/"

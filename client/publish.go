@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -88,10 +89,11 @@ type Publication struct {
 	Replaces int64     // id of the file that it was made from: ESTALE if that is gone
 	Mode     uint32    // of a new file; 0666 less the umask by default. One that is replaced keeps its own
 	Modified time.Time // now by default
-	Default  WriteType // where the bytes go if the namespace says nothing; MustCache by default
+	Default  WriteType // where the bytes go if neither [Config.Writes] nor the namespace says; MustCache by default
 
 	Directory    int64  // id of the directory of a new file, which gets it wherever it is by now; 0: not known
 	Owner, Group string // of a new file, if this client is a superuser; its own by default
+	Claim        string // id of the [Claim] that a new file was made under
 
 	Unfinished bool // another version follows soon: the under file system can wait for it
 	Quiet      bool // the caller of [FS.Watch] need not hear of it, if there is only one
@@ -107,8 +109,8 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	}
 	req := &clusterpb.PublishRequest{
 		Path: p.Path, Operation: operation[:], Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
-		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(p.Default), Unfinished: p.Unfinished, Content: p.Content,
-		Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1,
+		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(cmp.Or(f.cfg.Writes, p.Default)), Unfinished: p.Unfinished, Content: p.Content,
+		Claim: p.Claim, Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1,
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs = p.Modified.UnixMilli()
@@ -121,7 +123,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	if p.Over == OverNothing {
 		leased = f.leases.ask(req)
 	}
-	ctx, done := f.adding(ctx, p.Path)
+	ctx, done := f.changingAs(ctx, p.Path, f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	defer done()
 	info, err := callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
 		reply, err := call(clusterpb.NewWritesClient(conn), ctx, req)
@@ -129,7 +131,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 			return Info{}, err
 		}
 		if at := reply.GetInfo().GetPath(); at != p.Path {
-			f.leases.added(at)
+			f.note(at, mayExist, time.Time{})
 		}
 		leased(reply.GetLease())
 		return infoOf(reply.GetInfo()), nil

@@ -14,6 +14,8 @@ type Attributes struct {
 	Recursive    bool // all that is below the path, too
 
 	Modified, Accessed *time.Time
+
+	Quiet bool // the caller of [FS.Watch] need not hear of it, if there is only one
 }
 
 // SetAttributes changes owner, group, permission bits and times of path as the masters have them. The under file system keeps its
@@ -25,6 +27,11 @@ func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error
 	}
 	o.LastModificationTimeMs, o.LastAccessTimeMs = unixMilli(a.Modified), unixMilli(a.Accessed)
 	req := &pb.SetAttributePRequest{Path: &path, Options: o}
+	ctx, done := f.changing(ctx, path)
+	defer done()
+	if a.Quiet {
+		ctx = f.quietly(ctx)
+	}
 	return change(ctx, f, "setattribute", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.SetAttribute(ctx, req)
 		return err

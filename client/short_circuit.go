@@ -42,7 +42,7 @@ type borrowedFile struct {
 // readShortCircuit reads into p from off, one byte at least, from what a worker on this host lends. 0 says that the bytes are to
 // be got by a stream.
 func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
-	if !x.cached() || x.fs.cfg.NoShortCircuit {
+	if x.checked || !x.cached() || x.fs.cfg.NoShortCircuit {
 		return 0
 	}
 	block := x.block(off)

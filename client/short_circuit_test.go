@@ -352,3 +352,21 @@ func TestManyAskAtOnce(t *testing.T) {
 		t.Errorf("asked %v, streams %v", asked, reads)
 	}
 }
+
+// A descriptor shows whatever is on the disk. Bytes that are written again must not come from there.
+func TestACheckedFileBorrowsNothing(t *testing.T) {
+	_, l, data, plain := lentFile(t, 1000)
+	rotten := l.file(t, "rotten", make([]byte, len(data)))
+	l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+		return &clusterpb.HandoutReply{Here: true, Ready: int64(len(data)), Lent: 1}, rotten
+	})
+	x := plain.fs.OpenChecked(plain.info)
+	defer x.Close()
+	wantRead(t, x, data, 0, 1000)
+	if _, err := x.Direct(t.Context()); err == nil {
+		t.Error("it gave a descriptor")
+	}
+	if asked := l.did(); len(asked) > 0 {
+		t.Errorf("it asked for descriptors: %v", asked)
+	}
+}

@@ -5,8 +5,10 @@ import (
 	"fmt"
 
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // Source tells a worker where the bytes of a file id come from: the under file system, the object's name in it, and
@@ -22,6 +24,20 @@ func (f *FS) Destination(ctx context.Context, mount int64, place string) (*clust
 	return callLeader(ctx, f, "write", place, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FileSource, error) {
 		return clusterpb.NewWorkersClient(conn).Destination(ctx, &clusterpb.DestinationRequest{MountId: mount, UfsPath: place})
 	})
+}
+
+// BeginUpload is Destination that has the masters begin an upload for the worker to fill. Older ones answer with a staged name.
+func (f *FS) BeginUpload(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error) {
+	return callLeader(ctx, f, "write", place, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FileSource, error) {
+		return clusterpb.NewWorkersClient(conn).Destination(ctx, &clusterpb.DestinationRequest{MountId: mount, UfsPath: place, Upload: true})
+	})
+}
+
+// InfoOfOrder is the file that a worker is to send.
+func InfoOfOrder(order *clusterpb.UploadOrder) (Info, error) {
+	var info pb.FileInfo
+	err := proto.Unmarshal(order.GetInfo(), &info)
+	return infoOf(&info), err
 }
 
 // Persisted tells the masters what came of an order to a worker to persist a file.

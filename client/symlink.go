@@ -25,7 +25,7 @@ func (f *FS) Symlink(ctx context.Context, target, path string, o SymlinkOptions)
 	if o.Mode != 0 {
 		req.Options.Mode = modeOf(o.Mode)
 	}
-	ctx, done := f.adding(ctx, path)
+	ctx, done := f.changing(ctx, path)
 	defer done()
 	return change(ctx, f, "symlink", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.CreateSymlink(ctx, req)

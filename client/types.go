@@ -156,6 +156,8 @@ type MkdirOptions struct {
 // removes a directory though the under file system may hold files in it that the masters do not know.
 type RemoveOptions struct {
 	Recursive, CacheOnly, Unchecked bool
+
+	Quiet bool // the caller of [FS.Watch] need not hear of it, if there is only one
 }
 
 // MountOptions of a new mount.

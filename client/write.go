@@ -128,7 +128,7 @@ func (w *Writer) continueUncached(err error) error {
 // Close makes the file complete: it has its length, and whoever opens it can read all of it. If it fails the file is
 // cancelled.
 func (w *Writer) Close() error {
-	return w.close(func() error { return w.fs.complete(w.ctx, w.info.Path, w.length, w.kind == AsyncThrough) })
+	return w.close(func() error { return w.fs.complete(w.ctx, "complete", w.info.Path, w.length, w.kind) })
 }
 
 // Finish is Close of a file that somebody else completes: all its bytes are where they are to be.

@@ -92,7 +92,7 @@ func hostsOf(workers []Location) int {
 	return len(hosts)
 }
 
-// copiesFor is how long workers are looked for while there are some, but too few can be reached.
+// copiesFor is how long workers are looked for while too few can be reached, or none is known, as after a restart of the masters.
 const copiesFor = 3 * time.Second
 
 // open opens streams to n workers on as many hosts, on which none of others is, or to none.
@@ -105,7 +105,8 @@ func (w *Writer) open(key int64, n int, others []Location, command *pb.WriteRequ
 	}
 	for end := time.Now().Add(copiesFor); ; {
 		var last error
-		for at := range f.workers.candidates(w.ctx, byRank(f.workers.list(w.ctx), key)) {
+		known := f.workers.list(w.ctx)
+		for at := range f.workers.candidates(w.ctx, byRank(known, key)) {
 			if hosts[at.Host] || w.isFull(at) {
 				continue
 			}
@@ -128,7 +129,7 @@ func (w *Writer) open(key int64, n int, others []Location, command *pb.WriteRequ
 			}
 		}
 		f.workers.expireList() // one may just have been started
-		if len(to) == 0 && last == nil || time.Now().After(end) || w.ctx.Err() != nil {
+		if len(to) == 0 && last == nil && len(known) > 0 || time.Now().After(end) || w.ctx.Err() != nil {
 			to.cancel()
 			return nil, w.tooFew(len(to), n, last)
 		}
@@ -163,6 +164,9 @@ func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand) (*outStrea
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(w.ctx)
+	if w.kind == MustCache && !w.fills { // the leader decides the write type of a file that is filled
+		ctx = wire.CacheOnly(ctx)
+	}
 	s := &outStream{end: cancel, at: at, path: w.info.Path, buffers: w.fs.workers.buffers}
 	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(newFrames())); err == nil {
 		err = s.send(&pb.WriteRequest{Value: &pb.WriteRequest_Command{Command: command}})

@@ -51,3 +51,6 @@ func (t WriteType) cached() bool { return t != Through }
 
 // through says whether the bytes go to the under file system while they are written.
 func (t WriteType) through() bool { return t == Through || t == CacheThrough }
+
+// cacheOnly says whether the under file system never gets the bytes.
+func (t WriteType) cacheOnly() bool { return t == MustCache || t == TryCache || t == None }

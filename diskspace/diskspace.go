@@ -36,3 +36,9 @@ func free(s *unix.Statfs_t) (bytes, files int64) {
 	}
 	return bytes, files
 }
+
+// InMemory says whether a path lies on a file system that a restart of the host empties. It is false if that cannot be told.
+func InMemory(path string) bool {
+	var s unix.Statfs_t
+	return unix.Statfs(path, &s) == nil && (s.Type == unix.TMPFS_MAGIC || s.Type == unix.RAMFS_MAGIC)
+}

@@ -61,6 +61,7 @@ func (f *File) free() {
 	}
 	data, length := f.data, f.length
 	f.data, f.written = nil, nil
+	f.sums.cut(0)
 	f.rebase(f.info)
 	f.noteIfPossible()
 	if data != nil {

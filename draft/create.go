@@ -25,9 +25,13 @@ type NewFile struct {
 	Directory    int64 // id of the directory; 0: not known
 	Mode         uint32
 	Owner, Group string // if they are not those of the client; the masters may ignore them
-	// Replace says that it may replace a file that another client makes at the same moment, as with O_TRUNC and without O_EXCL. Only
-	// such files can be unannounced.
+	// Replace says that it may replace a file that another client makes at the same moment, as with O_TRUNC and without O_EXCL. Other
+	// files can be unannounced only under a claim, see claim.go.
 	Replace bool
+
+	// The set fills these in.
+	Claim   string `json:",omitempty"` // id of the claim that it was made under
+	Changed bool   `json:",omitempty"` // a program has set mode or owner since, see [File.SetAttributes]
 }
 
 // Create makes an empty file at a path, which must not exist, and opens it.
@@ -41,18 +45,46 @@ func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, err
 	if err != nil {
 		return nil, err
 	}
-	if info, known := x.model(as); known && x.fs.KnownAbsent(at) {
-		now := time.Now().Truncate(time.Millisecond)
-		info.ID, info.Path, info.Name = id.ID, at, path.Base(at)
-		info.Created, info.Modified, info.Accessed = now, now, now
-		return x.openNew(info, &as), nil
+	if !as.Replace {
+		x.claimFor(ctx, at)
+	}
+	if f := x.createUnannounced(at, id.ID, as); f != nil {
+		return f, nil
 	}
 	info, err := x.fs.Publish(ctx, x.creation(at, id.ID, as))
 	if err != nil {
 		return nil, err
 	}
 	x.setModel(as, info)
-	return x.openNew(info, nil), nil
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.openNewLocked(info, nil), nil
+}
+
+// createUnannounced makes a file without the masters; nil: they have to be asked. It is one step, so whoever has stopped a claim finds
+// all files of it.
+func (x *Files) createUnannounced(at string, id int64, as NewFile) *File {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, c, ok := around(x.mu.claims, at); ok && x.mu.renames == 0 && c.Free(at) {
+		as.Claim, c.used = c.ID(), true
+	}
+	info, known := x.mu.models[as.kind()]
+	if !known || as.Directory == 0 || as.Claim == "" && !(as.Replace && x.fs.KnownAbsent(at)) {
+		return nil
+	}
+	now := time.Now().Truncate(time.Millisecond)
+	info.ID, info.Path, info.Name = id, at, path.Base(at)
+	info.Created, info.Modified, info.Accessed = now, now, now
+	return x.openNewLocked(info, &as)
+}
+
+// kind is what files have in common of which the masters make the same. All directories of a claimed tree are new, and alike.
+func (as NewFile) kind() NewFile {
+	if as.Replace = false; as.Claim != "" {
+		as.Directory = 0
+	}
+	return as
 }
 
 func (x *Files) creation(at string, id int64, as NewFile) client.Publication {
@@ -62,16 +94,9 @@ func (x *Files) creation(at string, id int64, as NewFile) client.Publication {
 	}
 }
 
-// model is what the masters made of the last file that was made the same way.
-func (x *Files) model(as NewFile) (client.Info, bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	info, known := x.mu.models[as]
-	return info, known
-}
-
+// setModel notes what the masters made of a file, for the next one that is made the same way.
 func (x *Files) setModel(as NewFile, info client.Info) {
-	if !as.Replace || as.Directory == 0 {
+	if as.Directory == 0 || as.Changed {
 		return
 	}
 	info.Length, info.Blocks, info.UFSPath = 0, nil, ""
@@ -80,12 +105,15 @@ func (x *Files) setModel(as NewFile, info client.Info) {
 	if len(x.mu.models) >= modelsMax {
 		clear(x.mu.models)
 	}
-	x.mu.models[as] = info
+	as.Claim = ""
+	x.mu.models[as.kind()] = info
+	if _, c, ok := around(x.mu.claims, info.Path); ok && len(info.ACL) == 0 {
+		as.Claim = c.ID()
+		x.mu.models[as.kind()] = info
+	}
 }
 
-func (x *Files) openNew(info client.Info, unannounced *NewFile) *File {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (x *Files) openNewLocked(info client.Info, unannounced *NewFile) *File {
 	f := x.mu.numbers[info.ID] // a program may have found it already
 	if f == nil {
 		f = newFile(x, info)
@@ -115,12 +143,24 @@ func (x *Files) announceLaterLocked(f *File) {
 
 // Announce tells the masters of all files that they have not heard of. What they refuse is an error of [File.Publish].
 func (x *Files) Announce(ctx context.Context) {
+	_ = x.announceIf(ctx, func(*NewFile) bool { return true })
+}
+
+// AnnounceIn is Announce for the files of one directory, by its id. It says what the masters refuse.
+func (x *Files) AnnounceIn(ctx context.Context, directory int64) error {
+	return x.announceIf(ctx, func(as *NewFile) bool { return as.Directory == directory })
+}
+
+func (x *Files) announceIf(ctx context.Context, wanted func(*NewFile) bool) (err error) {
 	x.mu.Lock()
 	files := slices.Collect(maps.Keys(x.mu.unannounced))
 	x.mu.Unlock()
 	for _, f := range files {
-		_ = f.announce(ctx, false)
+		if as := f.unannounced.Load(); as != nil && wanted(as) {
+			err = errors.Join(err, f.announce(ctx, false))
+		}
 	}
+	return err
 }
 
 // HasUnannounced says whether a file of this name, in any directory, is unannounced.
@@ -151,19 +191,22 @@ func (f *File) announce(ctx context.Context, publish bool) error {
 	x := f.files
 	p := x.creation(f.info.Path, f.number, *as)
 	p.Directory = as.Directory // which may have been moved since
+	p.Claim, p.Modified = as.Claim, f.time
 	if publish && f.upload == nil && (f.length == 0 || x.fs.TakesContent(f.length)) {
 		if info, err := f.publishNew(ctx, p); err == nil {
 			x.setModel(*as, info)
 			f.rebase(info)
 			f.unfinished = false
-			f.announced()
-			return nil
+			defer f.announced()
+			return f.completeAttributes(ctx, as)
 		}
 	}
 	switch info, err := x.fs.Publish(ctx, p); {
 	case err == nil:
 		f.info = info
-	case errors.Is(err, syscall.EEXIST): // another client came just after this one: they are two writers of one file
+		defer f.announced()
+		return f.completeAttributes(ctx, as)
+	case errors.Is(err, syscall.EEXIST) && as.Replace: // another client came just after this one: they are two writers of one file
 	case errors.Is(err, syscall.EAGAIN): // the id is used: an earlier try was carried out
 	default:
 		return err
@@ -174,7 +217,7 @@ func (f *File) announce(ctx context.Context, publish bool) error {
 
 // publishNew makes a file with its bytes.
 func (f *File) publishNew(ctx context.Context, p client.Publication) (_ client.Info, err error) {
-	p.Written.Length, p.Modified, p.Unfinished = f.length, f.time, false
+	p.Written.Length, p.Unfinished = f.length, false
 	if p.Content, err = f.content(ctx); err != nil {
 		return client.Info{}, err
 	}

@@ -39,6 +39,7 @@ type File struct {
 	based   int64        // bytes from the start on that are those of base where data has none
 	data    *os.File     // what was written; nil: nothing
 	written ranges       // of data
+	sums    checksums    // of data
 	length  int64
 	time    time.Time // of the last change
 	dirty   bool      // it is another than the published version
@@ -66,7 +67,7 @@ func (f *File) reader() *client.File {
 	f.opening.Lock()
 	defer f.opening.Unlock()
 	if f.base == nil {
-		f.base = f.files.fs.OpenInfo(f.info)
+		f.base = f.files.fs.OpenChecked(f.info)
 	}
 	return f.base
 }
@@ -132,7 +133,7 @@ func (f *File) readAt(ctx context.Context, p []byte, off int64) (n int, err erro
 		part := p[at-off : to-off]
 		switch {
 		case here:
-			_, err = f.data.ReadAt(part, at)
+			_, err = f.checked().ReadAt(part, at)
 		case at < f.based:
 			part = part[:min(int64(len(part)), f.based-at)]
 			_, err = f.reader().ReadAt(ctx, part, at)
@@ -180,8 +181,10 @@ func (f *File) writeAt(p []byte, off int64) error {
 		f.data = data
 	}
 	if _, err := f.data.WriteAt(p, off); err != nil {
+		f.sums.cut(off) // some of it may be written
 		return err
 	}
+	f.sums.add(p, off)
 	f.written = f.written.add(off, off+int64(len(p)))
 	f.length = max(f.length, off+int64(len(p)))
 	return nil
@@ -204,6 +207,7 @@ func (f *File) Truncate(length int64) error {
 	if shorter {
 		f.based = min(f.based, length)
 		f.written = f.written.cut(length)
+		f.sums.cut(length)
 	}
 	f.length = length
 	f.touch()
@@ -220,7 +224,7 @@ func (f *File) SetTime(t time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.time = t
-	if !f.dirty && !f.removed {
+	if !f.dirty && !f.removed && !f.Unannounced() {
 		return false
 	}
 	return f.note() == nil

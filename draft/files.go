@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"goosefs/client"
 )
@@ -38,6 +39,9 @@ type Files struct {
 		announcing  bool             // a timer runs for them
 		models      map[NewFile]client.Info
 		spares      map[int64]*os.File // by the number of the file that had them, see data_file.go
+		givable     map[ownership]bool // the masters have let this mount give files to them
+
+		claiming
 	}
 }
 
@@ -53,6 +57,8 @@ func New(fs *client.FS, o Options) *Files {
 	x.mu.numbers, x.mu.versions = make(map[int64]*File), make(map[int64]*File)
 	x.mu.unannounced, x.mu.models = make(map[*File]string), make(map[NewFile]client.Info)
 	x.mu.spares = make(map[int64]*os.File)
+	x.mu.givable = make(map[ownership]bool)
+	x.mu.newTrees, x.mu.claims = make(map[string]time.Time), make(map[string]*claimed)
 	return x
 }
 

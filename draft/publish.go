@@ -61,7 +61,7 @@ func (f *File) run(u *upload) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err == nil {
-		u.to.ResendFrom(f.data)
+		u.to.ResendFrom(f.checked())
 	}
 	lend := err == nil && u.info.BlockSize <= backlog && u.to.CanLend()
 	for err == nil && !u.spoiled && !u.stopping {
@@ -73,12 +73,12 @@ func (f *File) run(u *upload) {
 			f.changed.Wait()
 			continue
 		}
-		data, at := f.data, u.sent
+		data, checked, at := f.data, f.checked(), u.sent
 		u.sent += step
 		f.mu.Unlock()
 		if lend {
-			u.to.Lend(data, step)
-		} else if _, err = data.ReadAt(buf, at); err == nil {
+			u.to.LendChecked(data, step, f.sums.of(at, step))
+		} else if _, err = checked.ReadAt(buf, at); err == nil {
 			_, err = u.to.Write(buf)
 		}
 		lend = lend && u.to.CanLend()
@@ -98,7 +98,7 @@ func (f *File) begin(ctx context.Context, u *upload) error {
 	}
 	info.Path = u.info.Path
 	u.info = info
-	u.to = f.files.fs.Fill(ctx, u.info, f.files.opts.Type)
+	u.to = f.files.fs.Fill(ctx, u.info, client.AsyncThrough) // to the cache: the write type counts when it is published
 	return nil
 }
 
@@ -285,7 +285,7 @@ func (f *File) sendRest(ctx context.Context, u *upload) error {
 	u.to.ResendFrom(lockedReader{ctx, f})
 	for u.sent < f.length && f.written.prefix() >= f.length && u.to.CanLend() {
 		n := min(u.info.BlockSize, f.length-u.sent)
-		u.to.Lend(f.data, n)
+		u.to.LendChecked(f.data, n, f.sums.of(u.sent, n))
 		u.sent += n
 	}
 	buf := make([]byte, min(piece, f.length-u.sent))

@@ -32,6 +32,7 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 			x.mu.versions[f.sent] = f // it may be published
 		}
 	}
+	x.releaseEarlierClaims()
 	return x.removeUnusedDataLocked()
 }
 
@@ -55,6 +56,7 @@ func (f *File) Resumed() bool { return f.resumed }
 
 // End removes what [Files.Resume] would go on with: no program has a file open any more.
 func (x *Files) End() error {
+	x.endClaims()
 	if x.journal == nil {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 
 // Create makes a file and opens it. Others soon see it, empty, and what is written when it is closed.
 func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 	if errno == syscall.EEXIST && in.Flags&syscall.O_EXCL == 0 {
@@ -39,13 +39,17 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 	if kind := in.Mode & syscall.S_IFMT; kind != 0 && kind != syscall.S_IFREG {
 		return status(s.makeSpecial(cancel, in, name, out))
 	}
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, syscall.O_EXCL, out)
-	if errno == 0 {
-		f.Close()
+	if errno != 0 {
+		return status(errno)
 	}
-	return status(errno)
+	defer f.Close()
+	if err := f.Publish(ctx, ""); err != nil { // no close of a program follows
+		return status(s.m.failed("mknod", f.Info().Path, err))
+	}
+	return gofuse.OK
 }
 
 func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode, flags uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {

@@ -127,7 +127,7 @@ const (
 
 // take gives a program a lock. Others are waited for if it wants that, or as long as the masters do not know all locks.
 func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait bool) syscall.Errno {
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := l.m.change(cancel, &in.InHeader)
 	defer stop()
 	want := l.lockOf(in)
 	for try := 1; ; try++ {

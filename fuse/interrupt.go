@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"goosefs/client"
+
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
@@ -17,8 +19,8 @@ const interruptGrace = time.Second
 const changeGrace = time.Minute
 
 // change is the context of a request that changes something, until stop, which must be called.
-func change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
-	return withGrace(request(cancel, header), changeGrace)
+func (m *Mounted) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
+	return withGrace(client.WithDefaultWriteType(request(cancel, header), m.opts.WriteType), changeGrace)
 }
 
 // withInterruptGrace is a context for work on behalf of a request: it ends some time after the request was interrupted, or with

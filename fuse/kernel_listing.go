@@ -56,7 +56,7 @@ func (l kernelListing) usable(confirmed bool, age, attrTimeout time.Duration) bo
 // beginListing says, in the flags of an answer to OPENDIR, if the kernel may keep the names read through a handle that is about to be
 // opened, and show those that it has. endListing must follow if so, when the handle is closed.
 func (n node) beginListing() (flags uint32) {
-	now, last, forgotten := n.m.trust.now(), n.last(), n.m.pushes.of(n.id).self
+	now, last, forgotten := n.m.trust.now(), n.last(), n.m.pushes.of(n.id).entries()
 	n.m.listings.mu.Lock()
 	defer n.m.listings.mu.Unlock()
 	l := n.m.listings.ofLocked(n.id)

@@ -83,7 +83,7 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 		return syscall.ENOMEM
 	}
 	child.learn(info, asked, learned)
-	if at := n.m.pushes.of(n.id).self; asked < at {
+	if at := n.m.pushes.of(n.id).entries(); asked < at {
 		n.m.pushes.note(child.id, at, false) // it was not there to be told when something in this directory changed
 	}
 	confirmed, age := n.confirms(asked) && pushed(info), time.Since(learned)

@@ -1,9 +1,9 @@
 package fuse
 
 import (
+	"context"
 	"syscall"
-
-	"goosefs/client"
+	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -14,15 +14,34 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	if errno != 0 {
 		return status(errno)
 	}
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
-	if err := s.m.changes.fs.Mkdir(ctx, at, client.MkdirOptions{Mode: in.Mode & modeBits}); err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
+	mode, asked := in.Mode&modeBits, s.m.trust.now()
+	info, err := s.m.changes.fs.NewDirectory(ctx, at, mode)
+	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
+		dir.changed(at) // it may be there, and nothing is pushed about that
 		return status(s.m.failed("mkdir", at, err))
 	}
-	if errno := dir.tellNew(ctx, at, name, in.Caller, in.Mode&modeBits, out); errno != 0 {
+	if !info.Dir {
+		return status(dir.tellNewDirectory(ctx, at, name, in.Caller, mode, out))
+	}
+	s.m.changes.files.MadeDirectory(at)
+	dir.created(at, info.Created)
+	if errno := dir.tell(dir.owned(ctx, at, info, in.Caller, mode), name, asked, time.Now(), out); errno != 0 {
 		return status(errno)
 	}
-	// Until a directory is listed, the masters ask the under file system twice for each name that is made in it.
-	node{s.m, out.NodeId}.listNames(autoListEntries)
+	if info.Persistence == "PERSISTED" { // the masters may not know that it is empty there
+		node{s.m, out.NodeId}.listNames(autoListEntries)
+	}
 	return gofuse.OK
+}
+
+// tellNewDirectory is for masters that do not say what they have made.
+func (n node) tellNewDirectory(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
+	errno := n.tellNew(ctx, at, name, caller, mode, out)
+	if errno == 0 {
+		// Until a directory is listed, they ask the under file system twice for each name that is made in it.
+		node{n.m, out.NodeId}.listNames(autoListEntries)
+	}
+	return errno
 }

@@ -48,7 +48,7 @@ func (n node) forgotten() moment {
 // nothing was pushed about the directory since and the stream watches over it.
 func (n node) confirms(asked moment) bool {
 	last := n.m.pushes.of(n.id)
-	return asked >= last.self && asked >= last.below && n.m.trust.confirmed(asked)
+	return asked >= last.entries() && asked >= last.below && n.m.trust.confirmed(asked)
 }
 
 // last is the last answer about the node, however old; nil if there is none. Directories remember what was found in them.

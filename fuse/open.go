@@ -87,7 +87,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	}
 	const writing = syscall.O_TRUNC | syscall.O_APPEND | syscall.O_CREAT
 	if in.Flags&syscall.O_ACCMODE != syscall.O_RDONLY || in.Flags&writing != 0 {
-		ctx, stop := change(cancel, &in.InHeader)
+		ctx, stop := s.m.change(cancel, &in.InHeader)
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}

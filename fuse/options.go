@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"path"
 	"time"
+
+	"goosefs/client"
 )
 
 // Type is what /proc/mounts shows as the type of our mounts; scripts of Fluid wait for it.
@@ -50,6 +52,10 @@ type Options struct {
 	// Prefetch has small files loaded that workers do not hold yet, when a program opens one after the other of a
 	// directory that was listed. See prefetch.go.
 	Prefetch bool
+
+	// WriteType is that of all changes for which neither the client ([client.Config.Writes]) nor the namespace has one;
+	// [client.AsyncThrough] by default.
+	WriteType client.WriteType
 
 	// DraftDir is the folder that holds what is written until the file is closed; the system's for temporary files by default.
 	DraftDir string
@@ -105,6 +111,9 @@ func (o Options) WithDefaults() (full Options, ignored []string, err error) {
 	}
 	if o.Passthrough == 0 {
 		o.Passthrough = passthroughFrom
+	}
+	if o.WriteType == 0 {
+		o.WriteType = client.AsyncThrough
 	}
 	if o.UnmountWait == 0 {
 		o.UnmountWait = unmountWait

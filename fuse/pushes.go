@@ -11,6 +11,7 @@ type pushes struct {
 type push struct {
 	self  moment // about the node; for a directory also about something in it
 	below moment // about all that is in the directory
+	names moment // like self, but what is known of the directory itself holds: this mount has changed an entry of it
 }
 
 func (p *pushes) of(node uint64) push {
@@ -32,6 +33,20 @@ func (p *pushes) note(node uint64, at moment, below bool) {
 	}
 	p.nodes[node] = last
 }
+
+func (p *pushes) noteNames(dir uint64, at moment) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.nodes == nil {
+		p.nodes = make(map[uint64]push)
+	}
+	last := p.nodes[dir]
+	last.names = max(last.names, at)
+	p.nodes[dir] = last
+}
+
+// entries is the moment of the last change of something in a directory.
+func (p push) entries() moment { return max(p.self, p.names) }
 
 func (p *pushes) drop(node uint64) {
 	p.mu.Lock()

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -106,7 +107,8 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 			return fmt.Errorf("%d bytes are more than the caches of all workers hold: %w", end, syscall.EFBIG)
 		}
 	}
-	if !n.m.quotas.allow(path.Dir(at), more, unpublished) {
+	// The directories of a new tree have no quotas of their own yet.
+	if !n.m.quotas.allow(cmp.Or(n.m.changes.files.ClaimedRoot(at), path.Dir(at)), more, unpublished) {
 		return syscall.EDQUOT
 	}
 	return nil

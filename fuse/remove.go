@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"syscall"
+	"time"
 
 	"goosefs/client"
 
@@ -20,7 +21,7 @@ func (s *fileSystem) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name
 }
 
 func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, name string) syscall.Errno {
-	ctx, stop := change(cancel, header)
+	ctx, stop := s.m.change(cancel, header)
 	defer stop()
 	dir, at, errno := s.place(header.NodeId, name)
 	if errno != 0 {
@@ -28,14 +29,18 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	}
 	removed, err := s.keepOpen(ctx, dir, name)
 	if err == nil {
-		err = s.m.changes.masters(ctx).Remove(ctx, at, client.RemoveOptions{})
+		err = s.m.changes.masters(ctx).Remove(ctx, at, client.RemoveOptions{Quiet: true})
 	}
 	if err != nil && !(repeated(header) && errnoOf(err) == syscall.ENOENT) {
+		dir.changed(at) // it may be gone, and nothing is pushed about that
 		return s.m.failed("remove", at, err)
 	}
 	removed()
+	if known, ok := s.m.nodes.child(dir.id, name); ok {
+		s.m.pushes.note(known.node, s.m.trust.tick(), false)
+	}
 	s.m.nodes.loseName(dir.id, name)
-	dir.changed(at)
+	dir.removed(at, time.Now())
 	return 0
 }
 

@@ -17,9 +17,10 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	if errno != 0 {
 		return status(errno)
 	}
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
-	masters := s.m.changes.masters(ctx)
+	defer s.m.changes.files.Renaming(ctx)()
+	masters := s.m.changes.fs
 	rename, removed := masters.Replace, func() {}
 	var err error
 	switch in.Flags {

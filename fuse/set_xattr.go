@@ -45,7 +45,7 @@ func (s *fileSystem) changeXattr(cancel <-chan struct{}, header *gofuse.InHeader
 	case strings.HasPrefix(attr, xattrPrefix):
 		return syscall.EPERM
 	}
-	ctx, stop := change(cancel, header)
+	ctx, stop := s.m.change(cancel, header)
 	defer stop()
 	n := node{s.m, header.NodeId}
 	info, err := n.ask(ctx)

@@ -16,7 +16,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	if s.m.changes == nil {
 		return gofuse.EROFS
 	}
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	n := node{s.m, in.NodeId}
 	if size, ok := in.GetSize(); ok {
@@ -34,16 +34,23 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	before := info
 	change, wanted := s.m.attributes(&info, in, f)
-	if f != nil && f.IsOpen() && isSo(change, before) && isSo(change, f.Published()) {
-		wanted = false // tar and cp -p give each new file the owner and mode that it has
-	}
-	if wanted && at != "" {
-		if err := s.m.changes.masters(ctx).SetAttributes(ctx, at, change); err != nil {
+	// In a tree that is being filled nobody needs the exact time of a change, which only the masters know.
+	change.Quiet = s.m.changes.files.ClaimedRoot(at) != ""
+	switch {
+	case !wanted || at == "":
+	case isSo(change, before) && (info.Dir && change.Quiet || f != nil && f.IsOpen() && isSo(change, f.Published())):
+		// tar and cp -p give all that is new the owner and mode that it has
+	case f != nil && f.SetAttributes(change):
+	default:
+		if err := n.setAttributes(ctx, at, change); err != nil {
 			return status(s.m.failed("setattr", at, err))
 		}
-		s.m.dirs.forget(at)
-		s.m.pushes.note(n.id, s.m.trust.tick(), false) // only the masters know the time of the change
-		info.Changed, left = time.Now(), 0
+		if info.Owner != before.Owner || info.Group != before.Group {
+			s.m.changes.files.Gave(info.Owner, info.Group)
+		}
+		if info.Changed = time.Now(); !change.Quiet {
+			left = 0
+		}
 	}
 	if f != nil {
 		now := f.Info()
@@ -53,6 +60,18 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	n.fillAttr(info, &out.Attr)
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
+}
+
+// setAttributes has the masters change attributes, and forgets what was known of them.
+func (n node) setAttributes(ctx context.Context, at string, change client.Attributes) error {
+	err := n.m.changes.masters(ctx).SetAttributes(ctx, at, change)
+	n.m.dirs.forget(at)
+	if change.Quiet && err == nil {
+		n.m.pushes.noteNames(n.m.nodes.parent(n.id), n.m.trust.tick())
+	} else {
+		n.m.pushes.note(n.id, n.m.trust.tick(), false)
+	}
+	return err
 }
 
 // isSo says whether a change would leave a file as it is.

@@ -69,7 +69,7 @@ func (s *fileSystem) makeSpecial(cancel <-chan struct{}, in *gofuse.MknodIn, nam
 	if errno != 0 {
 		return errno
 	}
-	ctx, stop := change(cancel, &in.InHeader)
+	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	what := special{in.Mode & syscall.S_IFMT, in.Rdev}
 	err := s.m.changes.fs.Symlink(ctx, what.target(), at, client.SymlinkOptions{Mode: in.Mode & modeBits})

@@ -17,7 +17,7 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 	if _, taken := specialOf(target); taken {
 		return gofuse.EPERM
 	}
-	ctx, stop := change(cancel, header)
+	ctx, stop := s.m.change(cancel, header)
 	defer stop()
 	if err := s.m.changes.fs.Symlink(ctx, target, at, client.SymlinkOptions{}); err != nil && !(repeated(header) && errnoOf(err) == syscall.EEXIST) {
 		return status(s.m.failed("symlink", at, err))

@@ -50,7 +50,7 @@ func newChanges(tree Tree, o Options) (*changes, error) {
 	if !able {
 		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
-	return &changes{fs: w.Writer(), files: draft.New(w.Writer(), draft.Options{Dir: o.DraftDir})}, nil
+	return &changes{fs: w.Writer(), files: draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType})}, nil
 }
 
 // resume has what is written outlive this process, and goes on with what those before left. kept is the memory that they share: it is the
@@ -176,7 +176,7 @@ func (n node) changed(at string) {
 	n.m.pushes.note(n.id, n.m.trust.tick(), false)
 }
 
-// created notes that this mount has made a file in directory n. The masters push nothing about that, and need not be asked what the
+// created notes that this mount has made a file or a directory in directory n. The masters push nothing about that, and need not be asked what the
 // directory is now: the kernel wants to know before each new file.
 func (n node) created(at string, when time.Time) {
 	n.m.dirs.forget(at)
@@ -187,6 +187,12 @@ func (n node) created(at string, when time.Time) {
 		info.Modified = when
 		n.learn(info, last.asked, last.learned)
 	}
+}
+
+// removed is created for a name that is gone, and that a listing under way may still show.
+func (n node) removed(at string, when time.Time) {
+	n.created(at, when)
+	n.m.pushes.noteNames(n.id, n.m.trust.tick())
 }
 
 // tellNew tells the kernel of what was just made at a path.

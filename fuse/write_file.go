@@ -119,14 +119,6 @@ func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status 
 	return s.publish(in.NodeId, in.Fh)
 }
 
-// Fsync returns when what was written is on the disks of workers, and there for all.
-func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
-	return s.publish(in.NodeId, in.Fh)
-}
-
-// FsyncDir has nothing to do: names are changed on the masters' disks.
-func (s *fileSystem) FsyncDir(<-chan struct{}, *gofuse.FsyncIn) gofuse.Status { return gofuse.OK }
-
 // publish ends with no signal: what a program wrote is not lost because it is killed.
 func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 	f := s.writer(id, fh)

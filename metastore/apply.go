@@ -115,6 +115,9 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	if result, err, known := t.recall(c); known {
 		return result, err
 	}
+	if result, err := t.hold(c); result != nil || err != nil {
+		return result, err // the operation is yet to happen: it is not remembered
+	}
 	result, err := c.apply(t)
 	if err == nil {
 		t.reap()

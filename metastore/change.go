@@ -58,6 +58,7 @@ func (t *tree) remove(n *Inode) {
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.put(idKey(n.ID), nil)
 	t.dropContent(n)
+	t.touchUpload(n.ID)
 	t.s.cache.drop(n.ParentID, n.Name)
 }
 
@@ -115,7 +116,7 @@ func (t *tree) touchDir(id int64, children int64) {
 // persistUp marks an inode's directories, up to the mount's root, as being in
 // the UFS too, as they must be when it is. The directory id comes first.
 func (t *tree) persistUp(id int64) {
-	for {
+	for id != trashID && id != keptID {
 		n := t.inode(id)
 		if n.Persistence == Persisted || n.MountID != 0 || n.ID == RootID {
 			return

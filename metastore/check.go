@@ -23,7 +23,8 @@ const checkLimit = 20
 // and hash are those of the records. Commands wait only for the flush.
 func (s *Store) Check() error {
 	var known opIndex
-	f, err := s.flushed(func() { known = s.mu.ops.clone() })
+	var log map[uint64]*Record
+	f, err := s.flushed(func() { known, log = s.mu.ops.clone(), maps.Clone(s.mu.log.records) })
 	if err != nil {
 		return err
 	}
@@ -36,6 +37,7 @@ func (s *Store) Check() error {
 	c.ops(known)
 	c.jobs(f.jobs)
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
+	c.log(log, f)
 	c.contents()
 	c.counters(f.state)
 	return errors.Join(c.found...)
@@ -49,6 +51,9 @@ type checker struct {
 	children    int64           // as directories count them
 	mountPoints map[int64]int64 // mount id → inode id
 	maxID       int64
+	kept        int64           // roots of trees that wait for their removal from the UFS
+	queued      []int64         // complete files that are to be persisted
+	puts        map[int64]int64 // lengths of the files that records put, by id
 }
 
 func (c *checker) bad(format string, args ...any) {
@@ -101,7 +106,10 @@ func (c *checker) entries() {
 		dir, name := splitEntryKey(key)
 		n := decodeInode(dir, name, raw, nil)
 		c.inodeAlone(n)
-		if dir == trashID {
+		if dir == keptID {
+			c.kept++
+		}
+		if dir == trashID || dir == keptID {
 			return
 		}
 		if parent == nil || parent.ID != dir {
@@ -116,7 +124,7 @@ func (c *checker) entries() {
 		c.withParent(n, parent)
 	})
 	endOfDir()
-	roots := c.state.trash + 1
+	roots := c.state.trash + c.kept + 1
 	if all := c.state.files + c.state.dirs - roots; c.children != all {
 		c.bad("directories count %d children in all, there are %d", c.children, all)
 	}
@@ -126,6 +134,9 @@ func (c *checker) inodeAlone(n *Inode) {
 	c.state.account(n, 1)
 	c.children += n.Children
 	c.maxID = max(c.maxID, n.ID)
+	if n.queued() {
+		c.queued = append(c.queued, n.ID)
+	}
 	if at := c.inode(n.ID); at == nil || at.ParentID != n.ParentID || at.Name != n.Name {
 		c.bad("id %d does not lead to %q in %d", n.ID, n.Name, n.ParentID)
 	}
@@ -185,7 +196,7 @@ func (c *checker) withParent(n, parent *Inode) {
 // on nothing, or on itself, is not.
 func (c *checker) reach() {
 	var reached int64
-	dirs := []int64{trashID} // the root's parent
+	dirs := []int64{trashID, keptID} // the first is the root's parent too
 	cursor := c.tx.Bucket(entries.bucket()).Cursor()
 	for len(dirs) > 0 && reached <= c.state.files+c.state.dirs {
 		dir := dirs[len(dirs)-1]
@@ -285,9 +296,45 @@ func (c *checker) jobs(table jobTable) {
 	}
 }
 
+// log checks the write-back log: it is the one in memory, each kept tree has its record, and so has each file that is to be persisted.
+func (c *checker) log(known map[uint64]*Record, f flushedState) {
+	c.puts = map[int64]int64{}
+	var count int
+	var trees int64
+	c.each(pending, func(key string, raw []byte) {
+		count++
+		seq, _ := splitNumber(key)
+		r := decodeRecord(seq, raw)
+		if !reflect.DeepEqual(r, known[seq]) || seq > f.state.log.last {
+			c.bad("record %d in memory is not that of the database", seq)
+		}
+		if !slices.ContainsFunc(slices.Collect(maps.Values(f.mounts)), func(m Mount) bool { return m.ID == r.Mount }) {
+			c.bad("record %d is of mount %d, which is gone", seq, r.Mount)
+		}
+		if r.Kind == Put {
+			c.puts[r.File] = r.Length
+		}
+		if n := c.inode(r.File); r.Kind == RemoveTree && n != nil && n.ParentID == keptID {
+			trees++
+		}
+	})
+	if count != len(known) || trees != c.kept {
+		c.bad("%d records, %d in memory; %d kept trees, %d with a record", count, len(known), c.kept, trees)
+	}
+	for _, id := range c.queued {
+		p := c.path(id)
+		if _, logged := c.puts[id]; f.state.log.open && !logged && p != "" && f.mounts.nearest(p).ID != 0 {
+			c.bad("%s is to be persisted, and has no record", p)
+		}
+	}
+}
+
 func (c *checker) contents() {
 	c.each(contents, func(key string, raw []byte) {
 		id, _ := splitNumber(key)
+		if c.puts[int64(id)] == int64(len(raw)) {
+			return
+		}
 		if n := c.inode(int64(id)); n == nil || !n.mayHaveContent() || n.Length != int64(len(raw)) {
 			c.bad("%d bytes of content for file %d, which needs none or others", len(raw), id)
 		}
@@ -299,7 +346,7 @@ func (c *checker) counters(st state) {
 	if st.nextContainer <= containerOf(c.maxID) || st.nextMount < want.nextMount {
 		c.bad("the next container %d or mount %d is in use", st.nextContainer, st.nextMount)
 	}
-	want.format, want.applied, want.commands = st.format, st.applied, st.commands
+	want.format, want.applied, want.commands, want.log = st.format, st.applied, st.commands, st.log
 	want.nextContainer, want.nextMount = st.nextContainer, st.nextMount
 	if st != want {
 		c.bad("state %+v, its records make %+v", st, want)

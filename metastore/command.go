@@ -3,6 +3,7 @@ package metastore
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"goosefs/metastore/metapb"
 
@@ -20,7 +21,25 @@ type Header struct {
 	Time  int64 // ms since 1970, by the leader's clock: the "now" of the command
 	User  string
 	Group string // of the user; both own what the command creates
+
+	// The following are for the write-back log, and are zero until that is open.
+
+	Client string // the process that asks for the change
+	// Wait holds a change of names back until the UFS has made it. The Result then has nothing but the record that holds it. A change of
+	// what has records of its own is not held.
+	Wait  bool
+	Store Abilities // of the UFS that the command is about
 }
+
+// Abilities say what a UFS can do.
+type Abilities uint8
+
+// The abilities. They are stored: do not reorder.
+const (
+	CopiesToMove    Abilities = 1 << iota // it moves a directory object by object
+	KeepsAttributes                       // modes and times
+	KeepsLinks
+)
 
 // Result is what a command did.
 type Result struct {
@@ -43,6 +62,10 @@ type Result struct {
 	Job int64
 	// Reserved is the first of the ids that were reserved.
 	Reserved int64
+	// Held is the record that holds the command back, see [Header.Wait].
+	Held uint64
+	// Touched are the paths that [Advance] has changed in the namespace.
+	Touched []string
 }
 
 // command is a decoded command. Its methods are in the file of its operation.
@@ -70,10 +93,14 @@ func (h Header) head() Header { return h }
 //	5  ReserveIDs, PublishFile, Rename.Replace
 //	6  PublishFile.Content
 //	7  Inode.ChangeTime
-const Format = 7
+//	8  the write-back log
+const Format = 8
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsLog(c) {
+		return LogFormat
+	}
 	isNew := false
 	switch c := c.(type) {
 	case CreateFile:
@@ -114,13 +141,32 @@ func FormatOf(c any) int {
 	return 1
 }
 
+func needsLog(c any) bool {
+	if c, ok := c.(command); ok {
+		if h := c.head(); h.Client != "" || h.Wait || h.Store != 0 {
+			return true
+		}
+	}
+	switch c := c.(type) {
+	case OpenLog, Advance, BeginUpload:
+		return true
+	case Delete:
+		return c.Unchecked || c.IfIncomplete
+	case RemoveMount:
+		return c.Discard
+	case LoadEntries:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Archived })
+	}
+	return false
+}
+
 // commandVersion rises when a command's meaning changes or it gets a field that
 // an older program must not overlook.
 const commandVersion = 1
 
 func encode(c command) []byte {
 	h := c.head()
-	m := &metapb.Command{Version: commandVersion, TimeMs: h.Time, User: h.User, Group: h.Group}
+	m := &metapb.Command{Version: commandVersion, TimeMs: h.Time, User: h.User, Group: h.Group, Client: h.Client, Wait: h.Wait, Abilities: uint32(h.Store)}
 	if h.OpID != (OpID{}) {
 		m.OpId = h.OpID[:]
 	}
@@ -141,7 +187,7 @@ func decode(b []byte) (command, error) {
 	if m.Version != commandVersion {
 		return nil, fmt.Errorf("version %d, this program knows %d", m.Version, commandVersion)
 	}
-	h := Header{Time: m.TimeMs, User: m.User, Group: m.Group}
+	h := Header{Time: m.TimeMs, User: m.User, Group: m.Group, Client: m.Client, Wait: m.Wait, Store: Abilities(m.Abilities)}
 	if copy(h.OpID[:], m.OpId); len(m.OpId) != 0 && len(m.OpId) != len(h.OpID) {
 		return nil, fmt.Errorf("operation id of %d bytes", len(m.OpId))
 	}
@@ -201,6 +247,12 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.ReserveIds
 	case *metapb.Command_PublishFile:
 		return b.PublishFile
+	case *metapb.Command_OpenLog:
+		return b.OpenLog
+	case *metapb.Command_Advance:
+		return b.Advance
+	case *metapb.Command_BeginUpload:
+		return b.BeginUpload
 	}
 	return nil
 }
@@ -249,6 +301,12 @@ func commandOf(h Header, body proto.Message) command {
 		return ReserveIDs{Header: h}
 	case *metapb.PublishFile:
 		return publishFileOf(h, b)
+	case *metapb.OpenLog:
+		return OpenLog{Header: h, Files: b.Files, Last: b.Last, Restored: b.Restored}
+	case *metapb.Advance:
+		return advanceOf(h, b)
+	case *metapb.BeginUpload:
+		return beginUploadOf(h, b)
 	}
 	panic("metastore: a body without command: " + string(body.ProtoReflect().Descriptor().Name()))
 }

@@ -10,19 +10,19 @@ import (
 
 // everyCommand is one of each, with no field left zero.
 func everyCommand() []command {
-	h := Header{OpID: OpID{1, 15: 2}, Time: -5, User: "alice", Group: "staff"}
+	h := Header{OpID: OpID{1, 15: 2}, Time: -5, User: "alice", Group: "staff", Client: "c", Wait: true, Store: CopiesToMove | KeepsLinks}
 	return []command{
 		CreateFile{h, "/f\xff", 0o600, 5, true, true, 8},
 		CompleteFile{h, "/f", 9, 7, Persisted, "v\xff", true},
 		CreateDirectory{h, "/d", 0o700, true, true, true},
-		Delete{h, "/f", 9, true, true, true, true, 5},
+		Delete{h, "/f", 9, true, true, true, true, 5, true, true},
 		Rename{h, "/f", "/g", 9, "v2", true, true},
 		SetAttribute{h, "/f", 9, new(uint32(0)), new(""), new("g"), new(int64(0)), new(int64(-1)), new(NotPersisted),
 			new("v"), true, map[string][]byte{"a": []byte("1"), "b": {0xff}}, []string{"c", "d"}, true},
 		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent},
-		RemoveMount{h, "/m"},
+		RemoveMount{h, "/m", true},
 		UpdateMount{h, "/m", true, true, map[string]string{"k": "v"}, []string{"k"}},
-		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true}}, []Gone{{"x", 8}}, true, 7},
+		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true}}, []Gone{{"x", 8}}, true, 7},
 		Reap{h},
 		SetNamespace{h, "m", new(false), new(true), map[string]string{"k": "v"}, []string{"l"}, []string{"k"}, new(NoWritePolicy), new(ReadNoCache),
 			new(int64(0)), new(ActionFree), new(""), new("g"), new(uint32(0)), new(int64(7))},
@@ -35,6 +35,9 @@ func everyCommand() []command {
 		RaiseFormat{h, 3, "1.2.3"},
 		ReserveIDs{h},
 		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, true, []byte("content")},
+		OpenLog{h, []int64{9, 8}, true, true},
+		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why"}}},
+		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5},
 	}
 }
 
@@ -57,7 +60,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 21 {
+	if len(seen) != 24 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }
@@ -88,7 +91,7 @@ func TestRecords(t *testing.T) {
 	if e := errorOf(errorRecord(errors.New("plain"))); e.Err.Err != syscall.EIO || e.Text != "plain" {
 		t.Errorf("a plain error came back as %+v", e)
 	}
-	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}}
+	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}}
 	if got := stateOf(stateRecord(st)); got != st {
 		t.Errorf("%+v came back as %+v", st, got)
 	}

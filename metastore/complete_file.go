@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -35,24 +36,46 @@ func completeFileOf(h Header, m *metapb.CompleteFile) CompleteFile {
 		Persistence: Persistence(m.Persistence), Version: m.ObjectVersion, Weak: m.Weak}
 }
 
-func (c CompleteFile) apply(t *tree) (*Result, error) {
+// file is the file, if it can be completed.
+func (c CompleteFile) file(t *tree) (found, error) {
 	f, err := t.existing(c.name(), c.Path)
 	if err != nil {
-		return nil, err
+		return f, err
 	}
 	switch n := f.inode; {
 	case n.Dir:
-		return nil, errIsDir(c.name(), f.path)
+		return f, errIsDir(c.name(), f.path)
 	case c.IfID != 0 && c.IfID != n.ID:
-		return nil, errStale(c.name(), f.path, n.ID, c.IfID)
+		return f, errStale(c.name(), f.path, n.ID, c.IfID)
 	case n.Completed:
-		return nil, errorf(c.name(), f.path, syscall.EBUSY, "File %s already completed", f.path)
+		return f, errorf(c.name(), f.path, syscall.EBUSY, "File %s already completed", f.path)
 	case c.Length < 0:
-		return nil, errorf(c.name(), f.path, syscall.EINVAL, "Invalid file length %d", c.Length)
+		return f, errorf(c.name(), f.path, syscall.EINVAL, "Invalid file length %d", c.Length)
 	case c.Persistence > Persisted:
-		return nil, errorf(c.name(), f.path, syscall.EINVAL, "A file cannot be completed as %s", c.Persistence)
+		return f, errorf(c.name(), f.path, syscall.EINVAL, "A file cannot be completed as %s", c.Persistence)
 	}
-	if err := t.writable(c.name(), f.path); err != nil {
+	return f, t.writable(c.name(), f.path)
+}
+
+// plan is the put of a file that is written through. Its upload comes from the record of [BeginUpload], if there is one.
+func (c CompleteFile) plan(t *tree) (*Record, error) {
+	f, err := c.file(t)
+	if err != nil {
+		return nil, err
+	}
+	n := *f.inode
+	n.Length, n.ModTime = c.Length, t.header.Time
+	r := t.putRecord(f.path, &n, t.stored(&n))
+	if u := t.log().recordOf(n.ID, Upload); u != nil && u.Name == r.Name && u.Receipt != "" {
+		r.Token, r.Upload, r.Receipt = u.Token, u.Upload, u.Receipt
+		r.ModTime = cmp.Or(u.ModTime, r.ModTime) // of an earlier try, whose work a folder knows by it
+	}
+	return r, nil
+}
+
+func (c CompleteFile) apply(t *tree) (*Result, error) {
+	f, err := c.file(t)
+	if err != nil {
 		return nil, err
 	}
 	n := *f.inode
@@ -65,5 +88,7 @@ func (c CompleteFile) apply(t *tree) (*Result, error) {
 		t.persistUp(n.ParentID)
 	}
 	t.update(&n)
+	t.logPut(f.path, &n, t.stored(&n))
+	t.touchUpload(n.ID)
 	return &Result{Inode: n, Path: f.path}, nil
 }

@@ -9,7 +9,7 @@ type CreateDirectory struct {
 	Mode        uint32 // 0: 0755
 	Recursive   bool   // make missing parents
 	AllowExists bool   // a directory that exists is not an error, and is not changed
-	Persisted   bool   // it is in the UFS too, and so are the parents that are made
+	Persisted   bool   // it is in the UFS too, and so are its parents; once the write-back log is open: is to be
 }
 
 // Encode is the command as the log holds it.
@@ -28,20 +28,49 @@ func createDirectoryOf(h Header, m *metapb.CreateDirectory) CreateDirectory {
 		AllowExists: m.AllowExists, Persisted: m.Persisted}
 }
 
+// plan is the making of the directory, with its parents, unless the UFS has it or is to get it.
+func (c CreateDirectory) plan(t *tree) (*Record, error) {
+	clean, err := CleanPath(c.name(), c.Path)
+	if err != nil {
+		return nil, err
+	}
+	f := t.walk(clean)
+	n := f.inode
+	if !c.AllowExists || n == nil || !n.Dir {
+		v, err := t.vacancyIn(c.name(), f, c.Recursive)
+		if err != nil {
+			return nil, err
+		}
+		n = &Inode{Dir: true, Mode: modeOr(c.Mode, defaultDirMode)}
+		n.inherit(v.dir)
+	}
+	if m := t.s.mu.mounts.nearest(clean); !c.Persisted || n.Persistence != NotPersisted || m.ID == 0 || m.ReadOnly || m.Path == clean {
+		return nil, nil
+	}
+	return t.mkdirRecord(clean, n), nil
+}
+
 func (c CreateDirectory) apply(t *tree) (*Result, error) {
 	clean, err := CleanPath(c.name(), c.Path)
 	if err != nil {
 		return nil, err
 	}
 	f := t.walk(clean)
-	if c.AllowExists && f.inode != nil && f.inode.Dir {
-		return &Result{Inode: *f.inode, Path: f.path}, nil
+	logged := c.Persisted && t.logging()
+	n := f.inode
+	if !c.AllowExists || n == nil || !n.Dir {
+		v, err := t.vacancyIn(c.name(), f, c.Recursive)
+		if err != nil {
+			return nil, err
+		}
+		persisted := c.Persisted && !logged
+		n = t.makeDir(t.makeParents(v, persisted), v.name(), c.Mode, persisted)
 	}
-	v, err := t.vacancyIn(c.name(), f, c.Recursive)
-	if err != nil {
-		return nil, err
+	switch {
+	case logged && t.writable(c.name(), clean) == nil:
+		t.logDirs(clean)
+	case t.settling:
+		t.persistUp(n.ID)
 	}
-	parent := t.makeParents(v, c.Persisted)
-	n := t.makeDir(parent, v.name(), c.Mode, c.Persisted)
-	return &Result{Inode: *n, Path: v.path}, nil
+	return &Result{Inode: *t.inode(n.ID), Path: clean}, nil
 }

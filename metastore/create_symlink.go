@@ -9,7 +9,7 @@ import (
 
 // CreateSymlink makes a symbolic link. Its Result has the Inode. What the link leads
 // to need not exist, and the namespace does not follow it: a path through a link
-// is ENOTDIR. A link is not in the UFS, whatever is around it.
+// is ENOTDIR. Only a UFS that [KeepsLinks] gets it.
 type CreateSymlink struct {
 	Header
 	Path      string
@@ -57,5 +57,8 @@ func (c CreateSymlink) apply(t *tree) (*Result, error) {
 	n.Mode = modeOr(c.Mode, defaultLinkMode)
 	t.insert(n)
 	t.touchDir(parent, 1)
+	if t.logging() && c.Store&KeepsLinks != 0 {
+		t.logFile(t.putRecord(v.path, n, Stored{}))
+	}
 	return &Result{Inode: *n, Path: v.path}, nil
 }

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"strconv"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -19,6 +20,10 @@ type Delete struct {
 	// Deferred: the UFS still has the directory, and is to follow. KeepHidden and Newest are those of the [Intent].
 	Deferred, KeepHidden bool
 	Newest               int64
+	// Unchecked: the UFS also loses what the namespace does not know below a directory.
+	Unchecked bool
+	// IfIncomplete: ESTALE if the file is complete.
+	IfIncomplete bool
 }
 
 // Encode is the command as the log holds it.
@@ -29,14 +34,14 @@ func (c Delete) name() string { return "delete" }
 func (c Delete) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_Delete{Delete: &metapb.Delete{
 		Path: c.Path, IfId: c.IfID, Recursive: c.Recursive, GoosefsOnly: c.GoosefsOnly,
-		Deferred: c.Deferred, KeepHidden: c.KeepHidden, Newest: c.Newest,
+		Deferred: c.Deferred, KeepHidden: c.KeepHidden, Newest: c.Newest, Unchecked: c.Unchecked, IfIncomplete: c.IfIncomplete,
 	}}
 }
 
 func deleteOf(h Header, m *metapb.Delete) Delete {
 	return Delete{
 		Header: h, Path: m.Path, IfID: m.IfId, Recursive: m.Recursive, GoosefsOnly: m.GoosefsOnly,
-		Deferred: m.Deferred, KeepHidden: m.KeepHidden, Newest: m.Newest,
+		Deferred: m.Deferred, KeepHidden: m.KeepHidden, Newest: m.Newest, Unchecked: m.Unchecked, IfIncomplete: m.IfIncomplete,
 	}
 }
 
@@ -48,7 +53,13 @@ func (c Delete) apply(t *tree) (*Result, error) {
 	if err := c.allowed(t, f); err != nil {
 		return nil, err
 	}
-	t.discard(f.inode)
+	if t.logging() {
+		if err := c.log(t, f); err != nil {
+			return nil, err
+		}
+	} else {
+		t.discard(f.inode)
+	}
 	t.touchDir(f.inode.ParentID, -1)
 	if c.GoosefsOnly {
 		t.unload(f.inode.ParentID)
@@ -57,6 +68,50 @@ func (c Delete) apply(t *tree) (*Result, error) {
 		t.intend(f.path, "", Intent{KeepHidden: c.KeepHidden, Newest: c.Newest})
 	}
 	return &Result{Inode: *f.inode, Path: f.path}, nil
+}
+
+// plan is the removal, if the UFS has something to remove.
+func (c Delete) plan(t *tree) (*Record, error) {
+	f, err := t.existing(c.name(), c.Path)
+	if err == nil {
+		err = c.allowed(t, f)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.record(t, f), nil
+}
+
+func (c Delete) record(t *tree, f found) *Record {
+	n, r := f.inode, t.recordAt(Remove, f.path)
+	r.Dir, r.Over = n.Dir, t.stored(n)
+	if n.Dir && (n.Children > 0 || c.Unchecked && c.Recursive) {
+		r.Kind, r.File, r.Unchecked = RemoveTree, n.ID, c.Unchecked
+	}
+	if c.GoosefsOnly || r.Mount == 0 || !r.Over.Exists() && (!n.Dir || n.Persistence == NotPersisted) {
+		return nil
+	}
+	return r
+}
+
+// log takes the inode away, and has the UFS follow.
+func (c Delete) log(t *tree, f found) error {
+	givenUp := !f.inode.Dir && !f.inode.Completed // by its writer: no record needs it
+	if at := t.recordAt(Remove, f.path); c.GoosefsOnly && !givenUp && t.log().of(at.Mount).lastWithin(at.Name) != 0 {
+		return errorf(c.name(), f.path, syscall.EBUSY,
+			"Cannot remove %s from GooseFS only: the under file system has not got its changes yet; goosefs fs flush waits for them", f.path)
+	}
+	r := c.record(t, f)
+	if r != nil && r.Kind == RemoveTree && !t.cancelBelow(r) {
+		t.move(t.inode(f.inode.ID), keptID, strconv.FormatInt(f.inode.ID, 16))
+		t.appendRecord(r)
+		return nil
+	}
+	t.discard(t.inode(f.inode.ID))
+	if r != nil && r.Kind == Remove {
+		t.appendRecord(r)
+	}
+	return nil
 }
 
 func (c Delete) allowed(t *tree, f found) error {
@@ -70,6 +125,8 @@ func (c Delete) allowed(t *tree, f found) error {
 		return errorf(c.name(), f.path, syscall.EBUSY, "Cannot delete %s: it contains mount point %s", f.path, below[0].Path)
 	case c.IfID != 0 && c.IfID != n.ID:
 		return errStale(c.name(), f.path, n.ID, c.IfID)
+	case c.IfIncomplete && n.Completed:
+		return errorf(c.name(), f.path, syscall.ESTALE, "File %s has been completed", f.path)
 	}
 	if !c.GoosefsOnly {
 		if err := t.writable(c.name(), f.path); err != nil {

@@ -42,11 +42,12 @@
 // bounded number of inodes from the trash and names the removed files in its
 // [Result], so that no command takes long, whatever it deletes.
 //
-// # Intents
+// # The write-back log
 //
-// A directory can be moved or deleted in the namespace before its under file system
-// has followed. The mount's record says so until then ([Intent]), and
-// [Resolution] has the name under which the files are still found there.
+// A command that changes what a UFS is to have appends a [Record] in the same step. So one entry of the replicated log holds the
+// change and the duty to repeat it. Until the UFS has followed, [Resolution] has the name under which a file is still found there, and
+// LoadEntries leaves the name alone. log_order.go says which records wait for which, log_merge.go which become one. The leader carries
+// them out, and says by [Advance] how far each is. The log begins with [OpenLog]; before, a mount's record has its [Intent]s.
 //
 // # Exactly once
 //
@@ -83,8 +84,8 @@
 // mask.
 //
 // A path through a symbolic link is ENOTDIR, so that the meaning of a name never
-// depends on another name. Links are not written to under file systems: kind "file"
-// shows a link that it finds as what it leads to, and would take ours for that.
+// depends on another name. A link stays NotPersisted, also if its UFS has it: kind
+// "file" lists a link as what it leads to, and that must not replace it here.
 //
 // A mount directly below / is what users call a namespace, however it was made. There
 // is one table of mounts, so the two views cannot disagree.

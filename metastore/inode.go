@@ -26,7 +26,7 @@ type Inode struct {
 	Name     string // "" for the root
 	Dir      bool
 	// Symlink is what a symbolic link leads to, as it was given; "" for what is none.
-	// A link is complete, as long as its target's text, and never in the UFS.
+	// A link is complete, as long as its target's text, and never Persisted. It has a Version once a UFS has it.
 	Symlink string
 
 	Length    int64 // 0 for directories and for files that are not completed
@@ -46,7 +46,8 @@ type Inode struct {
 	Weak        bool   // the UFS gives no good validator
 	CopyOf      int64  // id of the file that a job copied here; 0: none
 	// Outdated is the version of the object that the UFS still has under the name of a file that it has not got yet: an
-	// earlier version of the file. The file replaces it when it is persisted. "" if there is none.
+	// earlier version of the file. The file replaces it when it is persisted. "" if there is none, or if a record of the
+	// write-back log says it.
 	Outdated string
 
 	// MountID is the mount whose root this directory is, or 0.
@@ -83,6 +84,8 @@ const (
 	// trashID is the parent of deleted trees that wait to be reaped. It is also
 	// the root's parent; the root's name is empty, theirs is their id.
 	trashID int64 = 0
+	// keptID is the parent of deleted trees that the UFS still has: they say which versions may be removed there.
+	keptID int64 = -1
 )
 
 func idOf(container int64) int64 { return container<<containerShift | containerMask }
@@ -92,14 +95,6 @@ func containerOf(id int64) int64 { return id >> containerShift }
 // unpersisted: losing the inode would lose something the UFS does not have.
 func (n *Inode) unpersisted() bool {
 	return n.Persistence == NotPersisted || n.Persistence == ToBePersisted
-}
-
-// inUFS is the version of the object that the UFS has under the file's name, as far as is known; "" for none.
-func (n *Inode) inUFS() string {
-	if n.Persistence == Persisted {
-		return n.Version
-	}
-	return n.Outdated
 }
 
 // rare: the inode has what few have, which is encoded and decoded by package proto.

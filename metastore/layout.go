@@ -19,11 +19,12 @@ const (
 	// reserved ids, by groups: number of the group (8) → ReservedRecord
 	reserved space = 'r'
 	contents space = 'c' // id (8) → the bytes of a small file that is not persisted yet
+	pending  space = 'p' // number (8) → LogRecord: the write-back log
 )
 
-func spaces() []space { return []space{entries, ids, mounts, ops, jobs, reserved, contents} }
+func spaces() []space { return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending} }
 
-const spaceCount = 7
+const spaceCount = 8
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -42,6 +43,8 @@ func (s space) index() int {
 		return 5
 	case contents:
 		return 6
+	case pending:
+		return 7
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -63,6 +66,8 @@ func (s space) bucket() []byte {
 		return []byte("reserved")
 	case contents:
 		return []byte("contents")
+	case pending:
+		return []byte("pending")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -70,7 +75,7 @@ func (s space) bucket() []byte {
 // fill is how full a page is made when one is split. Ids rise, and so do the times
 // of operations: nothing comes in between later.
 func (s space) fill() float64 {
-	if s == ids || s == ops {
+	if s == ids || s == ops || s == pending {
 		return 0.95
 	}
 	return 0.75
@@ -115,6 +120,8 @@ func jobKey(id int64) string { return numberKey(jobs, uint64(id), "") }
 func reservedKey(group int64) string { return numberKey(reserved, uint64(group), "") }
 
 func contentKey(id int64) string { return numberKey(contents, uint64(id), "") }
+
+func pendingKey(seq uint64) string { return numberKey(pending, seq, "") }
 
 // signBit puts times before 1970 before the others.
 const signBit = 1 << 63

@@ -44,14 +44,12 @@ func (s *Store) Listing(path string) (Listing, error) {
 			return Listing{}, err
 		}
 		if done {
-			l.Resolution = l.inMount()
 			return l, nil
 		}
 	}
 	if _, err := s.listing(&l, clean, -1); err != nil {
 		return Listing{}, err
 	}
-	l.Resolution = l.inMount()
 	return l, nil
 }
 

@@ -10,7 +10,7 @@ import (
 
 // LoadEntries tells what the leader read of a UFS directory: a page of its
 // entries, and names that it looked for and did not find. What is only cached
-// (NotPersisted, ToBePersisted), mount points and what an [Intent] is about are never
+// (NotPersisted, ToBePersisted), mount points and what the UFS has yet to follow are never
 // touched by it.
 //
 //	unknown name                     → a new inode, Persisted and complete
@@ -38,16 +38,20 @@ type LoadEntries struct {
 // the UFS has no such thing: a known inode keeps its own, a new one gets 0644 or
 // 0755 and the directory's. ModTime 0 becomes the time of the command.
 type Entry struct {
-	Name    string
-	Dir     bool
-	Length  int64
-	ModTime int64
-	Mode    uint32
-	Owner   string
-	Group   string
-	Version string
-	Weak    bool
+	Name     string
+	Dir      bool
+	Length   int64
+	ModTime  int64
+	Mode     uint32
+	Owner    string
+	Group    string
+	Version  string
+	Weak     bool
+	Archived bool // it gets [ArchivedXattr]
 }
+
+// ArchivedXattr marks a file that its UFS may refuse to read or copy.
+const ArchivedXattr = "goosefs.archived"
 
 // Gone is a known entry that the UFS does not have.
 type Gone struct {
@@ -65,7 +69,7 @@ func (c LoadEntries) fill(m *metapb.Command) {
 	for _, e := range c.Entries {
 		body.Entries = append(body.Entries, &metapb.Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
-			Owner: e.Owner, Group: e.Group, ObjectVersion: e.Version, Weak: e.Weak,
+			Owner: e.Owner, Group: e.Group, ObjectVersion: e.Version, Weak: e.Weak, Archived: e.Archived,
 		})
 	}
 	for _, g := range c.Gone {
@@ -79,7 +83,7 @@ func loadEntriesOf(h Header, m *metapb.LoadEntries) LoadEntries {
 	for _, e := range m.Entries {
 		c.Entries = append(c.Entries, Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
-			Owner: e.Owner, Group: e.Group, Version: e.ObjectVersion, Weak: e.Weak,
+			Owner: e.Owner, Group: e.Group, Version: e.ObjectVersion, Weak: e.Weak, Archived: e.Archived,
 		})
 	}
 	for _, g := range m.Gone {
@@ -97,27 +101,30 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	mount := t.s.mu.mounts.nearest(f.path)
-	if mount.Vacated(f.path) {
+	log := t.log().of(mount.ID)
+	if mount.Vacated(f.path) || log.locate(relative(f.path, mount.Path)).unstored {
 		return &Result{Inode: *f.inode, Path: f.path}, nil // what was found there is another directory's
 	}
-	settled := func(name string) bool {
-		if len(mount.Intents) == 0 {
+	// settled says whether what the UFS has of a name counts; going, that it would take the known entry away.
+	settled := func(name string, going bool) bool {
+		if len(mount.Intents) == 0 && log.empty() {
 			return true
 		}
 		p := join(f.path, name)
-		return !mount.Vacated(p) && !mount.Arriving(p)
+		at := log.locate(relative(p, mount.Path))
+		return !mount.Vacated(p) && !mount.Arriving(p) && !at.pending && !(going && (at.changesBelow || at.moving != 0))
 	}
 	if len(c.Entries) > 0 || c.Final {
 		t.persistUp(f.inode.ID) // the UFS has the directory
 	}
 	l := loading{tree: t, path: f.path, dir: t.inode(f.inode.ID), blockSize: cmp.Or(c.BlockSize, t.s.options.BlockSize)}
 	for _, g := range c.Gone {
-		if n := t.child(l.dir.ID, g.Name); n != nil && n.ID == g.ID && settled(g.Name) {
+		if n := t.child(l.dir.ID, g.Name); n != nil && n.ID == g.ID && settled(g.Name, true) {
 			l.drop(n)
 		}
 	}
 	for _, e := range c.Entries {
-		if settled(e.Name) {
+		if old := t.child(l.dir.ID, e.Name); settled(e.Name, old != nil && old.Dir != e.Dir) {
 			l.enter(e)
 		}
 	}
@@ -177,6 +184,7 @@ func (l *loading) enter(e Entry) {
 	case e.is(old):
 		seen := *old
 		seen.SyncTime = l.header.Time
+		e.markArchived(&seen)
 		l.update(&seen)
 	default:
 		l.replace(old, e)
@@ -193,9 +201,24 @@ func (e Entry) is(n *Inode) bool {
 // Same says whether an entry is the file or directory that is known.
 func (e Entry) Same(n *Inode) bool { return e.Dir == n.Dir && (e.Dir || e.is(n)) }
 
+func (e Entry) markArchived(n *Inode) {
+	if _, marked := n.Xattr[ArchivedXattr]; marked == e.Archived {
+		return
+	}
+	all := map[string][]byte{ArchivedXattr: []byte("true")}
+	maps.Copy(all, n.Xattr)
+	if !e.Archived {
+		delete(all, ArchivedXattr)
+	}
+	if n.Xattr = all; len(all) == 0 {
+		n.Xattr = nil
+	}
+}
+
 func (l *loading) add(e Entry) {
 	n := l.inodeOf(e, &Inode{Owner: l.dir.Owner, Group: l.dir.Group})
 	n.inheritWriteType(l.dir)
+	e.markArchived(n)
 	l.insert(n)
 	l.children++
 	l.changed++
@@ -206,6 +229,7 @@ func (l *loading) replace(old *Inode, e Entry) {
 	n := l.inodeOf(e, old)
 	n.CreateTime = old.CreateTime
 	n.Xattr = maps.Clone(old.Xattr)
+	e.markArchived(n)
 	n.keepACL(old, e.Mode&modeBits != 0)
 	l.update(n)
 	l.reaped = append(l.reaped, old.ID)

@@ -158,6 +158,8 @@ func (m model) apply(cmd command, result any) (removed []int64, errno syscall.Er
 		}
 	case CompleteFile:
 		return nil, m.complete(c)
+	case PublishFile:
+		return m.publish(c)
 	case CreateDirectory:
 		if n := m[c.Path]; n != nil && n.dir && c.AllowExists {
 			return nil, 0
@@ -298,6 +300,31 @@ func (m model) complete(c CompleteFile) syscall.Errno {
 		m.parents(c.Path, true)
 	}
 	return 0
+}
+
+func (m model) publish(c PublishFile) (removed []int64, errno syscall.Errno) {
+	switch old := m[c.Path]; {
+	case c.Replaces == 0:
+		errno = m.vacant(c.Path, false)
+	case old.dir:
+		errno = syscall.EISDIR
+	case old.id != c.Replaces:
+		errno = syscall.ESTALE
+	case old.target != "" || !old.completed:
+		errno = syscall.EBUSY
+	case m.readOnly(c.Path):
+		errno = syscall.EROFS
+	case old.length > 0 || len(c.Content) == 0:
+		removed = []int64{old.id}
+	}
+	if errno != 0 {
+		return nil, errno
+	}
+	m[c.Path] = &thing{id: c.ID, completed: true, length: c.Length}
+	if c.Persist {
+		m[c.Path].persistence = ToBePersisted
+	}
+	return removed, 0
 }
 
 // drop removes p and all below it.

@@ -62,6 +62,7 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 		c.setContent(t, &n)
 		t.insert(&n)
 		t.touchDir(n.ParentID, 1)
+		t.logPut(clean, &n, Stored{})
 		return &Result{Inode: n, Path: clean}, nil
 	}
 	old, err := c.replaced(t, clean)
@@ -69,10 +70,15 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	n = *old
-	n.ID, n.Outdated = c.takeID(t), old.inUFS()
+	over := t.stored(old)
+	n.ID, n.Outdated = c.takeID(t), t.outdated(over)
 	n.Version, n.Weak, n.SyncTime, n.CopyOf = "", false, 0, 0
+	if t.logging() {
+		Entry{}.markArchived(&n)
+	}
 	c.setContent(t, &n)
 	t.update(&n)
+	t.logPut(clean, &n, over)
 	if old.Length > 0 || len(c.Content) == 0 { // workers need not hear of a small new file at all
 		t.reaped = append(t.reaped, old.ID)
 	}

@@ -1,6 +1,9 @@
 package metastore
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 )
@@ -13,6 +16,10 @@ type commands struct {
 	clock int64
 	// anonymous: without operation ids, whose memory is a story of its own, and without jobs, which leave the tree alone.
 	anonymous bool
+	// logged: with the write-back log, once a command has opened it.
+	logged bool
+
+	reserved int64 // the id that was reserved or used last
 }
 
 func (c *commands) path() string {
@@ -29,12 +36,20 @@ func (c *commands) header() Header {
 	if !c.anonymous && c.pick(3) == 0 {
 		h.OpID[0], h.OpID[1] = 1, byte(c.pick(40))
 	}
+	if open, _ := c.store.LogState(); open {
+		h.Client, h.Wait, h.Store = []string{"one", "two"}[c.pick(2)], c.pick(4) == 0, Abilities(c.pick(8))
+	}
 	return h
 }
 
 func (c *commands) next() command {
 	h, one := c.header(), func() bool { return c.pick(2) == 0 }
-	switch c.pick(20) {
+	if c.logged && c.pick(3) == 0 {
+		return c.ofLog(h)
+	}
+	switch c.pick(23) {
+	case 20, 21, 22:
+		return c.publish(h)
 	case 0, 1, 2:
 		return CreateFile{Header: h, Path: c.path(), Recursive: one(), Persisted: one()}
 	case 3, 4:
@@ -42,9 +57,9 @@ func (c *commands) next() command {
 	case 5:
 		return CreateDirectory{Header: h, Path: c.path(), Recursive: one(), AllowExists: one(), Persisted: one()}
 	case 6:
-		return Delete{Header: h, Path: c.path(), Recursive: one(), GoosefsOnly: one(), Deferred: one()}
+		return Delete{Header: h, Path: c.path(), Recursive: one(), GoosefsOnly: one(), Deferred: one() && h.Client == ""}
 	case 7, 8:
-		return Rename{Header: h, Src: c.path(), Dst: c.path(), Deferred: one()}
+		return Rename{Header: h, Src: c.path(), Dst: c.path(), Deferred: one() && h.Client == "", Replace: c.logged && one()}
 	case 9:
 		return AddMount{Header: h, Path: c.path(), UFS: "mem://" + c.path()[1:], ReadOnly: c.pick(4) == 0, Shared: one()}
 	case 10:
@@ -64,6 +79,61 @@ func (c *commands) next() command {
 	default:
 		return SetAttribute{Header: h, Path: c.path(), Mode: new(uint32(c.pick(0o1000))), Recursive: one()}
 	}
+}
+
+// publish makes a file or replaces one, or reserves the ids for that.
+func (c *commands) publish(h Header) command {
+	if !c.store.Reserved(NextReserved(c.reserved)) {
+		c.reserved = idOf((c.store.mu.state.nextContainer+ReservedIDs-1)>>groupShift<<groupShift - 1)
+		return ReserveIDs{Header: h}
+	}
+	c.reserved = NextReserved(c.reserved)
+	p := PublishFile{Header: h, Path: c.path(), ID: c.reserved, Length: int64(c.pick(3)), Persist: c.pick(4) > 0}
+	if r, err := c.store.Resolve(p.Path); err == nil && r.Inode != nil && c.pick(4) > 0 {
+		p.Replaces = r.Inode.ID + int64(c.pick(8)/7) // now and then another one
+	}
+	if p.Persist && c.pick(2) == 0 {
+		p.Content = make([]byte, p.Length)
+	}
+	return p
+}
+
+// records are those of all mounts.
+func (c *commands) records() (all []*Record) {
+	for _, m := range c.store.Mounts() {
+		all = append(all, c.store.Records(m.ID)...)
+	}
+	return all
+}
+
+// ofLog opens the write-back log, begins an upload, or takes a record a step further, also where a leader would not.
+func (c *commands) ofLog(h Header) command {
+	if open, _ := c.store.LogState(); !open {
+		files, _ := c.store.Unfinished(context.Background())
+		return OpenLog{Header: h, Files: files, Last: true}
+	}
+	all := c.records()
+	if len(all) == 0 || c.pick(8) == 0 {
+		r, err := c.store.Resolve(c.path())
+		if err != nil || r.Inode == nil {
+			return Reap{Header: h}
+		}
+		return BeginUpload{Header: h, File: r.Inode.ID, Name: r.Rel, Token: []string{"t", "u"}[c.pick(2)], Upload: "u", Receipt: []string{"", "r"}[c.pick(2)]}
+	}
+	r := all[c.pick(len(all))]
+	s := Step{Seq: r.Seq, Token: r.Token, Version: fmt.Sprint("v", c.clock), Copied: r.Copies || c.pick(2) == 0, Stale: c.pick(8) == 0, Unsure: c.pick(4) == 0}
+	switch {
+	case r.Park != NotParked:
+		s.Kind = []StepKind{Resume, Drop}[c.pick(2)]
+	case !r.Claimed() || !r.Tried:
+		s.Kind, s.Token = Claim, "t"
+	default:
+		s.Kind, s.Park = []StepKind{Settle, Settle, Settle, Note, Stall, Drop}[c.pick(6)], Conflict
+	}
+	if r.Dir && !r.Copies {
+		s.Copied = false
+	}
+	return Advance{Header: h, Steps: []Step{s}}
 }
 
 // finishIntent finishes the first one of a mount, if there is any.
@@ -168,8 +238,63 @@ func randomLog(t testing.TB, random *rand.Rand, n int) [][]byte {
 	c := commands{pick: random.IntN, store: s}
 	var log [][]byte
 	for len(log) < n {
+		c.logged = len(log) > n/2
 		log = append(log, c.next().(interface{ Encode() []byte }).Encode())
 		s.Apply(uint64(len(log)), log[len(log)-1:])
 	}
 	return log
+}
+
+// TestRandomWriteBack applies random commands with the log open. One that fails changes nothing, the store stays sound and is the same
+// after a restart, and the log can always be worked off.
+func TestRandomWriteBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine has no races")
+	}
+	for seed := range uint64(12) {
+		dir, index := t.TempDir(), uint64(0)
+		s := open(t, dir)
+		c := commands{pick: rand.New(rand.NewPCG(seed, 22)).IntN, store: s, anonymous: true}
+		var story string
+		apply := func(cmd command) {
+			before := s.mu.state
+			index++
+			story += fmt.Sprintf("%T%+v\n", cmd, cmd)
+			err, failed := s.Apply(index, [][]byte{encode(cmd)})[0].(error)
+			after := s.mu.state
+			if after.applied, after.commands = before.applied, before.commands; failed && after != before {
+				t.Fatalf("seed %d: the last command failed with %v and changed the state\n%s", seed, err, story)
+			}
+		}
+		check := func() {
+			if err := s.Check(); err != nil {
+				t.Fatalf("seed %d: %v\n%s", seed, err, story)
+			}
+		}
+		apply(AddMount{Header: c.header(), Path: "/", UFS: "mem://root"})
+		for i := range 400 {
+			c.logged = i > 30
+			if apply(c.next()); i%200 == 199 {
+				check()
+			}
+		}
+		hash := s.Hash()
+		s.Close()
+		if s = open(t, dir); s.Hash() != hash {
+			t.Fatalf("seed %d: a restart changes the state", seed)
+		}
+		c.store = s
+		for left := 4 * len(c.records()); len(c.records()) > 0; left-- {
+			r := c.records()[0]
+			if left == 0 {
+				t.Fatalf("seed %d: the log does not get past %+v\n%s", seed, r, story)
+			}
+			token := cmp.Or(r.Token, "t")
+			apply(Advance{Header: c.header(), Steps: []Step{
+				{Seq: r.Seq, Kind: Resume}, {Seq: r.Seq, Kind: Claim, Token: token}, {Seq: r.Seq, Kind: Settle, Token: token, Version: "last", Copied: r.Copies},
+			}})
+		}
+		check()
+		s.Close()
+	}
 }

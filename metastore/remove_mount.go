@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"slices"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -8,10 +9,11 @@ import (
 
 // RemoveMount unmounts: the mount point and all that is under it leave the
 // namespace. The UFS is not touched. Its Result has the Mount and the removed
-// files.
+// files. It is refused while the UFS has changes to follow, unless they are to be discarded.
 type RemoveMount struct {
 	Header
-	Path string
+	Path    string
+	Discard bool
 }
 
 // Encode is the command as the log holds it.
@@ -20,11 +22,11 @@ func (c RemoveMount) Encode() []byte { return encode(c) }
 func (c RemoveMount) name() string { return "unmount" }
 
 func (c RemoveMount) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_RemoveMount{RemoveMount: &metapb.RemoveMount{Path: c.Path}}
+	m.Body = &metapb.Command_RemoveMount{RemoveMount: &metapb.RemoveMount{Path: c.Path, Discard: c.Discard}}
 }
 
 func removeMountOf(h Header, m *metapb.RemoveMount) RemoveMount {
-	return RemoveMount{Header: h, Path: m.Path}
+	return RemoveMount{Header: h, Path: m.Path, Discard: m.Discard}
 }
 
 func (c RemoveMount) apply(t *tree) (*Result, error) {
@@ -38,6 +40,12 @@ func (c RemoveMount) apply(t *tree) (*Result, error) {
 	if below := t.s.mu.mounts.below(f.path); len(below) > 0 {
 		return nil, errorf(c.name(), f.path, syscall.EBUSY,
 			"Cannot unmount %s: it contains mount point %s", f.path, below[0].Path)
+	}
+	if n := t.log().of(m.ID).changes; n > 0 && !c.Discard {
+		return nil, errorf(c.name(), f.path, syscall.EBUSY, "Cannot unmount %s: its under file system has not got %d of its changes yet", f.path, n)
+	}
+	for _, seq := range slices.Clone(t.log().of(m.ID).all) {
+		t.endRecord(t.log().records[seq])
 	}
 	t.removeMount(m)
 	t.discard(f.inode)

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"path"
+	"strings"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -36,54 +37,113 @@ func renameOf(h Header, m *metapb.Rename) Rename {
 	return Rename{Header: h, Src: m.Src, Dst: m.Dst, IfID: m.IfId, Version: m.Version, Deferred: m.Deferred, Replace: m.Replace}
 }
 
+// ends finds what is moved and where to, if that is possible. dst has what is replaced, if anything.
+func (c Rename) ends(t *tree) (src, dst found, err error) {
+	if src, err = t.existing(c.name(), c.Src); err != nil {
+		return src, dst, err
+	}
+	to, err := CleanPath(c.name(), c.Dst)
+	if err == nil {
+		err = c.allowed(t, src, to)
+	}
+	if err != nil {
+		return src, dst, err
+	}
+	switch dst = t.walk(to); {
+	case !c.Replace || dst.inode == nil:
+		_, err = t.vacancyIn(c.name(), dst, false)
+	case dst.inode.ID != src.inode.ID:
+		err = c.replaceable(t, src.inode, dst)
+	}
+	return src, dst, err
+}
+
+// plan is the move, if the UFS has something to move.
+func (c Rename) plan(t *tree) (*Record, error) {
+	src, dst, err := c.ends(t)
+	if err != nil || src.path == dst.path {
+		return nil, err
+	}
+	return c.record(t, src, dst), nil
+}
+
+func (c Rename) record(t *tree, src, dst found) *Record {
+	n, r := src.inode, t.recordAt(Move, dst.path)
+	r.From, r.File, r.Dir, r.Source = t.recordAt(Move, src.path).Name, n.ID, n.Dir, t.stored(n)
+	r.Length, r.Copies = n.Length, n.Dir && c.Store&CopiesToMove != 0
+	if dst.inode != nil {
+		r.Over = t.stored(dst.inode)
+		if dst.inode.Dir && dst.inode.Persistence != NotPersisted {
+			r.Over.File = dst.inode.ID // so that no merge forgets that the name was taken
+		}
+	}
+	if r.Mount == 0 || !r.Source.Exists() && (!n.Dir || n.Persistence == NotPersisted) {
+		return nil
+	}
+	return r
+}
+
 func (c Rename) apply(t *tree) (*Result, error) {
-	src, err := t.existing(c.name(), c.Src)
+	src, dst, err := c.ends(t)
 	if err != nil {
 		return nil, err
 	}
-	dst, err := CleanPath(c.name(), c.Dst)
-	if err != nil {
-		return nil, err
+	if src.path == dst.path {
+		return &Result{Inode: *src.inode, Path: dst.path}, nil
 	}
-	if err := c.allowed(t, src, dst); err != nil {
-		return nil, err
+	var r *Record
+	if t.logging() {
+		r = c.record(t, src, dst)
 	}
-	moving := *src.inode
-	if c.Version != "" && !moving.Dir {
-		moving.Version = c.Version
+	moving := c.moved(t, src.inode, dst.inode, r)
+	if r == nil && t.logging() && moving.Symlink != "" && moving.Outdated != "" { // the link never arrives, so the file has to go
+		r, moving.Outdated = t.recordAt(Remove, dst.path), ""
+		r.Over = t.stored(dst.inode)
 	}
-	moving.Outdated = "" // what the UFS had at Src is gone
-	if old := t.walk(dst); c.Replace && old.inode != nil {
-		if old.inode.ID == moving.ID {
-			return &Result{Inode: *old.inode, Path: dst}, nil
-		}
-		if err := c.replaceable(t, &moving, old); err != nil {
-			return nil, err
-		}
-		if moving.unpersisted() && !moving.Dir {
-			moving.Outdated = old.inode.inUFS()
-		}
-		t.discard(old.inode)
-		t.touchDir(old.inode.ParentID, -1)
+	parent := dst.deepest.ID
+	if dst.inode != nil {
+		parent = dst.inode.ParentID
+		t.discard(dst.inode)
+		t.touchDir(parent, -1)
 	}
-	to, err := t.vacancyAt(c.name(), dst, false)
-	if err != nil {
-		return nil, err
-	}
-	n := t.move(t.stamp(&moving), to.dir.ID, to.name())
-	if n.Persistence == Persisted {
-		t.persistUp(n.ParentID)
-	}
-	if from := src.inode.ParentID; from == n.ParentID {
+	n := t.move(t.stamp(moving), parent, strings.Clone(path.Base(dst.path)))
+	if from := src.inode.ParentID; from == parent {
 		t.touchDir(from, 0)
 	} else {
 		t.touchDir(from, -1)
-		t.touchDir(n.ParentID, 1)
+		t.touchDir(parent, 1)
 	}
-	if c.Deferred && n.Dir {
-		t.intend(src.path, to.path, Intent{})
+	switch {
+	case r != nil:
+		t.logDirs(path.Dir(dst.path))
+		t.appendRecord(r)
+	case t.logging() && n.Dir && dst.inode != nil && dst.inode.Persistence != NotPersisted:
+		t.logDirs(dst.path) // it takes over a directory that the UFS has
+	case c.Deferred && n.Dir:
+		t.intend(src.path, dst.path, Intent{})
 	}
-	return &Result{Inode: *n, Path: to.path}, nil
+	if n.Persistence == Persisted {
+		t.persistUp(parent)
+	}
+	return &Result{Inode: *n, Path: dst.path}, nil
+}
+
+// moved is a copy of the inode that says what the UFS has under its new name. r is the move that the UFS is to follow, if any.
+func (c Rename) moved(t *tree, n, replaced *Inode, r *Record) *Inode {
+	moving := *n
+	moving.Outdated = ""
+	switch {
+	case n.Dir:
+	case c.Version != "" && t.settling && !t.isStored(n):
+		moving.Outdated = c.Version
+	case c.Version != "":
+		moving.Version = c.Version
+	case r != nil && !t.isStored(n):
+		moving.Outdated = awaiting(n.ID) // an earlier version goes along
+	case r == nil && n.unpersisted() && replaced != nil:
+		moving.Outdated = t.outdated(t.stored(replaced))
+	}
+	return &moving
 }
 
 // replaceable is nil if what is at Dst can make room.

@@ -15,9 +15,13 @@ type Resolution struct {
 	// UFSPath is the mount's UFS, a slash and Rel, in plain bytes: escaping is the
 	// UFS's business. It is "" without a mount.
 	UFSPath string
-	// Rel is the path within the mount, without leading slash; "" is its root. In a directory that was moved it is the old
-	// one until the UFS has followed ([Intent]).
+	// Rel is the path within the mount, without leading slash; "" is its root. Of what was moved it is the old one until the UFS has
+	// followed.
 	Rel string
+	// Pending says that the UFS has yet to follow a change of the path, so what it has there says nothing about the path itself.
+	Pending bool
+	// Unstored says that the UFS has nothing yet that belongs at or below the path.
+	Unstored bool
 }
 
 // Resolve looks a path up, whether it exists or not. It fails for what cannot be
@@ -36,16 +40,25 @@ func (s *Store) Resolve(path string) (Resolution, error) {
 	if err != nil {
 		return Resolution{}, err
 	}
-	return r.inMount(), nil
+	return r, nil
 }
 
-// resolve looks a clean path up. What is in the mount's terms is left to inMount.
+// resolve looks a clean path up.
 func (t *tree) resolve(clean string) Resolution {
 	f := t.walk(clean)
 	r := Resolution{Path: clean, Deepest: *f.deepest, DeepestPath: f.deepestPath, Mount: t.s.mu.mounts.nearest(clean)}
 	if f.inode != nil {
 		own := *f.inode // the cache's inodes are not given away
 		r.Inode = &own
+	}
+	if r.Mount.ID != 0 {
+		at := t.log().of(r.Mount.ID).locate(r.Mount.place(relative(clean, r.Mount.Path)))
+		r.Unstored = at.unstored || r.Mount.Vacated(clean)
+		r.Rel, r.Pending = at.name, at.pending || r.Unstored
+		if f.inode != nil && !f.inode.Completed && len(r.Mount.Intents) == 0 {
+			r.Rel = relative(clean, r.Mount.Path) // it gets its name after all that is pending
+		}
+		r.UFSPath = r.Mount.ufsPath(r.Rel)
 	}
 	return r
 }
@@ -54,14 +67,6 @@ func (t *tree) resolve(clean string) Resolution {
 // ENOTDIR if it leads through a symbolic link.
 func (r Resolution) Absent(op string) error {
 	return errAbsent(op, r.Path, r.DeepestPath, &r.Deepest)
-}
-
-func (r Resolution) inMount() Resolution {
-	if r.Mount.ID != 0 {
-		r.Rel = r.Mount.place(relative(r.Path, r.Mount.Path))
-		r.UFSPath = r.Mount.ufsPath(r.Rel)
-	}
-	return r
 }
 
 // found is where a walk along a path ended.
@@ -113,7 +118,7 @@ func (t *tree) existing(op, path string) (found, error) {
 
 // writable refuses paths under a read-only mount.
 func (t *tree) writable(op, path string) error {
-	if m := t.s.mu.mounts.nearest(path); m.ReadOnly {
+	if m := t.s.mu.mounts.nearest(path); m.ReadOnly && !t.settling {
 		return errReadOnly(op, path, m)
 	}
 	return nil

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"maps"
+	"path"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -91,14 +92,41 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 	if !c.FromSource && c.Persistence == nil && c.Version == nil { // programs see nothing of these
 		t.stamp(n)
 	}
+	over := t.stored(f.inode)
 	t.update(n)
+	if c.Persistence != nil && t.log().putOf(n.ID) == nil {
+		t.logPut(f.path, n, over)
+	}
+	c.log(t, f.inode, n)
 	if c.Recursive {
 		err = t.eachBelow(n, func(below *Inode) error {
-			t.update(t.stamp(c.changed(below)))
+			now := t.stamp(c.changed(below))
+			t.update(now)
+			c.log(t, below, now)
 			return nil
 		})
 	}
 	return &Result{Inode: *n, Path: f.path}, err
+}
+
+// log has a UFS that keeps modes and times follow a change of them.
+func (c SetAttribute) log(t *tree, old, n *Inode) {
+	if !t.logging() || c.FromSource || c.Store&KeepsAttributes == 0 || n.Symlink != "" || n.MountID != 0 ||
+		n.Persistence == NotPersisted || !n.Completed {
+		return
+	}
+	p, _ := t.pathOf(n)
+	r := t.recordAt(Attributes, p)
+	r.File, r.Dir, r.Over = n.ID, n.Dir, t.stored(n)
+	if n.Mode != old.Mode {
+		r.Mode, r.HasMode = n.UFSMode(), true
+	}
+	if c.ModTime != nil {
+		r.ModTime = n.ModTime
+	}
+	if (r.HasMode || r.ModTime != 0) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
+		t.appendRecord(r)
+	}
 }
 
 func (c SetAttribute) allowed(t *tree, f found) error {

@@ -107,6 +107,8 @@ type Store struct {
 		watches     watches // of listings under way
 		ops         opIndex
 		unfinished  unfinished
+		log         *logIndex
+		logWatch    *LogWatch // nil: nobody watches
 		// durable is the applied index that is in the database.
 		durable uint64
 		hashes  []StateHash // the most recent ones, oldest first
@@ -135,6 +137,7 @@ type state struct {
 	files, dirs              int64
 	trash, unpersisted       int64
 	sum                      sum
+	log                      logState
 }
 
 const databaseName = "metastore.db"
@@ -234,6 +237,7 @@ func (s *Store) makeRoot() {
 func (s *Store) load(db *bbolt.DB) error {
 	table, work := mountTable{}, jobTable{}
 	var known opIndex
+	var log *logIndex
 	var record metapb.State
 	err := db.View(func(tx *bbolt.Tx) error {
 		if err := readState(tx, &record); err != nil {
@@ -241,6 +245,7 @@ func (s *Store) load(db *bbolt.DB) error {
 		}
 		known = readOps(tx)
 		work = readJobs(tx)
+		log = readRecords(tx)
 		return tx.Bucket(mounts.bucket()).ForEach(func(_, v []byte) error {
 			var r metapb.MountRecord
 			unmarshal(v, &r)
@@ -259,7 +264,7 @@ func (s *Store) load(db *bbolt.DB) error {
 	s.mu.durable = record.Applied
 	s.mu.mounts, s.mu.jobs = table, work
 	s.mu.ops, s.mu.inherited = known, known.newest()
-	s.mu.unfinished = unfinished{}
+	s.mu.unfinished, s.mu.log = unfinished{}, log
 	s.mu.hashes = nil
 	s.mu.watches.replace()
 	s.cache.clear()

@@ -47,8 +47,8 @@ func (t *tree) forget(n *Inode) {
 	}
 }
 
-// takeReaped returns the ids of the files that are gone, in order.
+// takeReaped returns the ids of the files that are gone, in order. Those that the UFS is still to get come when it has them.
 func (t *tree) takeReaped() []int64 {
 	slices.Sort(t.reaped)
-	return t.reaped
+	return slices.DeleteFunc(slices.Compact(t.reaped), func(id int64) bool { return t.log().putOf(id) != nil })
 }

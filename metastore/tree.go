@@ -24,6 +24,8 @@ type tree struct {
 	// Of the command:
 	header Header
 	reaped []int64 // ids of files that it removed for good
+	// settling says that the UFS has made the command's change already, so nothing is logged or refused.
+	settling bool
 }
 
 // treeLocked is the tree of the present state. The caller must close it.
@@ -251,10 +253,10 @@ func (t *tree) page(dir int64, after string, limit int) []*Inode {
 	return list
 }
 
-// pathOf is the path of an inode; ok is false for one in the trash.
+// pathOf is the path of an inode; ok is false for one of a deleted tree.
 func (t *tree) pathOf(n *Inode) (p string, ok bool) {
 	for n.ID != RootID {
-		if n.ParentID == trashID {
+		if n.ParentID == trashID || n.ParentID == keptID {
 			return "", false
 		}
 		p = "/" + n.Name + p

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"goosefs/client"
@@ -129,9 +130,30 @@ func clientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
 		NoFill:         !c.Bool("goosefs.user.fill.enabled"),
 		NoNear:         !c.Bool("goosefs.user.file.passive.cache.enabled"),
 		Reads:          namedReads(c),
+		Writes:         chosenWrites(c),
 		NoCache:        c.String(readTypeProperty) == client.NoCache.String(),
 		DurableCopies:  c.Int("goosefs.user.file.replication.durable"),
 	}, err
+}
+
+const writeTypeProperty = "goosefs.user.file.writetype.default"
+
+// chosenWrites is the write type given on the command line, which takes precedence over those of namespaces; 0 if none is.
+func chosenWrites(c *conf.Conf) client.WriteType {
+	if !c.FromCommandLine(writeTypeProperty) {
+		return 0
+	}
+	return configuredWrites(c)
+}
+
+// configuredWrites is the write type that the user has set in any way; 0 if none is.
+func configuredWrites(c *conf.Conf) client.WriteType {
+	for kind := client.MustCache; kind <= client.None && c.Set(writeTypeProperty); kind++ {
+		if strings.EqualFold(kind.String(), c.String(writeTypeProperty)) {
+			return kind
+		}
+	}
+	return 0
 }
 
 const readTypeProperty = "goosefs.user.file.readtype.default"

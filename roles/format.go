@@ -8,6 +8,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/conf"
 	"goosefs/raftlog"
+	"goosefs/roles/worker"
 
 	"github.com/urfave/cli/v2"
 )
@@ -70,7 +71,7 @@ func formatMaster(c *conf.Conf, keep bool, w io.Writer) error {
 	return os.MkdirAll(metastore, 0o700)
 }
 
-// formatWorker empties the folders of the tiers.
+// formatWorker empties the folders of the tiers, and the spool.
 func formatWorker(c *conf.Conf, keep bool, w io.Writer) error {
 	tiers, err := c.Tiers()
 	if err != nil {
@@ -88,6 +89,14 @@ func formatWorker(c *conf.Conf, keep bool, w io.Writer) error {
 			fmt.Fprintln(w, "Formatted", d.Path)
 		}
 	}
+	spool := worker.Spool(c).Path
+	if keep || !filled(spool) {
+		return nil
+	}
+	if err := blockcache.Format(blockcache.Options{Tiers: []blockcache.Tier{{Dirs: []blockcache.Dir{{Path: spool, Quota: 1}}}}}); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, "Formatted", spool)
 	return nil
 }
 

@@ -179,6 +179,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		Passthrough:  max(1, c.Bytes("goosefs.fuse.passthrough.bytes.min")),
 		Prefetch:     c.Bool("goosefs.fuse.prefetch.enabled"),
 		NoOpen:       c.Bool("goosefs.fuse.no.open.enabled"),
+		WriteType:    configuredWrites(c),
 		UnmountWait:  orNone(c.Duration("goosefs.fuse.umount.timeout")),
 	}
 	if !c.Bool("goosefs.fuse.passthrough.enabled") {

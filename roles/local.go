@@ -19,8 +19,6 @@ import (
 	"goosefs/roles/metrics"
 	"goosefs/roles/web"
 	"goosefs/roles/worker"
-	"goosefs/wire"
-	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )
@@ -41,6 +39,7 @@ func (e Env) localCommand() *cli.Command {
 		Description: "FOLDER is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
 			"FOLDER, and belongs to one FOLDER. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
 			"does; it reads all other properties from the usual places.\n" +
+			"Ctrl-C waits for pending changes; a second one leaves them to the next start.\n" +
 			"Worker i listens on 127.0.0.i, so that clients see separate hosts: versions from 0.2.1 need two workers for ASYNC_THROUGH.\n\n" +
 			"Examples:\n" +
 			"  goosefs local\n" +
@@ -152,9 +151,12 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 				fmt.Fprintf(stdout, "goosefs serves %s, its master on %s; / is %s\nIt runs until Ctrl-C; state and cache are kept in %s\n",
 					counted(len(workers), "worker"), cfg.MasterAddresses()[0], cfg.String(rootProperty), cfg.String("goosefs.work.dir"))
 			},
-			ended:  m.Failed(),
-			err:    func() error { return errors.Join(m.Err(), stop()) },
-			stop:   stop,
+			ended: m.Failed(),
+			err:   func() error { return errors.Join(m.Err(), stop()) },
+			stop: func() error {
+				drainLocal(cfg, stderr)
+				return stop()
+			},
 			does:   duty{alive: m.Alive},
 			reload: m.Reload, // workers have nothing to take over: the command sets their quotas
 			pages: web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: func(p *metrics.Page) {
@@ -210,11 +212,7 @@ func (e Env) localWorker(properties []string, log *slog.Logger) (*worker.Worker,
 
 // awaitCluster waits until n workers are registered, and checks the root mount. It returns nil when ctx ends.
 func awaitCluster(ctx context.Context, cfg *conf.Conf, n int) error {
-	login, err := auth.LoginOf(cfg)
-	if err != nil {
-		return err
-	}
-	masters, err := client.New(client.Config{Masters: cfg.MasterAddresses(), Network: wire.TCP{Hosts: cfg.HostTable()}, Login: login})
+	masters, err := localClient(cfg)
 	if err != nil {
 		return err
 	}

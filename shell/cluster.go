@@ -23,6 +23,11 @@ type cluster interface {
 	PersistAfter(ctx context.Context, path string, wait time.Duration) error
 	PersistTries(ctx context.Context, path string) (client.PersistTries, error)
 
+	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
+	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+	Resolve(ctx context.Context, path string, keep client.Keep) (first []client.LoggedChange, count int64, err error)
+	DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error)
+
 	Mkdir(ctx context.Context, path string, o client.MkdirOptions) error
 	Touch(ctx context.Context, path string) error
 	Remove(ctx context.Context, path string, o client.RemoveOptions) error

@@ -58,6 +58,8 @@ type env struct {
 
 	meterDelay   time.Duration // see there
 	leaderWithin time.Duration // how long masterInfo waits for a leader
+	linesAfter   time.Duration // how long a wait takes before its progress is printed where no terminal reads
+	failingFor   time.Duration // how long changes may fail before an unmount refuses
 }
 
 // Commands are the commands of a user: fs, fsadmin, ns, job, getConf and version. Their errors are cli.ExitCoders whose text,
@@ -86,6 +88,8 @@ func Commands(d Deps) []*cli.Command {
 
 		meterDelay:   meterDelay,
 		leaderWithin: 5 * time.Second,
+		linesAfter:   2 * time.Second,
+		failingFor:   10 * time.Second,
 	})
 }
 
@@ -117,9 +121,9 @@ func commands(e env) []*cli.Command {
 // fsVerbs are the commands under goosefs fs, but help.
 func fsVerbs() []entry {
 	return []entry{
-		catVerb(), checksumVerb(), copyFromLocalVerb(), copyToLocalVerb(), countVerb(), cpVerb(), distributedCpVerb(), distributedLoadVerb(), distributedMvVerb(), duVerb(), freeVerb(), freezeVerb(), getCapacityBytesVerb(),
+		catVerb(), checksumVerb(), copyFromLocalVerb(), copyToLocalVerb(), countVerb(), cpVerb(), distributedCpVerb(), distributedLoadVerb(), distributedMvVerb(), duVerb(), flushVerb(), freeVerb(), freezeVerb(), getCapacityBytesVerb(),
 		getfaclVerb(), getUsedBytesVerb(), headVerb(), leaderVerb(), loadVerb(), loadMetadataVerb(), locationVerb(), lsVerb(),
-		masterInfoVerb(), mkdirVerb(), mountVerb(), mvVerb(), persistVerb(), rmVerb(), setfaclVerb(), statVerb(), tailVerb(), testVerb(), touchVerb(),
+		masterInfoVerb(), mkdirVerb(), mountVerb(), mvVerb(), persistVerb(), resolveVerb(), rmVerb(), setfaclVerb(), statVerb(), tailVerb(), testVerb(), touchVerb(),
 		unmountVerb(), updateMountVerb(),
 		checkConsistencyVerb(), chgrpVerb(), chmodVerb(), chownVerb(),
 		decompressVerb(), explainVerb(), pinVerb(), setQuotaVerb(), setReplicationVerb(), setTTLVerb(), unpinVerb(), unsetTTLVerb(),

@@ -2,9 +2,12 @@ package shell
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"syscall"
 	"time"
+
+	"goosefs/client"
 
 	"github.com/urfave/cli/v2"
 )
@@ -16,7 +19,7 @@ func decommissionVerb() verb {
 	return verb{
 		name: "decommission", args: "[--stay] <host:port>...",
 		summary: "have workers hand on what only they have, so that they can be stopped",
-		about: "The workers take no new data, and have others copy the blocks of files that are in no under file system. The command returns " +
+		about: "The workers take no new data, and have others copy the blocks of files that are in no under file system, also of those that are on their way there. The command returns " +
 			"when they can be stopped for good. They empty their caches when they stop. Interrupting the command does not stop that; --stay does.",
 		examples: []string{"goosefs fsadmin decommission worker-3:9203"},
 		min:      1, max: -1,
@@ -44,6 +47,7 @@ func runDecommission(ctx context.Context, s *session) error {
 		return nil
 	}
 	said := map[string]string{}
+	began := time.Now()
 	for left := slices.Clone(named); ; {
 		workers, err := c.Workers(ctx)
 		if err != nil {
@@ -56,9 +60,11 @@ func runDecommission(ctx context.Context, s *session) error {
 			case w.Left:
 				s.sayf("Worker %s can be stopped\n", left[i])
 				left = slices.Delete(left, i, i+1)
-			case w.Stuck != said[left[i]]:
-				said[left[i]] = w.Stuck
-				s.sayf("Worker %s has %d blocks that no other worker has: %s\n", left[i], w.OnlyHere, w.Stuck)
+			case time.Since(began) >= s.env.linesAfter || w.Stuck != "":
+				if text := leavingText(w); text != said[left[i]] {
+					said[left[i]] = text
+					s.sayf("Worker %s %s\n", left[i], text)
+				}
 			}
 		}
 		if len(left) == 0 {
@@ -70,4 +76,13 @@ func runDecommission(ctx context.Context, s *session) error {
 			return faultf("decommission", left[0], syscall.EINTR, "interrupted; the workers go on leaving")
 		}
 	}
+}
+
+// leavingText says what a worker that leaves is waiting for.
+func leavingText(w client.Worker) string {
+	if w.Stuck == "" {
+		return "finishes its writes, and hands on the blocks that no under file system has yet"
+	}
+	return fmt.Sprintf("has %d blocks that no other worker has: %s; it stays until a worker takes them, or they are stored (goosefs fs flush, goosefs fs persist)",
+		w.OnlyHere, w.Stuck)
 }

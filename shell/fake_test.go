@@ -35,6 +35,8 @@ type fakeCluster struct {
 		nextID  int64
 
 		persistTries int64
+		pending      []fakeChange
+		older        bool // the masters have no write-back log
 
 		jobs    []client.Job
 		jobsRun bool // they do not end

@@ -4,9 +4,10 @@ import "context"
 
 func nsDeleteVerb() verb {
 	return verb{
-		name: "delete", args: "<namespace>",
+		name: "delete", args: "[--discard] <namespace>",
 		summary:  "delete a namespace; the files stay in the under file system",
-		about:    "Files that are only cached are lost. To save them first: goosefs fs persist",
+		about:    aboutPending,
+		flags:    discardFlag,
 		examples: []string{"goosefs ns delete data"},
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
@@ -14,7 +15,12 @@ func nsDeleteVerb() verb {
 			if err != nil {
 				return err
 			}
-			if err := c.DeleteNamespace(ctx, name); err != nil {
+			if s.flags.Bool("discard") { // not of a mount that is no namespace
+				if _, err := c.StatNamespace(ctx, name); err != nil {
+					return err
+				}
+			}
+			if err := s.removeMount(ctx, c, "/"+name, func() error { return c.DeleteNamespace(ctx, name) }); err != nil {
 				return err
 			}
 			return s.sayf("Delete the namespace: %s\n", s.name(name))

@@ -11,7 +11,7 @@ import (
 func reportVerb() verb {
 	return verb{
 		name: "report", args: "[summary|capacity|ufs|metrics|jobservice|lost] [-live|-lost|-workers <worker names>] [--json]",
-		summary: "print the state of the cluster: a summary, workers, mounts, metrics, jobs, or lost files",
+		summary: "print the state of the cluster: a summary, workers, mounts and their pending changes, metrics, jobs, or lost files",
 		about: "The default is summary. The flags select the workers of capacity; the default is all. " +
 			"lost lists files that were only cached, on a worker that is gone. If the worker returns, the files are readable again. " +
 			"The command fails if there is no leading master.",

@@ -9,16 +9,17 @@ import (
 // The objects of fsadmin report --json. Sizes are bytes.
 
 type summaryJSON struct {
-	Master      string     `json:"master"`
-	WebPort     int        `json:"webPort"`
-	Started     time.Time  `json:"started"`
-	Version     string     `json:"version"`
-	SafeMode    bool       `json:"safeMode"`
-	LiveWorkers int        `json:"liveWorkers"`
-	LostWorkers int        `json:"lostWorkers"`
-	Capacity    int64      `json:"capacity"`
-	Used        int64      `json:"used"`
-	Tiers       []tierJSON `json:"tiers"`
+	Master      string      `json:"master"`
+	WebPort     int         `json:"webPort"`
+	Started     time.Time   `json:"started"`
+	Version     string      `json:"version"`
+	SafeMode    bool        `json:"safeMode"`
+	LiveWorkers int         `json:"liveWorkers"`
+	LostWorkers int         `json:"lostWorkers"`
+	Capacity    int64       `json:"capacity"`
+	Used        int64       `json:"used"`
+	Tiers       []tierJSON  `json:"tiers"`
+	Pending     backlogJSON `json:"pending"`
 }
 
 type tierJSON struct {
@@ -53,6 +54,7 @@ func jsonOfWorker(w client.Worker) workerJSON {
 type sourceJSON struct {
 	mountJSON
 	Requests *requestsJSON `json:"requests,omitempty"`
+	Pending  *backlogJSON  `json:"pending,omitempty"`
 }
 
 type requestsJSON struct {
@@ -67,10 +69,15 @@ type requestsJSON struct {
 	Throttled int64 `json:"throttled"`
 }
 
-func jsonOfSource(m client.MountPoint, r client.SourceReport) sourceJSON {
+func jsonOfSource(m client.MountPoint, r client.SourceReport, b client.Backlog) sourceJSON {
 	j := sourceJSON{mountJSON: jsonOfMount(m)}
 	if c, counted := r.Requests[m.ID]; counted {
 		j.Requests = &requestsJSON{c.Get, c.List, c.Head, c.Put, c.Other, c.Received, c.Sent, c.Errors, c.Throttled}
+	}
+	for _, pending := range b.Mounts {
+		if pending.Path == m.Path {
+			j.Pending = new(jsonOfBacklog(pending))
+		}
 	}
 	return j
 }

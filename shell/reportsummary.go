@@ -31,9 +31,14 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	}
 	_, port, _ := net.SplitHostPort(state.Leader)
 
+	pending, err := backlog(ctx, c, "/", 0)
+	if err != nil {
+		return err
+	}
 	all := storageOf(live)
 	if s.wantsJSON() {
-		return s.json(summaryJSON{state.Leader, state.WebPort, state.Started.UTC(), state.Version, state.SafeMode, len(live), len(lost), all.quota, all.used, jsonOfTiers(all.tiers)})
+		return s.json(summaryJSON{state.Leader, state.WebPort, state.Started.UTC(), state.Version, state.SafeMode, len(live), len(lost), all.quota, all.used, jsonOfTiers(all.tiers),
+			jsonOfBacklog(pending.Total())})
 	}
 	s.printf("GooseFS cluster summary: \n")
 	s.printf("    Master Address: %s\n", state.Leader)
@@ -47,7 +52,9 @@ func reportSummary(ctx context.Context, s *session, c cluster) error {
 	s.printf("    Live Workers: %d\n", len(live))
 	s.printf("    Lost Workers: %d\n", len(lost))
 	s.printStorage(all)
-	return s.printf("    Free Capacity: %s\n", humanSize(max(0, all.quota-all.used)))
+	s.printf("    Free Capacity: %s\n", humanSize(max(0, all.quota-all.used)))
+	s.printBacklogSummary(pending.Total())
+	return nil
 }
 
 // leading is what the leader says of the cluster.

@@ -14,12 +14,16 @@ func reportUFS(ctx context.Context, s *session, c cluster) error {
 	if err != nil {
 		return err
 	}
+	pending, err := backlog(ctx, c, "/", mostChanges)
+	if err != nil {
+		return err
+	}
 	if s.wantsJSON() {
 		report, err := c.SourceReport(ctx)
 		if err != nil {
 			return err
 		}
-		return objects(s, mounts, func(m client.MountPoint) sourceJSON { return jsonOfSource(m, report) })
+		return objects(s, mounts, func(m client.MountPoint) sourceJSON { return jsonOfSource(m, report, pending) })
 	}
 	s.printf("GooseFS under storage system information:\n")
 	s.printMounts(mounts)
@@ -32,6 +36,7 @@ func reportUFS(ctx context.Context, s *session, c cluster) error {
 		return err
 	}
 	s.printRequests(mounts, report, clock)
+	s.printBacklog(pending)
 	s.printChanges(report.Changes, clock)
 	return nil
 }

@@ -42,8 +42,9 @@ func newStage() *stage {
 			_, err := fmt.Fprintln(w, "Formatted /srv/journal")
 			return err
 		},
-		zone:     time.FixedZone("CST", 8*3600),
-		terminal: func(io.Writer) bool { return false },
+		zone:       time.FixedZone("CST", 8*3600),
+		linesAfter: time.Hour,
+		terminal:   func(io.Writer) bool { return false },
 	}}
 }
 
@@ -97,6 +98,7 @@ func TestTranscripts(t *testing.T) {
 //	cluster leader=none | leader=ADDRESS
 //	localfile path=P                 a file in the local folder, with its text below
 //	local                            what is in the local folder
+//	pending mount=M path=P …         a change that the store has yet to follow: see pendLocked
 //	changed path=P                   the under file system has it otherwise
 //	host of=ADDRESS                  what a process finds on its host, as JSON
 //	property of=ADDRESS name=N value=V
@@ -176,6 +178,8 @@ func (s *stage) directive(t *testing.T, d *datadriven.TestData) string {
 		if errno != 0 {
 			f.mu.fails[key] = &fs.PathError{Op: text("op"), Path: text("path"), Err: errno}
 		}
+	case "pending":
+		f.pendLocked(t, d)
 	case "changed":
 		f.mu.fails["changed "+text("path")] = syscall.ESTALE
 	case "host":

@@ -1,20 +1,82 @@
 package shell
 
-import "context"
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"syscall"
+
+	"goosefs/client"
+
+	"github.com/urfave/cli/v2"
+)
+
+const aboutPending = "It waits until the under file system has the pending changes, and refuses if they are parked or keep failing. " +
+	"Files written with MUST_CACHE are lost; to save them first: goosefs fs persist"
+
+func discardFlag() []cli.Flag {
+	return []cli.Flag{toggle("discard", "do not wait: drop the pending changes, which are lost")}
+}
 
 func unmountVerb() verb {
 	return verb{
-		name: "unmount", aliases: []string{"umount"}, args: "<path>",
+		name: "unmount", aliases: []string{"umount"}, args: "[--discard] <path>",
 		summary:  "remove a mount; the files stay in the under file system",
+		about:    aboutPending,
 		examples: []string{"goosefs fs unmount /hbase"},
+		flags:    discardFlag,
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
 			return s.each(ctx, 0, func(path string) error {
-				if err := s.opened.Unmount(ctx, path); err != nil {
+				if err := s.removeMount(ctx, s.opened, path, func() error { return s.opened.Unmount(ctx, path) }); err != nil {
 					return err
 				}
 				return s.sayf("Unmounted %s\n", s.name(path))
 			})
 		},
 	}
+}
+
+// removeMount calls remove when the pending changes of the mount at path are stored. With --discard it drops them and the mount.
+func (s *session) removeMount(ctx context.Context, c cluster, path string, remove func() error) error {
+	if s.flags.Bool("discard") {
+		return s.discardMount(ctx, c, path, remove)
+	}
+	// If the question fails otherwise, the master's answer to remove says why, or refuses.
+	b, err := c.Backlog(ctx, path, 0)
+	if isUnknownCall(err) || slices.ContainsFunc(b.Mounts, func(m client.MountBacklog) bool { return m.Path == path }) {
+		_, err = s.drain(ctx, c, path, s.env.failingFor)
+	} else {
+		err = nil
+	}
+	if _, stuck := errors.AsType[*client.StuckError](err); stuck {
+		return faultf("unmount", path, syscall.EBUSY, "%s; or add --discard to remove the mount and lose these changes", err)
+	}
+	if err != nil {
+		return err
+	}
+	if err = remove(); errors.Is(err, syscall.EBUSY) && !strings.Contains(err.Error(), "--discard") {
+		if b, _ := c.Backlog(ctx, path, 0); len(b.Mounts) > 0 && b.Mounts[0].Path == path {
+			return faultf("unmount", path, syscall.EBUSY, "%s; stop the programs that write there, or add --discard to remove the mount and lose its pending changes", err)
+		}
+	}
+	return err
+}
+
+func (s *session) discardMount(ctx context.Context, c cluster, path string, remove func() error) error {
+	before, _ := c.Backlog(ctx, path, mostChanges) // it only gives the names
+	changes, bytes, err := c.DiscardMount(ctx, path)
+	if isUnknownCall(err) {
+		if err := remove(); err != nil {
+			return err
+		}
+		return s.sayf("Files that were not persisted are lost; the masters are too old to count them\n")
+	}
+	if err != nil || changes == 0 {
+		return err
+	}
+	s.printf("Discarded %s, which the under file system never got:\n", amount(changes, bytes))
+	s.printLogged(before.Changes, changes)
+	return nil
 }

@@ -59,6 +59,7 @@ type Info struct {
 	Owner, Group string      // "": unknown
 	Version      Version
 	Weak         bool // the source offers no good validator: a change that keeps the length may go unseen
+	Archived     bool // the source may refuse to read or copy the object until it is restored
 
 	// Omitted is why List names an entry without describing it; nil: it does. Name is
 	// "" where the name itself cannot be shown, and the other fields say nothing.

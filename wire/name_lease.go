@@ -28,3 +28,16 @@ func ClientOf(ctx context.Context) string {
 	}
 	return ""
 }
+
+// quietKey is the metadata of a call that [Quietly] makes.
+const quietKey = "goosefs-quiet"
+
+// Quietly makes a call that makes, changes or removes one path say that its client ([AsClient]) needs no invalidation for that.
+func Quietly(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, quietKey, "1")
+}
+
+// IsQuiet says whether the caller of a server's handler used [Quietly].
+func IsQuiet(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, quietKey)) > 0
+}

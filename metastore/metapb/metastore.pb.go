@@ -470,12 +470,15 @@ func (TTLAction) EnumDescriptor() ([]byte, []int) {
 
 // Command is one entry of the log. All that a change depends on is in it.
 type Command struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Version uint32                 `protobuf:"varint,1,opt,name=version" json:"version,omitempty"`
-	OpId    []byte                 `protobuf:"bytes,2,opt,name=op_id,json=opId" json:"op_id,omitempty"`        // 16 bytes, or none
-	TimeMs  int64                  `protobuf:"varint,3,opt,name=time_ms,json=timeMs" json:"time_ms,omitempty"` // the leader's clock
-	User    string                 `protobuf:"bytes,4,opt,name=user" json:"user,omitempty"`
-	Group   string                 `protobuf:"bytes,5,opt,name=group" json:"group,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Version   uint32                 `protobuf:"varint,1,opt,name=version" json:"version,omitempty"`
+	OpId      []byte                 `protobuf:"bytes,2,opt,name=op_id,json=opId" json:"op_id,omitempty"`        // 16 bytes, or none
+	TimeMs    int64                  `protobuf:"varint,3,opt,name=time_ms,json=timeMs" json:"time_ms,omitempty"` // the leader's clock
+	User      string                 `protobuf:"bytes,4,opt,name=user" json:"user,omitempty"`
+	Group     string                 `protobuf:"bytes,5,opt,name=group" json:"group,omitempty"`
+	Client    string                 `protobuf:"bytes,6,opt,name=client" json:"client,omitempty"`
+	Wait      bool                   `protobuf:"varint,7,opt,name=wait" json:"wait,omitempty"`
+	Abilities uint32                 `protobuf:"varint,8,opt,name=abilities" json:"abilities,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Command_CreateFile
@@ -499,6 +502,9 @@ type Command struct {
 	//	*Command_ReserveIds
 	//	*Command_PublishFile
 	//	*Command_SetNamespace
+	//	*Command_OpenLog
+	//	*Command_Advance
+	//	*Command_BeginUpload
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -567,6 +573,27 @@ func (x *Command) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *Command) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Command) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
+func (x *Command) GetAbilities() uint32 {
+	if x != nil {
+		return x.Abilities
+	}
+	return 0
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -765,6 +792,33 @@ func (x *Command) GetSetNamespace() *SetNamespace {
 	return nil
 }
 
+func (x *Command) GetOpenLog() *OpenLog {
+	if x != nil {
+		if x, ok := x.Body.(*Command_OpenLog); ok {
+			return x.OpenLog
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAdvance() *Advance {
+	if x != nil {
+		if x, ok := x.Body.(*Command_Advance); ok {
+			return x.Advance
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBeginUpload() *BeginUpload {
+	if x != nil {
+		if x, ok := x.Body.(*Command_BeginUpload); ok {
+			return x.BeginUpload
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -853,6 +907,18 @@ type Command_SetNamespace struct {
 	SetNamespace *SetNamespace `protobuf:"bytes,30,opt,name=set_namespace,json=setNamespace,oneof"`
 }
 
+type Command_OpenLog struct {
+	OpenLog *OpenLog `protobuf:"bytes,31,opt,name=open_log,json=openLog,oneof"`
+}
+
+type Command_Advance struct {
+	Advance *Advance `protobuf:"bytes,32,opt,name=advance,oneof"`
+}
+
+type Command_BeginUpload struct {
+	BeginUpload *BeginUpload `protobuf:"bytes,33,opt,name=begin_upload,json=beginUpload,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -894,6 +960,12 @@ func (*Command_ReserveIds) isCommand_Body() {}
 func (*Command_PublishFile) isCommand_Body() {}
 
 func (*Command_SetNamespace) isCommand_Body() {}
+
+func (*Command_OpenLog) isCommand_Body() {}
+
+func (*Command_Advance) isCommand_Body() {}
+
+func (*Command_BeginUpload) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1148,6 +1220,8 @@ type Delete struct {
 	Deferred      bool                   `protobuf:"varint,5,opt,name=deferred" json:"deferred,omitempty"` // the under file system follows later
 	KeepHidden    bool                   `protobuf:"varint,6,opt,name=keep_hidden,json=keepHidden" json:"keep_hidden,omitempty"`
 	Newest        int64                  `protobuf:"varint,7,opt,name=newest" json:"newest,omitempty"`
+	Unchecked     bool                   `protobuf:"varint,8,opt,name=unchecked" json:"unchecked,omitempty"`
+	IfIncomplete  bool                   `protobuf:"varint,9,opt,name=if_incomplete,json=ifIncomplete" json:"if_incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1229,6 +1303,20 @@ func (x *Delete) GetNewest() int64 {
 		return x.Newest
 	}
 	return 0
+}
+
+func (x *Delete) GetUnchecked() bool {
+	if x != nil {
+		return x.Unchecked
+	}
+	return false
+}
+
+func (x *Delete) GetIfIncomplete() bool {
+	if x != nil {
+		return x.IfIncomplete
+	}
+	return false
 }
 
 type Rename struct {
@@ -1558,6 +1646,7 @@ func (x *AddMount) GetSecrets() []string {
 type RemoveMount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Discard       bool                   `protobuf:"varint,2,opt,name=discard" json:"discard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1597,6 +1686,13 @@ func (x *RemoveMount) GetPath() string {
 		return x.Path
 	}
 	return ""
+}
+
+func (x *RemoveMount) GetDiscard() bool {
+	if x != nil {
+		return x.Discard
+	}
+	return false
 }
 
 type UpdateMount struct {
@@ -1967,6 +2063,643 @@ func (x *RaiseFormat) GetProgram() string {
 	return ""
 }
 
+type OpenLog struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []int64                `protobuf:"varint,1,rep,packed,name=files" json:"files,omitempty"`
+	Last          bool                   `protobuf:"varint,2,opt,name=last" json:"last,omitempty"`
+	Restored      bool                   `protobuf:"varint,3,opt,name=restored" json:"restored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenLog) Reset() {
+	*x = OpenLog{}
+	mi := &file_metastore_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenLog) ProtoMessage() {}
+
+func (x *OpenLog) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenLog.ProtoReflect.Descriptor instead.
+func (*OpenLog) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *OpenLog) GetFiles() []int64 {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *OpenLog) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *OpenLog) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+type Advance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steps         []*Step                `protobuf:"bytes,1,rep,name=steps" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Advance) Reset() {
+	*x = Advance{}
+	mi := &file_metastore_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Advance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Advance) ProtoMessage() {}
+
+func (x *Advance) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Advance.ProtoReflect.Descriptor instead.
+func (*Advance) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Advance) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+type Step struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq" json:"seq,omitempty"`
+	Kind          uint32                 `protobuf:"varint,2,opt,name=kind" json:"kind,omitempty"`
+	Token         string                 `protobuf:"bytes,3,opt,name=token" json:"token,omitempty"`
+	Upload        string                 `protobuf:"bytes,4,opt,name=upload" json:"upload,omitempty"`
+	Receipt       string                 `protobuf:"bytes,5,opt,name=receipt" json:"receipt,omitempty"`
+	Version       string                 `protobuf:"bytes,6,opt,name=version" json:"version,omitempty"`
+	Source        string                 `protobuf:"bytes,7,opt,name=source" json:"source,omitempty"`
+	Weak          bool                   `protobuf:"varint,8,opt,name=weak" json:"weak,omitempty"`
+	Copied        bool                   `protobuf:"varint,9,opt,name=copied" json:"copied,omitempty"`
+	Stale         bool                   `protobuf:"varint,10,opt,name=stale" json:"stale,omitempty"`
+	Unsure        bool                   `protobuf:"varint,11,opt,name=unsure" json:"unsure,omitempty"`
+	Park          uint32                 `protobuf:"varint,12,opt,name=park" json:"park,omitempty"`
+	Reason        string                 `protobuf:"bytes,13,opt,name=reason" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_metastore_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Step) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Step) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Step) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *Step) GetUpload() string {
+	if x != nil {
+		return x.Upload
+	}
+	return ""
+}
+
+func (x *Step) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
+func (x *Step) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Step) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Step) GetWeak() bool {
+	if x != nil {
+		return x.Weak
+	}
+	return false
+}
+
+func (x *Step) GetCopied() bool {
+	if x != nil {
+		return x.Copied
+	}
+	return false
+}
+
+func (x *Step) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+func (x *Step) GetUnsure() bool {
+	if x != nil {
+		return x.Unsure
+	}
+	return false
+}
+
+func (x *Step) GetPark() uint32 {
+	if x != nil {
+		return x.Park
+	}
+	return 0
+}
+
+func (x *Step) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type BeginUpload struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	File          int64                  `protobuf:"varint,1,opt,name=file" json:"file,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
+	Token         string                 `protobuf:"bytes,3,opt,name=token" json:"token,omitempty"`
+	Upload        string                 `protobuf:"bytes,4,opt,name=upload" json:"upload,omitempty"`
+	Receipt       string                 `protobuf:"bytes,5,opt,name=receipt" json:"receipt,omitempty"`
+	Length        int64                  `protobuf:"varint,6,opt,name=length" json:"length,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginUpload) Reset() {
+	*x = BeginUpload{}
+	mi := &file_metastore_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginUpload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginUpload) ProtoMessage() {}
+
+func (x *BeginUpload) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginUpload.ProtoReflect.Descriptor instead.
+func (*BeginUpload) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *BeginUpload) GetFile() int64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *BeginUpload) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BeginUpload) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *BeginUpload) GetUpload() string {
+	if x != nil {
+		return x.Upload
+	}
+	return ""
+}
+
+func (x *BeginUpload) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
+func (x *BeginUpload) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+// LogRecord is a record of the write-back log. Its key is its number. The type Record says what the fields mean.
+type LogRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mount         int64                  `protobuf:"varint,1,opt,name=mount" json:"mount,omitempty"`
+	Kind          uint32                 `protobuf:"varint,2,opt,name=kind" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,3,opt,name=name" json:"name,omitempty"`
+	OverFile      int64                  `protobuf:"varint,4,opt,name=over_file,json=overFile" json:"over_file,omitempty"`
+	OverVersion   string                 `protobuf:"bytes,5,opt,name=over_version,json=overVersion" json:"over_version,omitempty"`
+	From          string                 `protobuf:"bytes,6,opt,name=from" json:"from,omitempty"`
+	SourceFile    int64                  `protobuf:"varint,7,opt,name=source_file,json=sourceFile" json:"source_file,omitempty"`
+	SourceVersion string                 `protobuf:"bytes,8,opt,name=source_version,json=sourceVersion" json:"source_version,omitempty"`
+	File          int64                  `protobuf:"varint,9,opt,name=file" json:"file,omitempty"`
+	Dir           bool                   `protobuf:"varint,10,opt,name=dir" json:"dir,omitempty"`
+	Length        int64                  `protobuf:"varint,11,opt,name=length" json:"length,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,12,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Mode          uint32                 `protobuf:"varint,13,opt,name=mode" json:"mode,omitempty"`
+	HasMode       bool                   `protobuf:"varint,14,opt,name=has_mode,json=hasMode" json:"has_mode,omitempty"`
+	ModTime       int64                  `protobuf:"varint,15,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
+	Link          string                 `protobuf:"bytes,16,opt,name=link" json:"link,omitempty"`
+	Client        string                 `protobuf:"bytes,17,opt,name=client" json:"client,omitempty"`
+	Time          int64                  `protobuf:"varint,18,opt,name=time" json:"time,omitempty"`
+	Copies        bool                   `protobuf:"varint,19,opt,name=copies" json:"copies,omitempty"`
+	Copied        bool                   `protobuf:"varint,20,opt,name=copied" json:"copied,omitempty"`
+	Unchecked     bool                   `protobuf:"varint,21,opt,name=unchecked" json:"unchecked,omitempty"`
+	Older         bool                   `protobuf:"varint,22,opt,name=older" json:"older,omitempty"`
+	Newest        int64                  `protobuf:"varint,23,opt,name=newest" json:"newest,omitempty"`
+	Placed        string                 `protobuf:"bytes,24,opt,name=placed" json:"placed,omitempty"`
+	Token         string                 `protobuf:"bytes,25,opt,name=token" json:"token,omitempty"`
+	Tried         bool                   `protobuf:"varint,26,opt,name=tried" json:"tried,omitempty"`
+	Upload        string                 `protobuf:"bytes,27,opt,name=upload" json:"upload,omitempty"`
+	Receipt       string                 `protobuf:"bytes,28,opt,name=receipt" json:"receipt,omitempty"`
+	Held          []byte                 `protobuf:"bytes,29,opt,name=held" json:"held,omitempty"`
+	OpId          []byte                 `protobuf:"bytes,30,opt,name=op_id,json=opId" json:"op_id,omitempty"`
+	Park          uint32                 `protobuf:"varint,31,opt,name=park" json:"park,omitempty"`
+	Reason        string                 `protobuf:"bytes,32,opt,name=reason" json:"reason,omitempty"`
+	Restored      bool                   `protobuf:"varint,33,opt,name=restored" json:"restored,omitempty"`
+	Renamed       bool                   `protobuf:"varint,34,opt,name=renamed" json:"renamed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogRecord) Reset() {
+	*x = LogRecord{}
+	mi := &file_metastore_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogRecord) ProtoMessage() {}
+
+func (x *LogRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
+func (*LogRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *LogRecord) GetMount() int64 {
+	if x != nil {
+		return x.Mount
+	}
+	return 0
+}
+
+func (x *LogRecord) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *LogRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LogRecord) GetOverFile() int64 {
+	if x != nil {
+		return x.OverFile
+	}
+	return 0
+}
+
+func (x *LogRecord) GetOverVersion() string {
+	if x != nil {
+		return x.OverVersion
+	}
+	return ""
+}
+
+func (x *LogRecord) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *LogRecord) GetSourceFile() int64 {
+	if x != nil {
+		return x.SourceFile
+	}
+	return 0
+}
+
+func (x *LogRecord) GetSourceVersion() string {
+	if x != nil {
+		return x.SourceVersion
+	}
+	return ""
+}
+
+func (x *LogRecord) GetFile() int64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *LogRecord) GetDir() bool {
+	if x != nil {
+		return x.Dir
+	}
+	return false
+}
+
+func (x *LogRecord) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *LogRecord) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *LogRecord) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *LogRecord) GetHasMode() bool {
+	if x != nil {
+		return x.HasMode
+	}
+	return false
+}
+
+func (x *LogRecord) GetModTime() int64 {
+	if x != nil {
+		return x.ModTime
+	}
+	return 0
+}
+
+func (x *LogRecord) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
+}
+
+func (x *LogRecord) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *LogRecord) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *LogRecord) GetCopies() bool {
+	if x != nil {
+		return x.Copies
+	}
+	return false
+}
+
+func (x *LogRecord) GetCopied() bool {
+	if x != nil {
+		return x.Copied
+	}
+	return false
+}
+
+func (x *LogRecord) GetUnchecked() bool {
+	if x != nil {
+		return x.Unchecked
+	}
+	return false
+}
+
+func (x *LogRecord) GetOlder() bool {
+	if x != nil {
+		return x.Older
+	}
+	return false
+}
+
+func (x *LogRecord) GetNewest() int64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
+func (x *LogRecord) GetPlaced() string {
+	if x != nil {
+		return x.Placed
+	}
+	return ""
+}
+
+func (x *LogRecord) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *LogRecord) GetTried() bool {
+	if x != nil {
+		return x.Tried
+	}
+	return false
+}
+
+func (x *LogRecord) GetUpload() string {
+	if x != nil {
+		return x.Upload
+	}
+	return ""
+}
+
+func (x *LogRecord) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
+func (x *LogRecord) GetHeld() []byte {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+func (x *LogRecord) GetOpId() []byte {
+	if x != nil {
+		return x.OpId
+	}
+	return nil
+}
+
+func (x *LogRecord) GetPark() uint32 {
+	if x != nil {
+		return x.Park
+	}
+	return 0
+}
+
+func (x *LogRecord) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LogRecord) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+func (x *LogRecord) GetRenamed() bool {
+	if x != nil {
+		return x.Renamed
+	}
+	return false
+}
+
 type ReserveIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1975,7 +2708,7 @@ type ReserveIDs struct {
 
 func (x *ReserveIDs) Reset() {
 	*x = ReserveIDs{}
-	mi := &file_metastore_proto_msgTypes[15]
+	mi := &file_metastore_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2720,7 @@ func (x *ReserveIDs) String() string {
 func (*ReserveIDs) ProtoMessage() {}
 
 func (x *ReserveIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[15]
+	mi := &file_metastore_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2733,7 @@ func (x *ReserveIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveIDs.ProtoReflect.Descriptor instead.
 func (*ReserveIDs) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{15}
+	return file_metastore_proto_rawDescGZIP(), []int{20}
 }
 
 type PublishFile struct {
@@ -2020,7 +2753,7 @@ type PublishFile struct {
 
 func (x *PublishFile) Reset() {
 	*x = PublishFile{}
-	mi := &file_metastore_proto_msgTypes[16]
+	mi := &file_metastore_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2765,7 @@ func (x *PublishFile) String() string {
 func (*PublishFile) ProtoMessage() {}
 
 func (x *PublishFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[16]
+	mi := &file_metastore_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2778,7 @@ func (x *PublishFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishFile.ProtoReflect.Descriptor instead.
 func (*PublishFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{16}
+	return file_metastore_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PublishFile) GetPath() string {
@@ -2130,7 +2863,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[17]
+	mi := &file_metastore_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2875,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[17]
+	mi := &file_metastore_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2888,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{17}
+	return file_metastore_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -2251,7 +2984,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[18]
+	mi := &file_metastore_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2996,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[18]
+	mi := &file_metastore_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +3009,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{18}
+	return file_metastore_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -2338,7 +3071,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[19]
+	mi := &file_metastore_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +3083,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[19]
+	mi := &file_metastore_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +3096,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{19}
+	return file_metastore_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -2402,7 +3135,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[20]
+	mi := &file_metastore_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +3147,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[20]
+	mi := &file_metastore_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +3160,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{20}
+	return file_metastore_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -2542,7 +3275,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[21]
+	mi := &file_metastore_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +3287,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[21]
+	mi := &file_metastore_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +3300,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{21}
+	return file_metastore_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -2623,13 +3356,14 @@ type Entry struct {
 	Group         string                 `protobuf:"bytes,7,opt,name=group" json:"group,omitempty"`
 	ObjectVersion string                 `protobuf:"bytes,8,opt,name=object_version,json=objectVersion" json:"object_version,omitempty"`
 	Weak          bool                   `protobuf:"varint,9,opt,name=weak" json:"weak,omitempty"`
+	Archived      bool                   `protobuf:"varint,10,opt,name=archived" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +3375,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +3388,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{22}
+	return file_metastore_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Entry) GetName() string {
@@ -2720,6 +3454,13 @@ func (x *Entry) GetWeak() bool {
 	return false
 }
 
+func (x *Entry) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
 type Gone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
@@ -2730,7 +3471,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +3483,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +3496,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{23}
+	return file_metastore_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Gone) GetName() string {
@@ -2780,7 +3521,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +3533,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +3546,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{24}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 type CreateSymlink struct {
@@ -2820,7 +3561,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3573,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3586,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{25}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -2889,7 +3630,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +3642,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +3655,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{26}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetACL) GetPath() string {
@@ -2964,7 +3705,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2976,7 +3717,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2989,7 +3730,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -3030,7 +3771,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3783,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3796,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Pair) GetName() string {
@@ -3107,7 +3848,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3860,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3873,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -3321,7 +4062,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +4074,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +4087,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -3384,7 +4125,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3396,7 +4137,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3409,7 +4150,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -3516,7 +4257,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +4269,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +4282,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Intent) GetFrom() string {
@@ -3590,7 +4331,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +4343,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +4356,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -3700,7 +4441,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +4453,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +4466,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -3767,7 +4508,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3779,7 +4520,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3792,7 +4533,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -3877,7 +4618,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3889,7 +4630,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3902,7 +4643,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -3949,13 +4690,18 @@ type State struct {
 	HashLow       uint64                 `protobuf:"fixed64,10,opt,name=hash_low,json=hashLow" json:"hash_low,omitempty"`
 	HashHigh      uint64                 `protobuf:"fixed64,11,opt,name=hash_high,json=hashHigh" json:"hash_high,omitempty"`
 	Program       string                 `protobuf:"bytes,12,opt,name=program" json:"program,omitempty"` // the version of the program that wrote this
+	LogOpen       bool                   `protobuf:"varint,13,opt,name=log_open,json=logOpen" json:"log_open,omitempty"`
+	LastRecord    uint64                 `protobuf:"varint,14,opt,name=last_record,json=lastRecord" json:"last_record,omitempty"`
+	LastRemoval   uint64                 `protobuf:"varint,15,opt,name=last_removal,json=lastRemoval" json:"last_removal,omitempty"`
+	Guarded       uint64                 `protobuf:"varint,16,opt,name=guarded" json:"guarded,omitempty"`
+	Restored      bool                   `protobuf:"varint,17,opt,name=restored" json:"restored,omitempty"` // from a backup whose log was not open
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4713,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4726,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -4067,17 +4813,55 @@ func (x *State) GetProgram() string {
 	return ""
 }
 
+func (x *State) GetLogOpen() bool {
+	if x != nil {
+		return x.LogOpen
+	}
+	return false
+}
+
+func (x *State) GetLastRecord() uint64 {
+	if x != nil {
+		return x.LastRecord
+	}
+	return 0
+}
+
+func (x *State) GetLastRemoval() uint64 {
+	if x != nil {
+		return x.LastRemoval
+	}
+	return 0
+}
+
+func (x *State) GetGuarded() uint64 {
+	if x != nil {
+		return x.Guarded
+	}
+	return 0
+}
+
+func (x *State) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xdb\v\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xdb\r\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
 	"\atime_ms\x18\x03 \x01(\x03R\x06timeMs\x12\x12\n" +
 	"\x04user\x18\x04 \x01(\tR\x04user\x12\x14\n" +
-	"\x05group\x18\x05 \x01(\tR\x05group\x12@\n" +
+	"\x05group\x18\x05 \x01(\tR\x05group\x12\x16\n" +
+	"\x06client\x18\x06 \x01(\tR\x06client\x12\x12\n" +
+	"\x04wait\x18\a \x01(\bR\x04wait\x12\x1c\n" +
+	"\tabilities\x18\b \x01(\rR\tabilities\x12@\n" +
 	"\vcreate_file\x18\n" +
 	" \x01(\v2\x1d.goosefs.metastore.CreateFileH\x00R\n" +
 	"createFile\x12F\n" +
@@ -4102,7 +4886,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\vreserve_ids\x18\x1c \x01(\v2\x1d.goosefs.metastore.ReserveIDsH\x00R\n" +
 	"reserveIds\x12C\n" +
 	"\fpublish_file\x18\x1d \x01(\v2\x1e.goosefs.metastore.PublishFileH\x00R\vpublishFile\x12F\n" +
-	"\rset_namespace\x18\x1e \x01(\v2\x1f.goosefs.metastore.SetNamespaceH\x00R\fsetNamespaceB\x06\n" +
+	"\rset_namespace\x18\x1e \x01(\v2\x1f.goosefs.metastore.SetNamespaceH\x00R\fsetNamespace\x127\n" +
+	"\bopen_log\x18\x1f \x01(\v2\x1a.goosefs.metastore.OpenLogH\x00R\aopenLog\x126\n" +
+	"\aadvance\x18  \x01(\v2\x1a.goosefs.metastore.AdvanceH\x00R\aadvance\x12C\n" +
+	"\fbegin_upload\x18! \x01(\v2\x1e.goosefs.metastore.BeginUploadH\x00R\vbeginUploadB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -4125,7 +4912,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1c\n" +
 	"\trecursive\x18\x03 \x01(\bR\trecursive\x12!\n" +
 	"\fallow_exists\x18\x04 \x01(\bR\vallowExists\x12\x1c\n" +
-	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\xc7\x01\n" +
+	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\x8a\x02\n" +
 	"\x06Delete\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x13\n" +
 	"\x05if_id\x18\x02 \x01(\x03R\x04ifId\x12\x1c\n" +
@@ -4134,7 +4921,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\bdeferred\x18\x05 \x01(\bR\bdeferred\x12\x1f\n" +
 	"\vkeep_hidden\x18\x06 \x01(\bR\n" +
 	"keepHidden\x12\x16\n" +
-	"\x06newest\x18\a \x01(\x03R\x06newest\"\x91\x01\n" +
+	"\x06newest\x18\a \x01(\x03R\x06newest\x12\x1c\n" +
+	"\tunchecked\x18\b \x01(\bR\tunchecked\x12#\n" +
+	"\rif_incomplete\x18\t \x01(\bR\fifIncomplete\"\x91\x01\n" +
 	"\x06Rename\x12\x10\n" +
 	"\x03src\x18\x01 \x01(\tR\x03src\x12\x10\n" +
 	"\x03dst\x18\x02 \x01(\tR\x03dst\x12\x13\n" +
@@ -4168,9 +4957,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\fwrite_policy\x18\x06 \x01(\x0e2\x1e.goosefs.metastore.WritePolicyR\vwritePolicy\x12>\n" +
 	"\vread_policy\x18\a \x01(\x0e2\x1d.goosefs.metastore.ReadPolicyR\n" +
 	"readPolicy\x12\x18\n" +
-	"\asecrets\x18\b \x03(\tR\asecrets\"!\n" +
+	"\asecrets\x18\b \x03(\tR\asecrets\";\n" +
 	"\vRemoveMount\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\"\xa3\x01\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
+	"\adiscard\x18\x02 \x01(\bR\adiscard\"\xa3\x01\n" +
 	"\vUpdateMount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x12\x16\n" +
@@ -4196,7 +4986,73 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"?\n" +
 	"\vRaiseFormat\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
-	"\aprogram\x18\x02 \x01(\tR\aprogram\"\f\n" +
+	"\aprogram\x18\x02 \x01(\tR\aprogram\"O\n" +
+	"\aOpenLog\x12\x14\n" +
+	"\x05files\x18\x01 \x03(\x03R\x05files\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1a\n" +
+	"\brestored\x18\x03 \x01(\bR\brestored\"8\n" +
+	"\aAdvance\x12-\n" +
+	"\x05steps\x18\x01 \x03(\v2\x17.goosefs.metastore.StepR\x05steps\"\xac\x02\n" +
+	"\x04Step\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
+	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
+	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\tR\aversion\x12\x16\n" +
+	"\x06source\x18\a \x01(\tR\x06source\x12\x12\n" +
+	"\x04weak\x18\b \x01(\bR\x04weak\x12\x16\n" +
+	"\x06copied\x18\t \x01(\bR\x06copied\x12\x14\n" +
+	"\x05stale\x18\n" +
+	" \x01(\bR\x05stale\x12\x16\n" +
+	"\x06unsure\x18\v \x01(\bR\x06unsure\x12\x12\n" +
+	"\x04park\x18\f \x01(\rR\x04park\x12\x16\n" +
+	"\x06reason\x18\r \x01(\tR\x06reason\"\x95\x01\n" +
+	"\vBeginUpload\x12\x12\n" +
+	"\x04file\x18\x01 \x01(\x03R\x04file\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
+	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
+	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
+	"\x06length\x18\x06 \x01(\x03R\x06length\"\xc9\x06\n" +
+	"\tLogRecord\x12\x14\n" +
+	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1b\n" +
+	"\tover_file\x18\x04 \x01(\x03R\boverFile\x12!\n" +
+	"\fover_version\x18\x05 \x01(\tR\voverVersion\x12\x12\n" +
+	"\x04from\x18\x06 \x01(\tR\x04from\x12\x1f\n" +
+	"\vsource_file\x18\a \x01(\x03R\n" +
+	"sourceFile\x12%\n" +
+	"\x0esource_version\x18\b \x01(\tR\rsourceVersion\x12\x12\n" +
+	"\x04file\x18\t \x01(\x03R\x04file\x12\x10\n" +
+	"\x03dir\x18\n" +
+	" \x01(\bR\x03dir\x12\x16\n" +
+	"\x06length\x18\v \x01(\x03R\x06length\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\f \x01(\x03R\tblockSize\x12\x12\n" +
+	"\x04mode\x18\r \x01(\rR\x04mode\x12\x19\n" +
+	"\bhas_mode\x18\x0e \x01(\bR\ahasMode\x12\x19\n" +
+	"\bmod_time\x18\x0f \x01(\x03R\amodTime\x12\x12\n" +
+	"\x04link\x18\x10 \x01(\tR\x04link\x12\x16\n" +
+	"\x06client\x18\x11 \x01(\tR\x06client\x12\x12\n" +
+	"\x04time\x18\x12 \x01(\x03R\x04time\x12\x16\n" +
+	"\x06copies\x18\x13 \x01(\bR\x06copies\x12\x16\n" +
+	"\x06copied\x18\x14 \x01(\bR\x06copied\x12\x1c\n" +
+	"\tunchecked\x18\x15 \x01(\bR\tunchecked\x12\x14\n" +
+	"\x05older\x18\x16 \x01(\bR\x05older\x12\x16\n" +
+	"\x06newest\x18\x17 \x01(\x03R\x06newest\x12\x16\n" +
+	"\x06placed\x18\x18 \x01(\tR\x06placed\x12\x14\n" +
+	"\x05token\x18\x19 \x01(\tR\x05token\x12\x14\n" +
+	"\x05tried\x18\x1a \x01(\bR\x05tried\x12\x16\n" +
+	"\x06upload\x18\x1b \x01(\tR\x06upload\x12\x18\n" +
+	"\areceipt\x18\x1c \x01(\tR\areceipt\x12\x12\n" +
+	"\x04held\x18\x1d \x01(\fR\x04held\x12\x13\n" +
+	"\x05op_id\x18\x1e \x01(\fR\x04opId\x12\x12\n" +
+	"\x04park\x18\x1f \x01(\rR\x04park\x12\x16\n" +
+	"\x06reason\x18  \x01(\tR\x06reason\x12\x1a\n" +
+	"\brestored\x18! \x01(\bR\brestored\x12\x18\n" +
+	"\arenamed\x18\" \x01(\bR\arenamed\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xe7\x01\n" +
 	"\vPublishFile\x12\x12\n" +
@@ -4265,7 +5121,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04gone\x18\x04 \x03(\v2\x17.goosefs.metastore.GoneR\x04gone\x12\x14\n" +
 	"\x05final\x18\x05 \x01(\bR\x05final\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x06 \x01(\x03R\tblockSize\"\xdb\x01\n" +
+	"block_size\x18\x06 \x01(\x03R\tblockSize\"\xf7\x01\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -4275,7 +5131,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05group\x18\a \x01(\tR\x05group\x12%\n" +
 	"\x0eobject_version\x18\b \x01(\tR\robjectVersion\x12\x12\n" +
-	"\x04weak\x18\t \x01(\bR\x04weak\"*\n" +
+	"\x04weak\x18\t \x01(\bR\x04weak\x12\x1a\n" +
+	"\barchived\x18\n" +
+	" \x01(\bR\barchived\"*\n" +
 	"\x04Gone\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\"\x06\n" +
@@ -4390,7 +5248,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xcf\x02\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\xe4\x03\n" +
 	"\x05State\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
@@ -4405,7 +5263,13 @@ const file_metastore_proto_rawDesc = "" +
 	"\bhash_low\x18\n" +
 	" \x01(\x06R\ahashLow\x12\x1b\n" +
 	"\thash_high\x18\v \x01(\x06R\bhashHigh\x12\x18\n" +
-	"\aprogram\x18\f \x01(\tR\aprogram*4\n" +
+	"\aprogram\x18\f \x01(\tR\aprogram\x12\x19\n" +
+	"\blog_open\x18\r \x01(\bR\alogOpen\x12\x1f\n" +
+	"\vlast_record\x18\x0e \x01(\x04R\n" +
+	"lastRecord\x12!\n" +
+	"\flast_removal\x18\x0f \x01(\x04R\vlastRemoval\x12\x18\n" +
+	"\aguarded\x18\x10 \x01(\x04R\aguarded\x12\x1a\n" +
+	"\brestored\x18\x11 \x01(\bR\brestored*4\n" +
 	"\aJobKind\x12\b\n" +
 	"\x04LOAD\x10\x00\x12\b\n" +
 	"\x04COPY\x10\x01\x12\b\n" +
@@ -4476,7 +5340,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -4501,29 +5365,34 @@ var file_metastore_proto_goTypes = []any{
 	(*AdvanceJob)(nil),      // 20: goosefs.metastore.AdvanceJob
 	(*EndJob)(nil),          // 21: goosefs.metastore.EndJob
 	(*RaiseFormat)(nil),     // 22: goosefs.metastore.RaiseFormat
-	(*ReserveIDs)(nil),      // 23: goosefs.metastore.ReserveIDs
-	(*PublishFile)(nil),     // 24: goosefs.metastore.PublishFile
-	(*JobOptions)(nil),      // 25: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 26: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 27: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 28: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 29: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 30: goosefs.metastore.Entry
-	(*Gone)(nil),            // 31: goosefs.metastore.Gone
-	(*Reap)(nil),            // 32: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 33: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 34: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 35: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 36: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 37: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 38: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 39: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 40: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 41: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 42: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 43: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 44: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 45: goosefs.metastore.State
+	(*OpenLog)(nil),         // 23: goosefs.metastore.OpenLog
+	(*Advance)(nil),         // 24: goosefs.metastore.Advance
+	(*Step)(nil),            // 25: goosefs.metastore.Step
+	(*BeginUpload)(nil),     // 26: goosefs.metastore.BeginUpload
+	(*LogRecord)(nil),       // 27: goosefs.metastore.LogRecord
+	(*ReserveIDs)(nil),      // 28: goosefs.metastore.ReserveIDs
+	(*PublishFile)(nil),     // 29: goosefs.metastore.PublishFile
+	(*JobOptions)(nil),      // 30: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 31: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 32: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 33: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 34: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 35: goosefs.metastore.Entry
+	(*Gone)(nil),            // 36: goosefs.metastore.Gone
+	(*Reap)(nil),            // 37: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 38: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 39: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 40: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 41: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 42: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 43: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 44: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 45: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 46: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 47: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 48: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 49: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 50: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -4535,63 +5404,67 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	29, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	32, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	33, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	34, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	34, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	37, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	38, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	39, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	18, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	19, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	20, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
 	21, // 16: goosefs.metastore.Command.end_job:type_name -> goosefs.metastore.EndJob
 	22, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
-	23, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
-	24, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	28, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
-	4,  // 21: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 22: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	36, // 23: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	36, // 24: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 25: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 26: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	36, // 27: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	0,  // 28: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	25, // 29: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	26, // 30: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 31: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	5,  // 32: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 33: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	27, // 34: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	36, // 35: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 36: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 37: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 38: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	30, // 39: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	31, // 40: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	2,  // 41: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	35, // 42: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 43: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 44: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	36, // 45: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	35, // 46: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	35, // 47: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	36, // 48: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 49: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 50: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 51: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	40, // 52: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 53: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	25, // 54: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 55: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	26, // 56: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	43, // 57: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	44, // 58: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	37, // 59: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	39, // 60: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	28, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
+	29, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
+	33, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	23, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
+	24, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
+	26, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
+	4,  // 24: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 25: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	41, // 26: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	41, // 27: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 28: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 29: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	41, // 30: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	0,  // 31: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	30, // 32: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	31, // 33: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 34: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	25, // 35: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	5,  // 36: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 37: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	32, // 38: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	41, // 39: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 40: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 41: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 42: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	35, // 43: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	36, // 44: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	2,  // 45: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	40, // 46: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 47: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 48: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	41, // 49: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	40, // 50: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	40, // 51: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	41, // 52: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 53: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 54: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 55: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	45, // 56: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 57: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	30, // 58: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 59: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	31, // 60: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	48, // 61: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	49, // 62: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	42, // 63: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	44, // 64: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -4621,6 +5494,9 @@ func file_metastore_proto_init() {
 		(*Command_ReserveIds)(nil),
 		(*Command_PublishFile)(nil),
 		(*Command_SetNamespace)(nil),
+		(*Command_OpenLog)(nil),
+		(*Command_Advance)(nil),
+		(*Command_BeginUpload)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4628,7 +5504,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   38,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

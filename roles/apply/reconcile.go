@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/client"
 	"goosefs/manifest"
@@ -116,7 +117,7 @@ func sameUFS(a, b string) bool { return strings.TrimRight(a, "/") == strings.Tri
 func Perform(ctx context.Context, c Cluster, steps []Step, say func(format string, args ...any)) error {
 	for _, s := range slices.Backward(steps) {
 		if s.unmount {
-			if err := c.Unmount(ctx, s.path); err != nil {
+			if err := unmount(ctx, c, s.path, say); err != nil {
 				return fmt.Errorf("unmount %s: %w", s.path, err)
 			}
 		}
@@ -135,6 +136,28 @@ func Perform(ctx context.Context, c Cluster, steps []Step, say func(format strin
 		say("%s -> %s: %s", s.path, WithoutPassword(s.ufs), s.why)
 	}
 	return nil
+}
+
+// A drainer is a [Cluster] that can wait for pending changes, as a client can.
+type drainer interface {
+	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+}
+
+// failingFor is how long changes may fail before their mount is reported as stuck.
+const failingFor = 10 * time.Second
+
+// unmount takes a mount away when its pending changes are stored. A manifest never discards them.
+func unmount(ctx context.Context, c Cluster, at string, say func(format string, args ...any)) error {
+	if d, ok := c.(drainer); ok {
+		err := d.Drain(ctx, at, failingFor, client.ProgressLines(say))
+		if _, stuck := errors.AsType[*client.StuckError](err); stuck {
+			return fmt.Errorf("%w; or, to remove the mount and lose these changes: goosefs fs unmount --discard %s", err, at)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.Unmount(ctx, at)
 }
 
 // mountAt mounts, in a folder that it makes if need be. That it exists already means that an attempt whose answer was lost has done it.

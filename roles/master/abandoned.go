@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
 )
 
 // collectAbandoned removes files that were created and neither completed nor removed, once nobody has written them for as
@@ -52,28 +51,13 @@ func (m *Master) removeAbandoned(ctx context.Context, id int64, now time.Time) {
 
 // removeUnfinished removes a file, unless it is complete. It says whether it did.
 func (m *Master) removeUnfinished(ctx context.Context, id int64) (removed bool) {
-	_, p, err := m.store.Get(id)
-	if err != nil {
+	n, p, err := m.store.Get(id)
+	if err != nil || n.Completed {
 		return false
 	}
-	x, err := m.lockAddition(ctx, p)
-	if err != nil {
-		return false
+	err = m.delete(ctx, metastore.Delete{Header: m.head(nil), Path: p, IfID: id, IfIncomplete: m.store.Format() >= metastore.LogFormat, GoosefsOnly: m.store.MountAt(p).ReadOnly}, false)
+	if errno := errnoOf(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
+		m.log.Warn("cannot remove an unfinished file", "path", p, "err", err)
 	}
-	defer m.pathLocks.unlock(x)
-	r, err := m.store.Resolve(p)
-	if err != nil || r.Inode == nil || r.Inode.ID != id || r.Inode.Completed {
-		return false // it was completed, moved or removed meanwhile
-	}
-	_, err = m.propose(ctx, metastore.Delete{Header: m.head(nil), Path: p, IfID: id, GoosefsOnly: r.Mount.ReadOnly}, p)
-	if err != nil {
-		if errnoOf(err) != syscall.ENOENT && ctx.Err() == nil {
-			m.log.Warn("cannot remove an unfinished file", "path", p, "err", err)
-		}
-		return false
-	}
-	if isWriteThrough(r) {
-		m.dropStaged(ctx, r.Mount, ufs.Staged(r.Rel, id))
-	}
-	return true
+	return err == nil
 }

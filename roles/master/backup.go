@@ -120,7 +120,10 @@ func (m *Master) prepareStore(mode startMode) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(store.Restore(z), store.Close()); err != nil {
+	if err = store.Restore(z); err == nil {
+		err = store.MarkRestored()
+	}
+	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)
 	}
 	m.log.Info("restored the cluster from a backup", "file", file)

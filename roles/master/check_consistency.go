@@ -44,6 +44,12 @@ type consistencyCheck struct {
 	wrong []string
 }
 
+// pending says whether the under file system has yet to follow a change of a path.
+func (c *consistencyCheck) pending(p string) bool {
+	r, err := c.store.Resolve(p)
+	return err == nil && r.Pending
+}
+
 func (c *consistencyCheck) add(p string) error {
 	if len(c.wrong) == mostInconsistent {
 		return &metastore.Error{
@@ -56,7 +62,7 @@ func (c *consistencyCheck) add(p string) error {
 }
 
 func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) error {
-	if notInUFS(*r.Inode) || r.Mount.ID == 0 || r.Mount.Vacated(r.Path) {
+	if notInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending {
 		return nil
 	}
 	src, err := c.sources.get(r.Mount)
@@ -95,7 +101,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 			p := child(r.Path, n.Name)
 			entry, there := listed[n.Name]
 			delete(listed, n.Name)
-			if known && n.MountID == 0 && !notInUFS(*n) && !r.Mount.Vacated(p) && !(there && (entry == nil || entry.Same(n))) {
+			if known && n.MountID == 0 && !notInUFS(*n) && !(there && (entry == nil || entry.Same(n))) && !c.pending(p) {
 				if err := c.add(p); err != nil {
 					return err
 				}
@@ -120,7 +126,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 		return nil
 	}
 	for name, entry := range listed {
-		if p := child(r.Path, name); entry != nil && !r.Mount.Vacated(p) && !r.Mount.Arriving(p) {
+		if p := child(r.Path, name); entry != nil && !c.pending(p) && !r.Mount.Arriving(p) {
 			if err := c.add(p); err != nil {
 				return err
 			}
@@ -131,7 +137,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 
 // list is what the under file system has in a directory, with nil for what cannot be shown; known is false if none could have it.
 func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (entries map[string]*metastore.Entry, known bool, err error) {
-	if r.Mount.ID == 0 || notInUFS(*r.Inode) || r.Mount.Vacated(r.Path) {
+	if r.Mount.ID == 0 || notInUFS(*r.Inode) || r.Unstored {
 		return nil, false, nil
 	}
 	src, err := c.sources.get(r.Mount)

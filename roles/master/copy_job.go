@@ -303,7 +303,7 @@ func (t copyTask) isMoved(f foundFile) bool {
 func (t copyTask) removeOne(ctx context.Context, f foundFile) error {
 	err := t.allow(ctx, &pb.DeletePRequest{Path: &f.path})
 	if err == nil {
-		err = t.service.remove(ctx, metastore.Delete{Header: t.head(nil), Path: f.path, IfID: f.inode.ID}, false)
+		err = t.service.remove(ctx, metastore.Delete{Header: t.head(nil), Path: f.path, IfID: f.inode.ID})
 	}
 	if isGone(err) {
 		return nil

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
 
@@ -37,14 +38,11 @@ func (s *fileService) CreateFile(ctx context.Context, req *pb.CreateFilePRequest
 }
 
 func (s *fileService) createFile(ctx context.Context, create metastore.CreateFile, o *pb.CreateFilePOptions) (*pb.FileInfo, error) {
-	if _, _, blocked := blockedBy(s.store.Mounts(), true, clean(create.Path)); blocked && create.Persisted {
-		// Workers must not stage it where something is being removed.
-		x, err := s.lockAddition(ctx, clean(create.Path))
-		if err != nil {
-			return nil, err
-		}
-		s.pathLocks.unlock(x)
+	admitted, err := s.admitName(ctx, create.Path)
+	if err != nil {
+		return nil, err
 	}
+	defer admitted()
 	max := cachedOnly
 	if !s.retryCache.applied(create.OpID, s.now()) {
 		// A file that is only in the under file system so far is in the way as well. One that will be written there must
@@ -64,16 +62,21 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 		}
 	}
 	if create.Persisted {
-		if err := s.makeParents(ctx, r, create.Recursive); err != nil {
+		if err := s.makeParents(ctx, r, create); err != nil {
 			return nil, err
 		}
 	}
-	result, err := s.proposeNew(ctx, create, create.Path, missingPaths(r)...)
+	begun := isWriteThrough(r) && s.store.RecordOf(r.Inode.ID, metastore.Upload) != nil
+	result, err := s.change(ctx, writeback.Change{
+		Path: create.Path, Header: create.Header, CacheOnly: !persists(o.GetWriteType()), Touched: missingPaths(r),
+		Adds:    o.GetWriteType() == pb.WritePType_ASYNC_THROUGH,
+		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
+	})
 	if err != nil {
 		return nil, err
 	}
 	if isWriteThrough(r) && r.Inode.ID != result.Inode.ID {
-		s.dropStaged(ctx, r.Mount, ufs.Staged(r.Rel, r.Inode.ID)) // of the unfinished copy that it replaces
+		s.abandon(ctx, r, begun) // the unfinished copy that it replaces
 	}
 	r, err = s.store.Resolve(result.Path)
 	if err != nil {
@@ -83,39 +86,20 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 }
 
 // makeParents makes the directories above r in the under file system that it has not got, for from now on they are called persisted.
-func (s *fileService) makeParents(ctx context.Context, r metastore.Resolution, recursive bool) error {
+func (s *fileService) makeParents(ctx context.Context, r metastore.Resolution, c metastore.CreateFile) error {
 	missing := len(missingPaths(r)) - 1
 	switch {
 	case r.Inode != nil || r.Mount.ID == 0 || r.Mount.ReadOnly || !r.Deepest.Dir:
 		return nil // the command says why not
-	case missing > 0 && !recursive, missing == 0 && !notInUFS(r.Deepest):
+	case missing > 0 && !c.Recursive, missing == 0 && (r.Deepest.Persistence != metastore.NotPersisted || r.Deepest.MountID != 0):
 		return nil
 	}
-	x, err := s.pathLocks.lockNamespace(ctx, r.Path)
-	if err != nil {
-		return err
-	}
-	defer s.pathLocks.unlock(x)
-	src, err := s.sources.get(r.Mount)
-	if err != nil {
-		return err
-	}
-	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error { return ufs.MkdirAll(ctx, u, ufs.Parent(r.Rel)) })
-	if err != nil {
-		return fmt.Errorf("cannot make the folder of %s in the under file system: %w", r.Path, err)
+	dir := metastore.CreateDirectory{Header: c.Header, Path: path.Dir(r.Path), Recursive: true, AllowExists: true, Persisted: true}
+	dir.OpID, r.Path = metastore.OpID{}, dir.Path
+	if err := s.mkdir(ctx, dir, r, true); err != nil {
+		return fmt.Errorf("cannot make the folder of %s in the under file system: %w", c.Path, err)
 	}
 	return nil
-}
-
-// proposeNew proposes a command that makes p in the namespace, when nobody changes it in an under file system: what is being moved to
-// that name is there before it is here, and would find the name taken.
-func (s *fileService) proposeNew(ctx context.Context, c command, p string, paths ...string) (*metastore.Result, error) {
-	x, err := s.pathLocks.lockNamespace(ctx, clean(p))
-	if err != nil {
-		return nil, err
-	}
-	defer s.pathLocks.unlock(x)
-	return s.propose(ctx, c, paths...)
 }
 
 // blockUnit is what workers keep and check as one: a file's blocks are whole ones.

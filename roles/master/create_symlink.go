@@ -2,15 +2,15 @@ package master
 
 import (
 	"context"
+	"path"
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
 
-// CreateSymlink makes a symbolic link in the namespace, and nowhere else, whatever the write type: no under file system
-// would show it as the link that it is (file shows what a link leads to, and leaves out those that lead out of its
-// folder). What is only in the namespace stays there when its directory is loaded again.
+// CreateSymlink makes a symbolic link. An under file system that has links gets it too, unless the write type only caches.
 func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest) (*pb.CreateSymlinkPResponse, error) {
 	if _, err := s.leads(); err != nil {
 		return nil, err
@@ -18,6 +18,11 @@ func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPR
 	if err := nameable("symlink", req.GetLink()); err != nil {
 		return nil, err
 	}
+	admitted, err := s.admitName(ctx, req.GetLink())
+	if err != nil {
+		return nil, err
+	}
+	defer admitted()
 	o := req.GetOptions()
 	create := metastore.CreateSymlink{
 		Header: s.headOf(ctx, o.GetCommonOptions()), Path: req.GetLink(), Target: o.GetTarget(), Mode: modeOf(o.GetMode()), Recursive: o.GetCreateParent(),
@@ -30,7 +35,11 @@ func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPR
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.proposeNew(ctx, create, create.Path, missingPaths(r)...)
+	kind := s.writeType(ctx, path.Dir(r.Path), pb.WritePType_CACHE_THROUGH)
+	_, err = s.change(ctx, writeback.Change{
+		Path: create.Path, Header: create.Header, CacheOnly: !persists(kind), Wait: writesThrough(kind), Touched: missingPaths(r),
+		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
+	})
 	return &pb.CreateSymlinkPResponse{}, err
 }
 

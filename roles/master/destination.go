@@ -6,14 +6,14 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
-// Destination tells a worker where a file that a client writes through goes: its staged name. A client names the place
-// itself, so it must be that of a file which was created to be written through and is not complete.
+// Destination tells a worker where a file that a client writes through goes: its upload, or for older workers and masters its staged
+// name. A client names the place itself, so it must be that of a file which was created to be written through and is not complete.
 func (s *workersService) Destination(ctx context.Context, req *clusterpb.DestinationRequest) (*clusterpb.FileSource, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
@@ -34,13 +34,24 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 	if err != nil {
 		return nil, err
 	}
-	if r.Mount.ID != mount.ID || secrets.MaskURI(r.UFSPath) != place || !isWriteThrough(r) || r.Mount.ReadOnly {
+	if r.Mount.ID != mount.ID || !isWriteThrough(r) || r.Mount.ReadOnly {
 		return nil, notWritten(place)
 	}
-	return &clusterpb.FileSource{
-		FileId: r.Inode.ID, Path: r.Path, Ufs: r.Mount.UFS, Options: s.sources.withDefaults(r.Mount.Options), Name: ufs.Staged(r.Rel, r.Inode.ID), MountId: r.Mount.ID,
-		BlockSize: r.Inode.BlockSize, Mode: uint32(access.UFSMode(r.Inode)), Writing: true, Through: true,
-	}, nil
+	source := s.sourceOf(r.Inode, r.Path, r.Mount, ufs.Staged(r.Rel, r.Inode.ID))
+	err = s.withLog(func(l *writeback.Log) error {
+		if !req.GetUpload() {
+			return l.AwaitName(ctx, r.Mount, r.Path)
+		}
+		name, upload, err := l.BeginUpload(ctx, r)
+		if upload != "" {
+			source.Name, source.Upload = name, upload
+		}
+		return err
+	})
+	if errnoOf(err) == syscall.ESTALE {
+		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: pathErr("write", r.Path, syscall.ESTALE)}
+	}
+	return source, err
 }
 
 func notWritten(place string) error {

@@ -13,17 +13,9 @@
 //
 // # Changes of an under file system
 //
-// A rename or removal happens in the under file system first and in the namespace second. A new directory is made in the
-// namespace first, which decides its owner. In between, the master may fail, the caller may retry, and other callers may
-// read:
-//
-//   - Changes of overlapping paths wait for each other. A read that overlaps a change is repeated ([pathLocks]).
-//   - A retried operation gets its first answer and does not run again ([retryCache]).
-//   - Each step succeeds if an earlier attempt has already done it.
-//   - After a partial failure, the namespace records what did happen.
-//
-// A directory of a bucket would be copied or removed object by object ([ufs.Trees]). There the namespace changes first, at
-// once, and the log says what the bucket has yet to do; any leader goes on with it ([intents]).
+// Every change goes through [Master.change] to the write-back log (package writeback), which alone changes under file systems. A
+// retried operation gets its first answer and does not run again ([retryCache]). A look at an under file system that overlaps with a
+// change leaves the changed names alone, or is repeated.
 //
 // # A failing under file system
 //
@@ -43,7 +35,7 @@
 //
 // # Files that only the cache has
 //
-// The queue of files to be persisted is the state of their inodes, so any new leader goes on with it. That a file is
+// What is to be persisted is in the write-back log, so any new leader goes on with it. That a file is
 // LOST is not in the log: it follows from which workers report, and ends when the worker is back. Small files that a mount
 // wrote are in the log themselves until they are persisted (publish_content.go).
 //

@@ -27,6 +27,8 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 	state := n.Persistence // what the cache lost of it may come back: it is nothing that the log need know
 	if _, found := m.firstLostBlock(n, m.now()); found {
 		state = metastore.Lost
+	} else if state == metastore.Persisted && !n.Dir && m.store.Renaming(n.ID) {
+		state = metastore.ToBePersisted // its bytes are safe, but whoever waits for this state is about to look for its name
 	}
 	info := &pb.FileInfo{
 		FileId: &n.ID, Name: &n.Name, Path: &p, UfsPath: proto.String(secrets.MaskURI(ufsPath)),

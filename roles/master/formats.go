@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/raftlog"
 )
 
 // Masters of different versions work together while a cluster is upgraded. Each tells the others which format it reads. The leader
@@ -80,11 +82,15 @@ func (m *Master) knowFormat(format int) bool { return m.formatStep(format).refus
 // peersMeet is how long a master that has just started waits for what the others know.
 const peersMeet = 5 * time.Second
 
-// meetFormat is formatStep, but gives the other masters time to say what they know.
+// meetFormat is formatStep, but gives the other masters time to say what they know. On a busy host one that runs may take long.
 func (m *Master) meetFormat(ctx context.Context, format int) formatStep {
-	for {
+	for asked := time.Now(); ; {
 		step := m.formatStep(format)
-		if !step.unheard || time.Since(m.started) > peersMeet || !pause(ctx, m.options.Heartbeat) {
+		if !step.unheard {
+			return step
+		}
+		running := !slices.ContainsFunc(m.raft.Status().Members, func(s raftlog.MemberStatus) bool { return !s.Active && !s.Leader })
+		if time.Since(m.started) > peersMeet && (!running || time.Since(asked) > 2*peersMeet) || !pause(ctx, m.options.Heartbeat) {
 			return step
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/wire"
 )
@@ -28,6 +30,10 @@ type term struct {
 	ready bool          // the root is mounted; guarded by the lock of leadership
 	locks *fileLocks
 	names *nameLeases
+
+	claims func() *claims.Table // only when it is ready
+
+	writeback *writeback.Log
 }
 
 // leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -63,18 +69,6 @@ func (m *Master) linearize(ctx context.Context) error {
 	return m.notLeading(err)
 }
 
-// confirmLeader is asked before an under file system is changed for an operation, which the log cannot undo: it returns true
-// if this master leads, knows all that anybody was told, and the operation was not applied before. What was resolved
-// until then must be resolved again.
-//
-// Changes of the namespace alone need no such question: a master that leads no more cannot append them.
-func (m *Master) confirmLeader(ctx context.Context, id metastore.OpID) (bool, error) {
-	if err := m.linearize(ctx); err != nil {
-		return false, err
-	}
-	return !m.retryCache.applied(id, m.now()), nil
-}
-
 // watchLeadership begins and ends leaderships.
 func (m *Master) watchLeadership() {
 	var known raftlog.Role
@@ -105,6 +99,9 @@ func (m *Master) watchLeadership() {
 func (m *Master) beginTerm(number uint64) *term {
 	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now()), names: newNameLeases(time.Now())}
 	t.ctx, t.end = context.WithCancel(m.ctx)
+	began := time.Now()
+	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })
+	t.writeback = m.newWriteback(t.ctx)
 	m.leadership.mu.Lock()
 	defer m.leadership.mu.Unlock()
 	m.leadership.mu.term = t
@@ -161,12 +158,18 @@ func (m *Master) runLeader(t *term) {
 	}
 	m.settings.pinAll()
 	m.wg.Go(func() { m.settings.keepCopies(t) })
+	m.wg.Go(func() {
+		durableCopies{store: m.store, registry: m.registry, log: m.log, want: m.options.DurableCopies, every: m.options.CopiesEvery}.run(t.ctx)
+	})
 	m.wg.Go(m.checkLocalFolders)
-	m.wg.Go(func() { m.persister.run(t) })
-	m.wg.Go(func() { m.intents.run(t) })
+	m.wg.Go(t.writeback.Run)
 	m.wg.Go(func() { m.jobs.run(t) })
 	m.wg.Go(func() { m.collectAbandoned(t) })
-	m.wg.Go(func() { m.sweepLeftovers(t) })
+	m.wg.Go(func() {
+		for pause(t.ctx, m.options.SweepEvery) {
+			t.writeback.Sweep(m.options.SweepEvery)
+		}
+	})
 	m.wg.Go(func() { (&fileService{Master: m}).expireFiles(t) })
 	m.reap(t)
 }

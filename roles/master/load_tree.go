@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
+	"path"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -40,7 +41,7 @@ func (s *clusterService) LoadTree(ctx context.Context, req *clusterpb.LoadTreeRe
 // That ends when all have left. loaded is false if p's directories are better listed one by one.
 func (l *metadataSync) loadTree(ctx context.Context, p string, max maxAge) (loaded bool, err error) {
 	r, err := l.stat(ctx, p, min(max, anyAge))
-	if err != nil || r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || notInUFS(*r.Inode) || len(r.Mount.Intents) > 0 {
+	if err != nil || r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || notInUFS(*r.Inode) || r.Unstored || len(r.Mount.Intents) > 0 {
 		return false, err
 	}
 	src, err := l.sources.get(r.Mount)
@@ -138,13 +139,13 @@ func (l *metadataSync) countKnown(r metastore.Resolution, max maxAge) (k knownTr
 // and a bounded number of entries are all that is kept.
 type treeListing struct {
 	*metadataSync
-	root    metastore.Resolution
-	ufs     ufs.UFS
-	header  metastore.Header // of the beginning: what is seen is no older
-	look    *ufsRead
-	changed map[string]*pathLock // paths that were changed meanwhile: left to the commands of the changes
+	root   metastore.Resolution
+	ufs    ufs.UFS
+	header metastore.Header // of the beginning: what is seen is no older
+	look   *writeback.Look
 
 	asked comparisons
+	gaps  atomic.Bool // directories were left out
 
 	open   []*listedDirectory // that the listing is in, from the root on
 	closed []*listedDirectory // whole, but not all told
@@ -163,11 +164,18 @@ type listedDirectory struct {
 
 // syncFlat lists all that is below r at once.
 func (l *metadataSync) syncFlat(ctx context.Context, src *source, r metastore.Resolution) error {
-	t := &treeListing{metadataSync: l, root: r, header: l.headAfter(r.Inode), look: l.pathLocks.beginTreeRead(r.Path), changed: map[string]*pathLock{}}
-	defer l.pathLocks.endRead(t.look)
+	look, err := l.look(ctx, r.Path)
+	if err != nil {
+		return err
+	}
+	defer look.End()
+	if now, err := l.store.Resolve(r.Path); err != nil || now.Rel != r.Rel {
+		return cmp.Or(err, movedMeanwhile(r.Path))
+	}
+	t := &treeListing{metadataSync: l, root: r, header: l.headAfter(r.Inode), look: look}
 	t.open = []*listedDirectory{{path: r.Path}}
 	var refused error // by the namespace: no fault of the source
-	err := src.callFor(ctx, treeLimit, func(ctx context.Context, u ufs.UFS) error {
+	err = src.callFor(ctx, treeLimit, func(ctx context.Context, u ufs.UFS) error {
 		flat, able := u.(ufs.Flat)
 		if !able {
 			refused = pathErr("list", r.Path, syscall.ENOENT)
@@ -192,7 +200,10 @@ func (l *metadataSync) syncFlat(ctx context.Context, src *source, r metastore.Re
 	if err = errors.Join(err, refused); err != nil {
 		return err
 	}
-	return t.lookAgain(ctx)
+	if changes, _ := l.store.Backlog(r.Mount.ID); changes == 0 && !t.gaps.Load() && !look.Overtaken() {
+		return nil
+	}
+	return l.walkTree(ctx, r, maxAge(l.now().Sub(time.UnixMilli(t.header.Time))+time.Millisecond)) // what was changed meanwhile
 }
 
 // add takes the next entry of the listing.
@@ -232,10 +243,6 @@ func (t *treeListing) leave(depth int) {
 
 // tell brings what is kept into the namespace: of each directory after it is an entry of its parent.
 func (t *treeListing) tell(ctx context.Context) error {
-	if t.pathLocks.hasMoved(t.look) {
-		return movedMeanwhile(t.root.Path)
-	}
-	maps.Copy(t.changed, t.pathLocks.takeChanged(t.look))
 	batch := append(t.closed, t.open...)
 	t.closed, t.kept = nil, 0
 	slices.SortStableFunc(batch, func(a, b *listedDirectory) int { return cmp.Compare(a.depth, b.depth) })
@@ -261,28 +268,26 @@ func (t *treeListing) tell(ctx context.Context) error {
 func (t *treeListing) tellOf(ctx context.Context, d *listedDirectory) error {
 	entries := d.entries
 	d.entries = nil
-	if len(entries) == 0 && !d.whole || t.isChanged(d.path) {
+	if len(entries) == 0 && !d.whole {
 		return nil
 	}
 	r, err := t.store.Resolve(d.path)
-	if err != nil || r.Inode == nil || !r.Inode.Dir || r.Mount.ID != t.root.Mount.ID || notInUFS(*r.Inode) {
-		return err // something else has the name here
+	if err != nil || r.Inode == nil || !r.Inode.Dir || r.Mount.ID != t.root.Mount.ID || notInUFS(*r.Inode) || r.Rel != path.Join(t.root.Rel, d.rel) && d.rel != "" {
+		t.gaps.Store(true)
+		return err // something else has the name here, or it is not all there yet
 	}
 	page := metastore.LoadEntries{Header: t.header}
 	d.seen.begin(r.Inode)
 	for _, info := range entries {
-		if t.changed[child(d.path, info.Name)] != nil {
-			continue
-		}
 		if d.seen.before {
-			if err := t.keepUnchanged(ctx, t.ufs, r, info, &t.asked); err != nil {
+			if err := t.keepUnchanged(ctx, t.look, t.ufs, r, info, &t.asked); err != nil {
 				return err
 			}
 		}
 		d.seen.add(info)
 		page.Entries = append(page.Entries, entryOf(info))
 		if len(page.Entries) == listPage {
-			if err := t.loadEntries(ctx, r, page); err != nil {
+			if err := t.loadEntries(ctx, t.look, r, page); err != nil {
 				return t.unlessReplaced(err)
 			}
 			page.Entries = nil
@@ -290,11 +295,11 @@ func (t *treeListing) tellOf(ctx context.Context, d *listedDirectory) error {
 	}
 	if !d.whole {
 		if len(page.Entries) > 0 {
-			err = t.loadEntries(ctx, r, page)
+			err = t.loadEntries(ctx, t.look, r, page)
 		}
 		return t.unlessReplaced(err)
 	}
-	err = t.finish(ctx, r, page, &d.seen, func(name string) bool { return t.changed[child(d.path, name)] != nil })
+	err = t.finish(ctx, t.look, r, page, &d.seen)
 	if err == nil {
 		err = t.recordOmitted(ctx, r, &d.omitted)
 	}
@@ -304,40 +309,15 @@ func (t *treeListing) tellOf(ctx context.Context, d *listedDirectory) error {
 // unlessReplaced drops the error of a directory that became another one meanwhile: its next listing finds out what it is.
 func (t *treeListing) unlessReplaced(err error) error {
 	if outdated(err) {
+		t.gaps.Store(true)
 		return nil
 	}
 	return err
 }
 
-// isChanged says whether a directory, or one above it, was changed meanwhile.
-func (t *treeListing) isChanged(dir string) bool {
-	for p := range t.changed {
-		if p == dir || within(dir, p) {
-			return true
-		}
-	}
-	return false
-}
-
-// lookAgain looks at what was changed while the listing went on, when the changes are over.
-func (t *treeListing) lookAgain(ctx context.Context) error {
-	maps.Copy(t.changed, t.pathLocks.takeChanged(t.look))
-	for _, p := range slices.SortedFunc(maps.Keys(t.changed), strings.Compare) {
-		if err := t.changed[p].wait(ctx); err != nil {
-			return err
-		}
-		if err := t.syncPath(ctx, p); err != nil {
-			return err
-		}
-		r, err := t.store.Resolve(p)
-		if err == nil && r.Inode != nil && r.Inode.Dir && r.Inode.MountID == 0 {
-			err = t.walkTree(ctx, r, maxAge(t.now().Sub(time.UnixMilli(t.header.Time))))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+// movedMeanwhile is the error of a listing whose directory got another name in the under file system.
+func movedMeanwhile(p string) error {
+	return &metastore.Error{Text: p + " has another name in the under file system by now", Err: pathErr("list", p, syscall.ESTALE)}
 }
 
 // walkTree makes sure that all below r is known, no older than max, directory by directory.
@@ -352,7 +332,7 @@ func (l *metadataSync) walkTree(ctx context.Context, r metastore.Resolution, max
 			return err
 		}
 		for _, c := range children {
-			if !c.Dir || c.Persistence != metastore.Persisted {
+			if !c.Dir || c.Persistence == metastore.NotPersisted {
 				continue
 			}
 			below, err := l.store.Resolve(child(r.Path, c.Name))

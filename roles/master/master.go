@@ -20,6 +20,7 @@ import (
 	"goosefs/raftlog"
 	"goosefs/roles/inspect"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
@@ -59,12 +60,9 @@ type Master struct {
 
 	leadership    leadership
 	retryCache    *retryCache
-	pathLocks     *pathLocks
 	sources       *sources
 	metadata      *metadataSync
 	registry      *workers.Registry
-	persister     *persister
-	intents       *intents
 	jobs          *jobs
 	invalidations *invalidations
 	calls         metrics.Calls
@@ -98,7 +96,7 @@ func Start(o Options) (*Master, error) {
 	}
 	m := &Master{
 		options: o, self: self, log: o.Log, started: time.Now(), now: time.Now, failed: make(chan struct{}),
-		retryCache: newRetryCache(), pathLocks: newPathLocks(), sources: newSources(o), invalidations: newInvalidations(), clientMetrics: newClientMetrics(),
+		retryCache: &retryCache{}, sources: newSources(o), invalidations: newInvalidations(), clientMetrics: newClientMetrics(),
 		registry:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 		peerConns: newPeerConns(o.Network), peers: newPeers(), incarnations: newIncarnations(o.Election),
 	}
@@ -106,10 +104,8 @@ func Start(o Options) (*Master, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.metadata = &metadataSync{Master: m, flights: newFlights()}
 	m.journal = &journalService{Master: m}
-	m.persister = newPersister(m)
 	m.settings = &pathSettings{Master: m}
 	m.expiries = semaphore.NewWeighted(ttlRemovals)
-	m.intents = newIntents(m)
 	m.jobs = newJobs(m)
 	if err := m.start(); err != nil {
 		m.Close()
@@ -169,6 +165,7 @@ func (m *Master) serveClients() error {
 	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil)
 	clusterpb.RegisterJobsServer(server, &jobsService{Master: m})
 	clusterpb.RegisterWritesServer(server, &writesService{fileService: &fileService{Master: m}})
+	clusterpb.RegisterWritebackServer(server, &writebackService{master: m, header: logLeader{m}.Header})
 	clusterpb.RegisterLocksServer(server, &locksService{Master: m})
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")
 }
@@ -267,7 +264,7 @@ func (m *Master) Close() error {
 }
 
 // command is a command of the metastore.
-type command interface{ Encode() []byte }
+type command = writeback.Command
 
 // propose makes a command happen on all masters, has workers drop what it removed, and tells mounts that the paths and
 // the listings that they are in are not what they were.
@@ -292,13 +289,23 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 		m.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
 		return nil, m.notLeading(err)
 	}
+	if held, busy := v.(*metastore.HeldError); busy {
+		if err := m.withLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held.Seq) }); err != nil {
+			return nil, err
+		}
+		return m.proposeDone(ctx, c, paths...)
+	}
 	if err, failed := v.(error); failed {
 		return nil, err
 	}
 	result := v.(*metastore.Result)
+	if result.Held != 0 {
+		return result, nil // nothing has changed yet
+	}
 	m.registry.FreeFiles(result.Removed)
-	for _, p := range paths {
-		m.invalidations.publish([]string{p, path.Dir(p)})
+	knows := knowerOf(ctx, c)
+	for _, p := range slices.Concat(paths, result.Touched) {
+		m.invalidations.publishExcept(knows, []string{p, path.Dir(p)})
 	}
 	if result.Unreaped {
 		if t, err := m.leads(); err == nil {

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"syscall"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire"
 )
@@ -133,29 +133,39 @@ func (l *metadataSync) share(ctx context.Context, key string, since time.Time, d
 // syncPath looks up one path in the under file system and tells the namespace what is there.
 func (l *metadataSync) syncPath(ctx context.Context, target string) error {
 	for range syncTries {
-		again, err := l.trySyncPath(ctx, target)
-		if err == nil && !again || err != nil && !outdated(err) {
+		if err := l.trySyncPath(ctx, target); !outdated(err) {
 			return err
 		}
 	}
 	return changesTooOften("stat", target)
 }
 
-// trySyncPath says in again that the answer may be older than what the namespace knows by now.
-func (l *metadataSync) trySyncPath(ctx context.Context, target string) (again bool, err error) {
-	look := l.pathLocks.beginRead(path.Dir(target))
-	defer l.pathLocks.endRead(look)
+// look begins a look at entries of a directory.
+func (l *metadataSync) look(ctx context.Context, dir string) (look *writeback.Look, err error) {
+	err = l.withLog(func(log *writeback.Log) (err error) {
+		look, err = log.Look(ctx, dir)
+		return err
+	})
+	return look, err
+}
+
+func (l *metadataSync) trySyncPath(ctx context.Context, target string) error {
+	look, err := l.look(ctx, path.Dir(target))
+	if err != nil {
+		return err
+	}
+	defer look.End()
 	parent, err := l.store.Resolve(path.Dir(target))
 	if err != nil || parent.Inode == nil {
-		return false, err
+		return err
 	}
 	before, err := l.store.Resolve(target)
 	if err != nil {
-		return false, err
+		return err
 	}
 	src, err := l.sources.get(parent.Mount)
 	if err != nil {
-		return false, err
+		return err
 	}
 	name := path.Base(target)
 	var info ufs.Info
@@ -164,7 +174,7 @@ func (l *metadataSync) trySyncPath(ctx context.Context, target string) (again bo
 			return err
 		}
 		info.Name = name
-		return l.keepUnchanged(ctx, u, parent, info, &comparisons{})
+		return l.keepUnchanged(ctx, look, u, parent, info, &comparisons{})
 	})
 	load := metastore.LoadEntries{Header: l.head(nil)}
 	switch {
@@ -172,33 +182,33 @@ func (l *metadataSync) trySyncPath(ctx context.Context, target string) (again bo
 		info.Name = name
 		load.Entries = []metastore.Entry{entryOf(info)}
 	case errnoOf(err) != syscall.ENOENT && errnoOf(err) != syscall.ENOTDIR:
-		return false, err
+		return err
 	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
 		load.Gone = []metastore.Gone{{Name: name, ID: before.Inode.ID}}
 	}
-	if moved, err := l.pathLocks.awaitMove(ctx, look); moved || err != nil {
-		return true, err
+	if len(load.Entries)+len(load.Gone) == 0 {
+		return look.Tell(ctx, func(func(string) bool) error { return nil }) // it may have been looked for under an old name
 	}
-	if x := l.pathLocks.takeChanged(look)[name]; x != nil { // it may be what a change has done so far, whose own command tells of it
-		return true, x.wait(ctx)
-	}
-	if len(load.Entries)+len(load.Gone) > 0 {
-		if err := l.loadEntries(ctx, parent, load, target); err != nil {
-			return false, err
-		}
-	}
-	if x := l.pathLocks.takeChanged(look)[name]; x != nil {
-		return true, x.wait(ctx)
-	}
-	return false, nil
+	return l.loadEntries(ctx, look, parent, load, target)
 }
 
 // loadEntries brings entries of the directory r into the namespace, and tells mounts what they must forget: paths, if anything
 // changed, and the directory with all its entries, unless all that happened is that names became known of which nobody
 // can have seen a listing.
-func (l *metadataSync) loadEntries(ctx context.Context, r metastore.Resolution, c metastore.LoadEntries, paths ...string) error {
+func (l *metadataSync) loadEntries(ctx context.Context, look *writeback.Look, r metastore.Resolution, c metastore.LoadEntries, paths ...string) error {
 	c.Dir, c.DirID, c.BlockSize = r.Path, r.Inode.ID, l.options.BlockSize
-	result, err := l.propose(ctx, c)
+	var result *metastore.Result
+	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
+		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(child(r.Path, e.Name)) })
+		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(child(r.Path, g.Name)) })
+		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.knowFormat(metastore.FormatOf(c))) { // only renames care
+			for i := range c.Entries {
+				c.Entries[i].Archived = false
+			}
+		}
+		result, err = l.propose(ctx, c)
+		return err
+	})
 	if err != nil || result.Changed == 0 {
 		return err
 	}
@@ -212,16 +222,12 @@ func (l *metadataSync) loadEntries(ctx context.Context, r metastore.Resolution, 
 // syncDirectory lists the directory p in the under file system and brings it into the namespace.
 func (l *metadataSync) syncDirectory(ctx context.Context, p string) error {
 	for range syncTries {
-		r, err := l.store.Resolve(p)
-		if err != nil || r.Inode == nil || !r.Inode.Dir || notInUFS(*r.Inode) {
-			return err
-		}
-		err = l.trySyncDirectory(ctx, r)
+		r, err := l.trySyncDirectory(ctx, p)
 		switch {
 		case err == nil:
 			return nil
 		case outdated(err):
-		case (errnoOf(err) == syscall.ENOENT || errnoOf(err) == syscall.ENOTDIR) && r.Inode.MountID == 0:
+		case (errnoOf(err) == syscall.ENOENT || errnoOf(err) == syscall.ENOTDIR) && r.Inode != nil && r.Inode.MountID == 0:
 			// It is gone, or no directory any more: that is for its parent's source to say.
 			if err := l.syncPath(ctx, p); err != nil {
 				return err
@@ -241,25 +247,26 @@ func rootError(r metastore.Resolution, err error) error {
 	return err
 }
 
-// trySyncDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards. Names that are
-// changed meanwhile are left to the commands of the changes, and are looked at when those are over.
-func (l *metadataSync) trySyncDirectory(ctx context.Context, r metastore.Resolution) error {
-	look := l.pathLocks.beginRead(r.Path)
-	defer l.pathLocks.endRead(look)
+func (l *metadataSync) trySyncDirectory(ctx context.Context, p string) (metastore.Resolution, error) {
+	look, err := l.look(ctx, p)
+	if err != nil {
+		return metastore.Resolution{}, err
+	}
+	defer look.End()
+	r, err := l.store.Resolve(p)
+	if err != nil || r.Inode == nil || !r.Inode.Dir || notInUFS(*r.Inode) || r.Unstored {
+		return r, err
+	}
+	return r, l.readDirectory(ctx, look, r)
+}
+
+// readDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards.
+func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, r metastore.Resolution) error {
 	src, err := l.sources.get(r.Mount)
 	if err != nil {
 		return err
 	}
 	page := metastore.LoadEntries{Header: l.headAfter(r.Inode)} // of now: what is seen is no older
-	late := make(map[string]*pathLock)                          // by name
-	takeLate := func() error {
-		if moved, err := l.pathLocks.awaitMove(ctx, look); moved || err != nil {
-			return cmp.Or(err, movedMeanwhile(r.Path))
-		}
-		maps.Copy(late, l.pathLocks.takeChanged(look))
-		page.Entries = slices.DeleteFunc(page.Entries, func(e metastore.Entry) bool { return late[e.Name] != nil })
-		return nil
-	}
 	var (
 		refused error // by the namespace: no fault of the source
 		omitted omittedEntries
@@ -279,16 +286,14 @@ func (l *metadataSync) trySyncDirectory(ctx context.Context, r metastore.Resolut
 				continue
 			}
 			if seen.before {
-				if refused = l.keepUnchanged(ctx, u, r, info, &asked); refused != nil {
+				if refused = l.keepUnchanged(ctx, look, u, r, info, &asked); refused != nil {
 					return nil
 				}
 			}
 			seen.add(info)
 			page.Entries = append(page.Entries, entryOf(info))
 			if len(page.Entries) == listPage {
-				if refused = takeLate(); refused == nil {
-					refused = l.loadEntries(ctx, r, page)
-				}
+				refused = l.loadEntries(ctx, look, r, page)
 				if page.Entries = page.Entries[:0]; refused != nil {
 					return nil
 				}
@@ -299,36 +304,16 @@ func (l *metadataSync) trySyncDirectory(ctx context.Context, r metastore.Resolut
 	if err = errors.Join(err, refused); err != nil {
 		return err
 	}
-	if err := takeLate(); err != nil {
+	if err := l.finish(ctx, look, r, page, &seen); err != nil {
 		return err
 	}
-	if err := l.finish(ctx, r, page, &seen, func(name string) bool { return late[name] != nil }); err != nil {
-		return err
-	}
-	if err := l.recordOmitted(ctx, r, &omitted); err != nil {
-		return err
-	}
-	maps.Copy(late, l.pathLocks.takeChanged(look))
-	for name, x := range late {
-		if err := x.wait(ctx); err != nil {
-			return err
-		}
-		if err := l.syncPath(ctx, child(r.Path, name)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// movedMeanwhile is the error of a listing whose directory got another name in the under file system.
-func movedMeanwhile(p string) error {
-	return &metastore.Error{Text: p + " has another name in the under file system by now", Err: pathErr("list", p, syscall.ESTALE)}
+	return l.recordOmitted(ctx, r, &omitted)
 }
 
 func entryOf(i ufs.Info) metastore.Entry {
 	e := metastore.Entry{
 		Name: i.Name, Dir: i.Dir, Length: i.Size, Mode: uint32(i.Mode.Perm()), Owner: i.Owner, Group: i.Group,
-		Version: string(i.Version), Weak: i.Weak,
+		Version: string(i.Version), Weak: i.Weak, Archived: i.Archived,
 	}
 	if !i.ModTime.IsZero() {
 		e.ModTime = cmp.Or(i.ModTime.UnixMilli(), 1) // 0 would be no time at all

@@ -241,6 +241,9 @@ func TestSourceOutOfReach(t *testing.T) {
 		stat(t, m.FS, "/m") // known
 		names(t, m.FS, "/m/d", true)
 	}
+	// Names whose change may have happened are read again in the background. A change of their directory comes after that.
+	must(t, errors.Join(m.Rename(t.Context(), "/m/d", "/m/z"), m.Rename(t.Context(), "/m/z", "/m/d")))
+	names(t, m.FS, "/m/d", true)
 	want(t, m.Mount(t.Context(), "/m2", uri+"2", client.MountOptions{}), syscall.ENOENT, "cannot mount mem://sick2 at /m2")
 	wantNames(t, m.FS, "/m/d", false, "a")
 	stat(t, m.FS, "/m/d/a")
@@ -302,6 +305,7 @@ func TestLooksDoNotUndoChanges(t *testing.T) {
 				looked := make(chan error, 1)
 				go func() { looked <- look(m) }()
 				<-g.reached // it saw what was; the namespace did not hear of it yet
+				g.armed.Store(false)
 				must(t, c.change(m))
 				close(g.open)
 				if err := <-looked; err != nil && (op == "list" || !errors.Is(err, syscall.ENOENT)) {

@@ -1,8 +1,12 @@
 package master
 
 import (
+	"context"
+
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/metrics"
+	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
 
@@ -22,6 +26,7 @@ func (m *Master) Metrics(p *metrics.Page) {
 	m.namespaceMetrics(p)
 	if role.Leader == m.identity.ID {
 		m.clusterMetrics(p)
+		m.writebackMetrics(p)
 	}
 }
 
@@ -70,4 +75,32 @@ func (m *Master) namespaceMetrics(p *metrics.Page) {
 	p.Gauge("goosefs_namespace_removed_trees", "Removed directories whose entries are still to be removed.", float64(stats.Trash))
 	p.Gauge("goosefs_namespace_database_bytes", "Size of the database of the namespace.", float64(stats.DatabaseBytes))
 	p.Gauge("goosefs_namespace_unwritten_records", "Changed records that are not in the database yet; the journal has them.", float64(stats.Pending))
+}
+
+// writebackMetrics tells the pending changes of every mount, also where there are none. If they cannot be counted it tells nothing.
+func (m *Master) writebackMetrics(p *metrics.Page) {
+	var report *clusterpb.BacklogReport
+	if m.withLog(func(l *writeback.Log) (err error) {
+		report, err = l.Backlog(context.Background(), &clusterpb.BacklogRequest{Path: "/"})
+		return err
+	}) != nil {
+		return
+	}
+	byPath := make(map[string]*clusterpb.MountBacklog)
+	for _, b := range report.GetMounts() {
+		byPath[b.GetPath()] = b
+	}
+	for _, mount := range m.store.Mounts() {
+		b, p := byPath[mount.Path], p.With("path", mount.Path)
+		p.Gauge("goosefs_writeback_changes", "Changes that the under file system of a mount has yet to follow.", float64(b.GetChanges()))
+		p.Gauge("goosefs_writeback_bytes", "Bytes of files that the under file system of a mount has not got.", float64(b.GetBytes()))
+		p.Gauge("goosefs_writeback_oldest_age_seconds", "How long the oldest pending change of a mount has waited.", float64(b.GetOldestAgeMs())/1000)
+		stopped := int64(0)
+		if b.GetStopped() {
+			stopped = b.GetChanges()
+		}
+		for reason, n := range map[string]int64{"parked": b.GetParked(), "failing": b.GetFailing(), "stopped": stopped} {
+			p.Gauge("goosefs_writeback_held_changes", "Pending changes that are parked, whose last try failed, or whose mount is not written.", float64(n), "reason", reason)
+		}
+	}
 }

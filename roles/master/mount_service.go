@@ -12,6 +12,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
@@ -96,19 +97,27 @@ func (s *fileService) Unmount(ctx context.Context, req *pb.UnmountPRequest) (*pb
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	return &pb.UnmountPResponse{}, s.unmount(ctx, metastore.RemoveMount{Header: s.head(req.GetOptions().GetCommonOptions()), Path: req.GetGoosefsPath()})
+	_, err := s.unmount(ctx, metastore.RemoveMount{Header: s.head(req.GetOptions().GetCommonOptions()), Path: req.GetGoosefsPath()}, false)
+	return &pb.UnmountPResponse{}, err
 }
 
-func (s *fileService) unmount(ctx context.Context, remove metastore.RemoveMount) error {
-	if err := s.intents.wantNone(clean(remove.Path)); err != nil {
-		return err
+// unmount waits for the pending changes of the mount, or discards them.
+func (m *Master) unmount(ctx context.Context, c metastore.RemoveMount, discard bool) (lost *clusterpb.DiscardMountReply, err error) {
+	if c.Path, err = metastore.CleanPath("unmount", c.Path); err == nil {
+		err = m.checkDiskSpace()
 	}
-	result, err := s.propose(ctx, remove, clean(remove.Path))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.sources.drop(result.Mount.ID)
-	return nil
+	mount := m.store.MountAt(c.Path)
+	err = m.withLog(func(l *writeback.Log) (err error) {
+		lost, err = l.Unmount(ctx, c, discard)
+		return err
+	})
+	if err == nil && mount.Path == c.Path {
+		m.sources.drop(mount.ID)
+	}
+	return lost, err
 }
 
 // UpdateMount replaces the settings of a mount. The under file system must be readable with other options. An option whose
@@ -147,6 +156,7 @@ func (s *fileService) UpdateMount(ctx context.Context, req *pb.UpdateMountPReque
 	_, err := s.propose(ctx, update, at)
 	if err == nil {
 		s.registry.Tell(&clusterpb.WorkerOrders{ForgetMounts: []int64{m.ID}})
+		err = s.withLog(func(l *writeback.Log) error { return l.Halt(ctx, m.ID) })
 	}
 	return &pb.UpdateMountPResponse{}, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/claims"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -95,6 +96,7 @@ func (l *nameLeases) breakFor(client string, a addedNames, now time.Time) (end t
 type addedNames struct {
 	in    []string // directories
 	below string   // a whole tree; empty: none
+	found bool     // in an under file system: the caller does not know them either
 }
 
 // namesAddedBy takes a command and the paths that it changes.
@@ -103,7 +105,7 @@ func namesAddedBy(c command, paths []string) (a addedNames) {
 	case metastore.SetAttribute, metastore.SetACL, metastore.CompleteFile, metastore.Delete:
 		return a
 	case metastore.LoadEntries:
-		return addedNames{in: []string{c.Dir}}
+		return addedNames{in: []string{c.Dir}, found: len(c.Entries) > 0}
 	case metastore.PublishFile:
 		if c.Replaces == 0 {
 			a.in = []string{path.Dir(c.Path)}
@@ -130,6 +132,9 @@ func (m *Master) awaitNameLeases(ctx context.Context, t *term, a addedNames) {
 		pause(ctx, nameLeaseFor)
 		return
 	}
+	if _, err := m.leads(); err == nil && a.found {
+		t.claims().Recall(claims.Change{Names: a.in})
+	}
 	now := time.Now()
 	if wait := max(t.names.breakFor(wire.ClientOf(ctx), a, now).Sub(now), t.names.inherited.Sub(now)); wait > 0 {
 		pause(ctx, wait)
@@ -143,18 +148,10 @@ func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *
 		return nil
 	}
 	dir, err := s.store.Resolve(path.Dir(p))
-	if err != nil || dir.Inode == nil {
+	if err != nil || dir.Inode == nil || !s.mayLeaseNames(ctx, dir) {
 		return nil
-	}
-	free := dir
-	free.Inode, free.Path = nil, p
-	if decideStat(free, s.maxAgeFor(p, nil), s.now()) != upToDate {
-		return nil // only the under file system knows which names are free
 	}
 	small := dir.Inode.Children <= min(req.GetLeaseNamesMax(), wire.MaxLeasedNames)
-	if s.checker != nil && s.checker.Allow(ctx, &pb.ListStatusPRequest{Path: &dir.Path}) != nil {
-		return nil
-	}
 	lease := &clusterpb.NameLease{Number: t.names.grant(dir.Path, client, req.GetLease(), small, time.Now()), DurationMs: nameLeaseFor.Milliseconds()}
 	if lease.Number != 0 && lease.Number != req.GetLease() {
 		lease.Names, err = s.nameHashes(dir.Path) // after the grant: a name that they lack breaks the lease
@@ -163,6 +160,14 @@ func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *
 		return nil
 	}
 	return lease
+}
+
+// mayLeaseNames says whether the namespace knows which names are free in a directory, and the caller may know that, too.
+func (s *writesService) mayLeaseNames(ctx context.Context, dir metastore.Resolution) bool {
+	free := dir
+	free.Inode, free.Path = nil, child(dir.Path, "free")
+	return decideStat(free, s.maxAgeFor(free.Path, nil), s.now()) == upToDate &&
+		(s.checker == nil || s.checker.Allow(ctx, &pb.ListStatusPRequest{Path: &dir.Path}) == nil)
 }
 
 func (s *writesService) nameHashes(dir string) (hashes []uint32, err error) {
@@ -179,4 +184,15 @@ func (s *writesService) nameHashes(dir string) (hashes []uint32, err error) {
 			return hashes, err
 		}
 	}
+}
+
+// knowerOf is the client that needs no invalidation for a command, because it has asked for it and said so; empty: all need one.
+func knowerOf(ctx context.Context, c command) string {
+	switch c.(type) {
+	case metastore.CreateDirectory, metastore.Delete, metastore.SetAttribute:
+		if wire.IsQuiet(ctx) {
+			return wire.ClientOf(ctx)
+		}
+	}
+	return ""
 }

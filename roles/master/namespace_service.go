@@ -53,7 +53,8 @@ func (s *fileService) DeleteNamespace(ctx context.Context, req *pb.DeleteNamespa
 			return nil, err
 		}
 	}
-	return &pb.DeleteNamespacePResponse{}, s.unmount(ctx, remove)
+	_, refused := s.unmount(ctx, remove, false)
+	return &pb.DeleteNamespacePResponse{}, refused
 }
 
 // UpdateNamespace changes what is given and leaves the rest: a property that has no value is removed. The under file system

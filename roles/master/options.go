@@ -50,7 +50,10 @@ type Options struct {
 	AbandonedAfter time.Duration // a file that nobody writes any more and that is not complete is removed; 1 h by default
 	TTLEvery       time.Duration // between two looks for files of namespaces whose time is over; 1 h by default
 	CopiesEvery    time.Duration // between two looks for blocks with too many or too few copies; 1 min by default
+	DurableCopies  int           // hosts that are to hold each block of a file that waits to be persisted; 1 by default
 	SweepEvery     time.Duration // between two looks for what writers left in under file systems, and how old that must be; 24 h by default
+	BacklogChanges int64         // of one mount that its under file system has yet to follow, at which writers wait; 250,000 by default
+	BacklogBytes   int64         // likewise; 256 GiB by default
 	PersistEvery   time.Duration // between two looks at all files that are to be persisted; 1 s by default
 	PersistTries   time.Duration // before a file that could not be persisted is tried again, at first; 1 s by default
 
@@ -105,6 +108,7 @@ func (o Options) WithDefaults() Options {
 	o.AbandonedAfter = cmp.Or(o.AbandonedAfter, d.AbandonedAfter)
 	o.TTLEvery = cmp.Or(o.TTLEvery, d.TTLEvery)
 	o.CopiesEvery = cmp.Or(o.CopiesEvery, d.CopiesEvery)
+	o.DurableCopies = cmp.Or(o.DurableCopies, d.DurableCopies)
 	o.Election = cmp.Or(o.Election, d.Election)
 	o.Heartbeat = cmp.Or(o.Heartbeat, d.Heartbeat)
 	o.SnapshotEntries = cmp.Or(o.SnapshotEntries, d.SnapshotEntries)
@@ -115,6 +119,8 @@ func (o Options) WithDefaults() Options {
 	o.JournalBallast = cmp.Or(o.JournalBallast, d.JournalBallast)
 	o.HashEvery = cmp.Or(o.HashEvery, d.HashEvery)
 	o.SweepEvery = cmp.Or(o.SweepEvery, 24*time.Hour)
+	o.BacklogChanges = cmp.Or(o.BacklogChanges, 250_000)
+	o.BacklogBytes = cmp.Or(o.BacklogBytes, 256<<30)
 	o.PersistEvery = cmp.Or(o.PersistEvery, time.Second)
 	o.PersistTries = cmp.Or(o.PersistTries, time.Second)
 	o.Format = cmp.Or(o.Format, Format)
@@ -196,6 +202,8 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		UFSTimeout:      c.Duration("goosefs.master.ufs.timeout"),
 		UFSCalls:        c.Int("goosefs.master.metadata.sync.ufs.prefetch.pool.size"),
 		BlockSize:       c.Bytes("goosefs.user.block.size.bytes.default"),
+		BacklogChanges:  int64(c.Int("goosefs.master.writeback.changes.max")),
+		BacklogBytes:    c.Bytes("goosefs.master.writeback.bytes.max"),
 		ContentBytes:    cmp.Or(c.Bytes("goosefs.master.small.files.bytes.max"), -1),
 		StripeSize:      c.Bytes("goosefs.user.file.stripe.size"),
 		SyncInterval:    c.Duration("goosefs.user.file.metadata.sync.interval"),
@@ -205,6 +213,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		AbandonedAfter:  c.Duration("goosefs.master.file.abandoned.timeout"),
 		TTLEvery:        c.Duration("goosefs.master.ttl.checker.interval"),
 		CopiesEvery:     c.Duration("goosefs.master.replication.check.interval"),
+		DurableCopies:   c.Int("goosefs.user.file.replication.durable"),
 		Election:        c.Duration("goosefs.master.embedded.journal.election.timeout"),
 		Heartbeat:       c.Duration("goosefs.master.embedded.journal.heartbeat.interval"),
 		SnapshotEntries: uint64(c.Int("goosefs.master.journal.checkpoint.period.entries")),

@@ -1,11 +1,14 @@
 package master
 
 import (
-	"cmp"
 	"context"
+	"fmt"
+	"math"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -27,18 +30,29 @@ func (s *fileService) ScheduleAsyncPersistence(ctx context.Context, req *pb.Sche
 	if err := persistable(r); err != nil || r.Inode.Persistence == metastore.Persisted {
 		return done, err
 	}
-	s.persister.delay(r.Inode.ID, persistDelay(req.GetOptions()))
-	if r.Inode.Persistence == metastore.ToBePersisted {
-		s.persister.wake()
-		return done, nil
+	return done, s.schedule(ctx, s.head(req.GetOptions().GetCommonOptions()), r, persistDelay(req.GetOptions()))
+}
+
+// schedule has a file that is only cached persisted after a wait.
+func (m *Master) schedule(ctx context.Context, h metastore.Header, r metastore.Resolution, wait time.Duration) error {
+	t, err := m.leads()
+	if err != nil {
+		return err
 	}
-	state := metastore.ToBePersisted
-	set := metastore.SetAttribute{Header: s.head(req.GetOptions().GetCommonOptions()), Path: r.Path, IfID: r.Inode.ID, Persistence: &state}
-	if _, err := s.propose(ctx, set, r.Path); err != nil {
-		return nil, err
+	if t.writeback.Delay(r.Inode.ID, wait); r.Inode.Persistence != metastore.NotPersisted {
+		return nil
 	}
-	s.persister.wake()
-	return done, nil
+	own := fmt.Sprint("persist ", r.Inode.ID) // as a client: it was written long ago, and need not wait for what the caller wrote since
+	_, err = m.change(ctx, writeback.Change{Path: r.Path, Header: h, Client: own, Adds: true, Touched: []string{r.Path}, Command: func(h metastore.Header) writeback.Command {
+		return metastore.SetAttribute{Header: h, Path: r.Path, IfID: r.Inode.ID, Persistence: new(metastore.ToBePersisted)}
+	}})
+	return err
+}
+
+// persistDelay is how long the caller wants the first try to wait; what is below 0 is no time.
+func persistDelay(o *pb.ScheduleAsyncPersistencePOptions) time.Duration {
+	most := time.Duration(math.MaxInt64 / 2)
+	return time.Duration(min(max(o.GetPersistenceWaitTime(), 0), most.Milliseconds())) * time.Millisecond
 }
 
 // persistable is why a file cannot be persisted; nil also if it is.
@@ -60,92 +74,13 @@ func persistable(r metastore.Resolution) error {
 	return checkPersistable("persist", r)
 }
 
-// Persisted hears what came of an order to persist a file.
+// Persisted hears what a worker has sent of a file.
 func (s *workersService) Persisted(ctx context.Context, req *clusterpb.PersistedRequest) (*clusterpb.PersistedReply, error) {
-	if _, err := s.leads(); err != nil {
-		return nil, err
+	if staged := req.GetStaged(); staged != "" && ufs.Base(staged) != ufs.Staged("", req.GetFileId()) ||
+		staged+req.GetFailure()+req.GetReceipt() == "" && req.GetTicket() == 0 {
+		return nil, pathErr("persist", staged, syscall.EINVAL)
 	}
-	if req.GetFailure() != "" {
-		s.persister.failed(req.GetFileId(), req.GetFailure(), syscall.Errno(req.GetErrno()))
-		return &clusterpb.PersistedReply{}, nil
-	}
-	if ufs.Base(req.GetStaged()) != ufs.Staged("", req.GetFileId()) && (req.GetStaged() != "" || !s.putsContent(req.GetFileId())) {
-		return nil, pathErr("persist", req.GetStaged(), syscall.EINVAL)
-	}
-	s.persister.ended(req.GetFileId(), s.persister.finish(ctx, req.GetFileId(), req.GetStaged(), req.GetMountId()))
-	return &clusterpb.PersistedReply{}, nil
-}
-
-// finish gives a file that waits under a staged name in a mount its own name, and notes that it is persisted. staged is
-// empty if the masters have all bytes. A file that was moved meanwhile goes where it is now.
-func (p *persister) finish(ctx context.Context, file int64, staged string, mount int64) error {
-	for {
-		_, at, err := p.store.Get(file)
-		if err != nil {
-			return p.discard(ctx, err, staged, mount)
-		}
-		again, err := p.finishAt(ctx, file, at, staged, mount)
-		if !again || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
-// finishAt is finish for a file that is at a path; again, if it is not there any more.
-func (p *persister) finishAt(ctx context.Context, file int64, at, staged string, mount int64) (again bool, err error) {
-	x, err := p.lockAddition(ctx, at)
-	if err != nil {
-		return false, err
-	}
-	defer p.pathLocks.unlock(x)
-	if err := p.linearize(ctx); err != nil {
-		return false, err
-	}
-	r, err := p.store.Resolve(at)
-	switch {
-	case err != nil:
-		return false, err
-	case r.Inode == nil || r.Inode.ID != file:
-		return true, nil
-	case !r.Inode.Completed || r.Inode.Persistence == metastore.Persisted:
-		return false, p.discard(ctx, pathErr("persist", at, syscall.ENOENT), staged, mount)
-	case staged != "" && r.Mount.ID != mount:
-		return false, p.discard(ctx, pathErr("persist", at, syscall.EXDEV), staged, mount)
-	case r.Mount.ReadOnly:
-		return false, pathErr("persist", at, syscall.EROFS)
-	}
-	var info ufs.Info
-	content := p.store.Content(file)
-	if staged == "" && content != nil {
-		info, err = p.putContent(ctx, r, content)
-	} else {
-		info, err = p.commitStaged(ctx, r, cmp.Or(staged, ufs.Staged(r.Rel, file)), r.Inode.Length)
-	}
-	if err != nil {
-		return false, commitError(r, err)
-	}
-	state, version := metastore.Persisted, string(info.Version)
-	set := metastore.SetAttribute{Header: p.head(nil), Path: at, IfID: file, Persistence: &state, Version: &version}
-	if _, err := p.proposeDone(ctx, set); err != nil { // nothing changes that mounts remember
-		return false, err
-	}
-	if content == nil { // workers kept it
-		p.registry.MarkPersisted([]int64{file})
-	}
-	return false, nil
-}
-
-// discard removes what was written of a file that needs it no more. It is an error only if the file still does.
-func (p *persister) discard(ctx context.Context, why error, staged string, mount int64) error {
-	for _, m := range p.store.Mounts() {
-		if m.ID == mount && staged != "" {
-			p.dropStaged(ctx, m, staged)
-		}
-	}
-	if errnoOf(why) == syscall.ENOENT {
-		return nil
-	}
-	return why
+	return &clusterpb.PersistedReply{}, s.withLog(func(l *writeback.Log) error { return l.Sent(ctx, req) })
 }
 
 // CheckPersistenceDone says whether nothing is left to be persisted.
@@ -153,40 +88,44 @@ func (s *fileService) CheckPersistenceDone(ctx context.Context, _ *pb.CheckPersi
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	queue, err := s.persister.queue(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &pb.CheckPersistenceDonePResponse{Done: proto.Bool(len(queue) == 0)}, nil
+	var report *clusterpb.BacklogReport
+	err := s.withLog(func(l *writeback.Log) (err error) {
+		report, err = l.Backlog(ctx, &clusterpb.BacklogRequest{Path: "/"})
+		return err
+	})
+	return &pb.CheckPersistenceDonePResponse{Done: proto.Bool(len(report.GetMounts()) == 0)}, err
 }
 
 // failedPaths are the paths of files that could not be persisted at the last try, from behind a marker on.
-func (s *fileService) failedPaths(after int64) (paths []string, ids []int64) {
-	for _, id := range s.persister.failedFiles() {
-		if id <= after {
-			continue
-		}
-		if _, p, err := s.store.Get(id); err == nil {
+func (s *fileService) failedPaths(ctx context.Context, after int64) (paths []string, ids []int64, err error) {
+	var failed []int64
+	err = s.withLog(func(l *writeback.Log) (err error) {
+		failed, err = l.FailedFiles(ctx)
+		return err
+	})
+	for _, id := range failed {
+		if _, p, err := s.store.Get(id); err == nil && id > after {
 			paths, ids = append(paths, p), append(ids, id)
 		}
 	}
-	return paths, ids
+	return paths, ids, err
 }
 
 // RetryFailedPersistence has files that could not be persisted tried again at once, rather than when their time comes.
 func (s *fileService) RetryFailedPersistence(context.Context, *pb.RetryFailedPersistencePRequest) (*pb.RetryFailedPersistencePResponse, error) {
-	if _, err := s.leads(); err != nil {
+	t, err := s.leads()
+	if err != nil {
 		return nil, err
 	}
-	return &pb.RetryFailedPersistencePResponse{Effective: proto.Bool(s.persister.retryNow())}, nil
+	return &pb.RetryFailedPersistencePResponse{Effective: proto.Bool(t.writeback.RetryNow())}, nil
 }
 
 // CountFailedPersistence counts the files that could not be persisted at the last try, up to a number.
-func (s *fileService) CountFailedPersistence(_ context.Context, req *pb.CountFailedPersistencePRequest) (*pb.CountFailedPersistencePResponse, error) {
-	if _, err := s.leads(); err != nil {
+func (s *fileService) CountFailedPersistence(ctx context.Context, req *pb.CountFailedPersistencePRequest) (*pb.CountFailedPersistencePResponse, error) {
+	paths, _, err := s.failedPaths(ctx, 0)
+	if err != nil {
 		return nil, err
 	}
-	paths, _ := s.failedPaths(0)
 	n := int64(len(paths))
 	most := n
 	if req.GetMaxTraverseCount() > 0 {

@@ -2,8 +2,11 @@ package master
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -31,45 +34,41 @@ func (t persistTask) another(p *loading.Piece) int64 {
 	return t.registry.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
 }
 
-// begin persists empty files itself: no worker ever heard of them.
-func (t persistTask) begin(ctx context.Context, m *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
-	ctx = t.asUser(ctx)
-	over := make(map[int]error)
-	for i, p := range pieces {
-		src := p.File.Info.(*clusterpb.FileSource)
-		err := t.allow(ctx, &pb.ScheduleAsyncPersistencePRequest{Path: &src.Path})
-		if err == nil {
-			err = t.check(src.GetPath())
+// begin leaves no piece to the workers: the write-back log gives them its own orders.
+func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
+	ctx, cancel := context.WithCancel(t.asUser(ctx))
+	defer cancel()
+	t.sending.Go(func() { // no worker says that the order is still being worked on
+		for pause(ctx, t.options.PersistEvery) {
+			t.mu.Lock()
+			t.mu.load.Hear(order.GetBatch(), t.now())
+			t.mu.Unlock()
 		}
-		if err == nil && src.GetLength() > 0 {
-			m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Length: src.GetLength(), Persist: true})
-			continue
-		}
-		if err == nil {
-			err = t.persister.finish(ctx, src.GetFileId(), "", 0)
-		}
-		over[i] = err
-	}
-	return over
+	})
+	errs := make([]error, len(pieces))
+	atOnce(len(pieces), func(i int) { errs[i] = t.persist(ctx, pieces[i].File.Info.(*clusterpb.FileSource)) })
+	return maps.Collect(slices.All(errs))
 }
 
-// check is why a file cannot be persisted.
-func (t persistTask) check(p string) error {
-	r, err := t.store.Resolve(p)
+// persist returns when the under file system has a file, or it is not what its path means any more.
+func (t persistTask) persist(ctx context.Context, file *clusterpb.FileSource) error {
+	if err := t.allow(ctx, &pb.ScheduleAsyncPersistencePRequest{Path: &file.Path}); err != nil {
+		return err
+	}
+	r, err := t.store.Resolve(file.GetPath())
 	if err == nil {
 		err = persistable(r)
 	}
-	return err
+	if err == nil {
+		err = t.schedule(ctx, t.head(nil), r, 0)
+	}
+	if err != nil {
+		return err
+	}
+	return t.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, r.Inode.ID) })
 }
 
-func (t persistTask) complete(ctx context.Context, done []donePiece) {
-	atOnce(len(done), func(i int) {
-		p := &done[i]
-		if p.err == nil {
-			p.err = t.persister.finish(ctx, p.GetSource().GetFileId(), p.told.GetStaged(), p.told.GetMountId())
-		}
-	})
-}
+func (persistTask) complete(context.Context, []donePiece) {}
 
 func (persistTask) impossible() error { return nil }
 

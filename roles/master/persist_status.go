@@ -2,7 +2,6 @@ package master
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"syscall"
 
@@ -15,7 +14,8 @@ import (
 
 // Persistence tells how the tries to persist a file went.
 func (s *clusterService) Persistence(_ context.Context, req *clusterpb.PersistenceRequest) (*clusterpb.PersistenceTries, error) {
-	if _, err := s.leads(); err != nil {
+	t, err := s.leads()
+	if err != nil {
 		return nil, err
 	}
 	r, err := s.store.Resolve(req.GetPath())
@@ -25,38 +25,7 @@ func (s *clusterService) Persistence(_ context.Context, req *clusterpb.Persisten
 	if r.Inode == nil {
 		return nil, r.Absent("persist")
 	}
-	return s.persister.status(r.Inode.ID), nil
-}
-
-func (p *persister) status(file int64) *clusterpb.PersistenceTries {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	j := p.mu.jobs[file]
-	if j == nil {
-		return &clusterpb.PersistenceTries{}
-	}
-	return &clusterpb.PersistenceTries{Failed: int64(j.tries), Reason: j.reason, Stuck: isPermanent(j.errno), Errno: int32(j.errno)}
-}
-
-// isPermanent says of what a try to persist a file failed with that time alone does not mend it.
-func isPermanent(errno syscall.Errno) bool {
-	switch errno {
-	case syscall.EEXIST, syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.ENOENT, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG:
-		return true
-	}
-	return false
-}
-
-// commitError is why a file that is written did not get its own name. What has that name already is named: the under file
-// system speaks of the staged name.
-func commitError(r metastore.Resolution, err error) error {
-	if errnoOf(err) != syscall.EEXIST {
-		return err
-	}
-	return &metastore.Error{
-		Text: fmt.Sprintf("%s already exists and goosefs did not create it: move it away, or rename %s (goosefs fs mv)", r.UFSPath, r.Path),
-		Err:  pathErr("persist", r.UFSPath, syscall.EEXIST),
-	}
+	return t.writeback.Tries(r.Inode.ID), nil
 }
 
 // failedPage is how many files one answer names at most.
@@ -64,7 +33,7 @@ const failedPage = 1000
 
 // ListFailedPersistence names the files that could not be persisted at the last try, in the order of their ids. The marker
 // of one answer asks for those behind it.
-func (s *fileService) ListFailedPersistence(_ context.Context, req *pb.ListFailedPersistencePRequest) (*pb.ListFailedPersistencePResponse, error) {
+func (s *fileService) ListFailedPersistence(ctx context.Context, req *pb.ListFailedPersistencePRequest) (*pb.ListFailedPersistencePResponse, error) {
 	if _, err := s.leads(); err != nil {
 		return nil, err
 	}
@@ -75,7 +44,10 @@ func (s *fileService) ListFailedPersistence(_ context.Context, req *pb.ListFaile
 			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: pathErr("list", m, syscall.EINVAL)}
 		}
 	}
-	paths, ids := s.failedPaths(after)
+	paths, ids, err := s.failedPaths(ctx, after)
+	if err != nil {
+		return nil, err
+	}
 	most := failedPage
 	if n := req.GetMaxFilesCount(); n > 0 {
 		most = int(min(n, failedPage))

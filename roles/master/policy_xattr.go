@@ -15,9 +15,11 @@ const innerReadType = "innerReadType"
 // itself. They are not to be modified.
 func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
 	own := n.Xattr
-	if _, has := own[settingsXattr]; has { // nobody's but the masters'
-		own = maps.Clone(own)
-		delete(own, settingsXattr)
+	for _, name := range [...]string{settingsXattr, claimsXattr} { // nobody's but the masters'
+		if _, has := own[name]; has {
+			own = maps.Clone(own)
+			delete(own, name)
+		}
 	}
 	write, read := mount.Policy.Write.String(), mount.Policy.Read.String()
 	if mount.ID == 0 {

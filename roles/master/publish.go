@@ -3,12 +3,12 @@ package master
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path"
 	"syscall"
-	"time"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -23,9 +23,6 @@ type writesService struct {
 // publishTries is how often a file takes the place of another that is replaced at the same moment.
 const publishTries = 16
 
-// unfinishedFor is how long the under file system waits for the next version of an unfinished file.
-const unfinishedFor = time.Minute
-
 // Publish gives a path a file that was written under a reserved id, in one step. If the file is to be in the under file system
 // when it is closed, it returns when it is.
 func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishRequest) (*clusterpb.PublishedFile, error) {
@@ -37,17 +34,19 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 	if err != nil {
 		return nil, err
 	}
-	kind := s.writeTypeIn(path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
-	n, err := s.newVersion(ctx, req, p, kind)
+	admitted, err := s.admitPublished(ctx, req, p)
 	if err != nil {
 		return nil, err
 	}
-	if n.Persistence == metastore.ToBePersisted && !s.delayPersisting(n.ID, req, kind) {
-		s.persister.wake()
-		if writesThrough(kind) {
-			if err := s.persister.await(ctx, n.ID); err != nil {
-				return nil, err
-			}
+	defer admitted()
+	kind := s.writeType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
+	n, err := s.newVersion(ctx, t.writeback, req, p, kind)
+	if err != nil {
+		return nil, err
+	}
+	if n.Persistence == metastore.ToBePersisted && writesThrough(kind) && !req.GetUnfinished() {
+		if err := s.awaitFile(ctx, n.ID, p); err != nil {
+			return nil, err
 		}
 	}
 	r, err := s.store.Resolve(p)
@@ -55,6 +54,15 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 		return nil, err
 	}
 	return &clusterpb.PublishedFile{Info: s.fileInfo(n, p, r.Mount, r.UFSPath), Lease: s.leaseNames(ctx, t, p, req)}, nil
+}
+
+// awaitFile returns when the under file system has a file, or a try has failed.
+func (m *Master) awaitFile(ctx context.Context, file int64, p string) error {
+	err := m.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, file) })
+	if failed, ok := errors.AsType[*metastore.Error](err); ok {
+		return &metastore.Error{Text: p + " is in the cache, and not yet in the under file system: " + failed.Text, Err: failed.Err}
+	}
+	return err
 }
 
 // placeOf is the path that a file is published at: the version before, or the directory of a new file, may have been moved.
@@ -80,9 +88,12 @@ func (s *writesService) placeOf(ctx context.Context, req *clusterpb.PublishReque
 }
 
 // newVersion puts the file into the namespace, and tells mounts.
-func (s *writesService) newVersion(ctx context.Context, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (*metastore.Inode, error) {
+func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (*metastore.Inode, error) {
 	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE && req.GetId() == req.GetReplaces() {
 		if n, _, err := s.store.Get(req.GetId()); err == nil {
+			if !req.GetUnfinished() {
+				log.Closed(n.ID)
+			}
 			return &n, nil
 		}
 	}
@@ -90,8 +101,8 @@ func (s *writesService) newVersion(ctx context.Context, req *clusterpb.PublishRe
 	if err != nil {
 		return nil, err
 	}
-	if publish.Persist && publish.ID != 0 {
-		s.delayPersisting(publish.ID, req, kind) // before it is in the queue
+	if publish.Persist && publish.ID != 0 && req.GetUnfinished() {
+		log.Open(publish.ID) // before it is in the log
 	}
 	var result *metastore.Result
 	for try := range publishTries {
@@ -105,6 +116,9 @@ func (s *writesService) newVersion(ctx context.Context, req *clusterpb.PublishRe
 	}
 	if err != nil {
 		return nil, err
+	}
+	if publish.Persist && publish.ID == 0 && req.GetUnfinished() {
+		log.Open(result.Inode.ID)
 	}
 	knows := ""
 	if req.GetQuiet() && p == req.GetPath() {
@@ -134,20 +148,6 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	return c, s.checkQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
 }
 
-// delayPersisting sets how long a file that is published waits before it is persisted, and says whether it does.
-func (s *writesService) delayPersisting(file int64, req *clusterpb.PublishRequest, kind pb.WritePType) (waits bool) {
-	switch {
-	case req.GetUnfinished():
-		s.persister.delay(file, unfinishedFor)
-	case int64(len(req.GetContent())) == req.GetLength() && !writesThrough(kind):
-		s.persister.delayInBurst(file)
-	default:
-		s.persister.delay(file, 0)
-		return false
-	}
-	return true
-}
-
 // replacedLength is how long a file is that another takes the place of; 0 if there is none.
 func (s *writesService) replacedLength(file int64) int64 {
 	if file == 0 {
@@ -172,16 +172,10 @@ func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, ov
 			c.Replaces = r.Inode.ID
 		}
 	}
-	was, err := s.store.Resolve(c.Path)
-	if err != nil {
-		return nil, err
-	}
-	failed := mayBeStaged(was) && s.persister.status(was.Inode.ID).GetFailed() > 0
-	result, err := s.proposeNew(ctx, c, c.Path)
-	if err == nil && failed && was.Inode.ID == c.Replaces {
-		s.dropStaged(ctx, was.Mount, ufs.Staged(was.Rel, was.Inode.ID))
-	}
-	return result, err
+	return s.change(ctx, writeback.Change{
+		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Length > 0,
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	})
 }
 
 // writeTypeIn is where the bytes of a new file in a directory go, by the policy of its namespace, or otherwise.

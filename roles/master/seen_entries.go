@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
 
@@ -47,8 +48,8 @@ func (l *metadataSync) headAfter(dir *metastore.Inode) metastore.Header {
 	return h
 }
 
-// finish tells the last entries of the directory r, and what its listing lacks, but for names that are left to others.
-func (l *metadataSync) finish(ctx context.Context, r metastore.Resolution, last metastore.LoadEntries, seen *seenEntries, left func(name string) bool) error {
+// finish tells the last entries of the directory r, and what its listing lacks.
+func (l *metadataSync) finish(ctx context.Context, look *writeback.Look, r metastore.Resolution, last metastore.LoadEntries, seen *seenEntries) error {
 	here := make(map[string]bool, len(last.Entries))
 	if seen.before {
 		for _, e := range last.Entries {
@@ -61,7 +62,7 @@ func (l *metadataSync) finish(ctx context.Context, r metastore.Resolution, last 
 			return err
 		}
 		for i := range children {
-			if c := &children[i]; !here[c.Name] && seen.lacks(c, last.Time) && !left(c.Name) {
+			if c := &children[i]; !here[c.Name] && seen.lacks(c, last.Time) {
 				last.Gone = append(last.Gone, metastore.Gone{Name: c.Name, ID: c.ID})
 			}
 		}
@@ -69,12 +70,12 @@ func (l *metadataSync) finish(ctx context.Context, r metastore.Resolution, last 
 			after = children[len(children)-1].Name
 		}
 		if len(last.Entries)+len(last.Gone) >= 2*listPage {
-			if err := l.loadEntries(ctx, r, last); err != nil {
+			if err := l.loadEntries(ctx, look, r, last); err != nil {
 				return err
 			}
 			last.Entries, last.Gone = nil, nil
 		}
 	}
 	last.Final = true
-	return l.loadEntries(ctx, r, last)
+	return l.loadEntries(ctx, look, r, last)
 }

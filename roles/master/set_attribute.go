@@ -5,12 +5,14 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )
 
-// SetAttribute changes mode, owner and group, and the write type of a directory, as the namespace has them. The under file system keeps its own.
+// SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes and
+// times gets those too.
 func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePRequest) (*pb.SetAttributePResponse, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
@@ -44,6 +46,9 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.propose(ctx, set, clean(set.Path))
+	_, err = s.change(ctx, writeback.Change{
+		Path: set.Path, Header: set.Header, CacheOnly: set.Mode == nil && set.ModTime == nil, Wait: s.waitsForStore(ctx, set.Path), Touched: []string{clean(set.Path)},
+		Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
+	})
 	return &pb.SetAttributePResponse{}, err
 }

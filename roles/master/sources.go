@@ -190,39 +190,32 @@ func (src *source) callFor(ctx context.Context, limit time.Duration, call func(c
 	return err
 }
 
-// background runs work on the directories of the under file system that may take hours. It keeps no other call waiting.
-func (src *source) background(ctx context.Context, work func(context.Context, ufs.Trees) error) error {
-	src, err := src.acquire()
+// use runs work of the write-back log, which may take hours and has its own bounds and pauses. It keeps no other call waiting.
+func (src *source) use(work func(ufs.UFS) error) error {
+	src, err := src.present()
 	if err != nil {
 		return err
 	}
 	defer src.shared.Release()
-	src.breaker.Note(context.Canceled) // it lasts too long to be a probe
-	trees, able := src.shared.UFS().(ufs.Trees)
-	if !able {
-		return src.failure(errors.New("the under file system of " + src.mount.Path + " cannot copy directories"))
-	}
-	return work(ctx, trees)
-}
-
-// listAll calls found for each object of a directory.
-func (src *source) listAll(ctx context.Context, dir string, found func()) error {
-	return src.background(ctx, func(ctx context.Context, trees ufs.Trees) error {
-		for info, err := range trees.ListAll(ctx, dir) {
-			if err != nil {
-				return err
-			}
-			if !info.Dir {
-				found()
-			}
-		}
-		return nil
-	})
+	return work(src.shared.UFS())
 }
 
 // acquire begins a call, unless the source is left alone or its mount has just gone. It returns the source to call: this one, or
 // the one that took its place.
 func (src *source) acquire() (*source, error) {
+	src, err := src.present()
+	if err != nil {
+		return nil, err
+	}
+	if cause := src.breaker.Allow(); cause != nil {
+		src.shared.Release()
+		return nil, src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %w", src.mount.Path, tripFor, cause))
+	}
+	return src, nil
+}
+
+// present is acquire without the breaker.
+func (src *source) present() (*source, error) {
 	for !src.shared.Acquire() {
 		next := src.next.Load()
 		if next == nil {
@@ -231,10 +224,6 @@ func (src *source) acquire() (*source, error) {
 		if src = next; src.connect() != nil {
 			return nil, src.failure(src.connect())
 		}
-	}
-	if cause := src.breaker.Allow(); cause != nil {
-		src.shared.Release()
-		return nil, src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %w", src.mount.Path, tripFor, cause))
 	}
 	return src, nil
 }

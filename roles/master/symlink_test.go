@@ -165,8 +165,8 @@ func TestSymlinksLast(t *testing.T) {
 			c.StartMaster(i)
 		}
 	}
-	if _, err := os.Lstat(filepath.Join(c.Root, "d/link")); !os.IsNotExist(err) {
-		t.Errorf("it is in the folder: %v", err)
+	if target, err := os.Readlink(filepath.Join(c.Root, "d/link")); target != "file" {
+		t.Errorf("the folder has a link to %q, %v", target, err)
 	}
 	// Its bytes cannot be asked of a worker either.
 	c.WaitForWorkers(1)

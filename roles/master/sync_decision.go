@@ -44,7 +44,7 @@ const (
 // of comparison of its own; else its parent's listing tells whether it is there.
 func decideStat(r metastore.Resolution, max maxAge, now time.Time) syncNeed {
 	switch {
-	case r.Mount.ID == 0 || max == cachedOnly || r.Mount.Vacated(r.Path):
+	case r.Mount.ID == 0 || max == cachedOnly || r.Pending:
 		return upToDate
 	case r.Inode == nil && !r.Deepest.Dir:
 		return upToDate // below a file there is nothing
@@ -66,7 +66,7 @@ func decideStat(r metastore.Resolution, max maxAge, now time.Time) syncNeed {
 
 // decideList says whether the directory r must be listed in the under file system first.
 func decideList(r metastore.Resolution, max maxAge, now time.Time) bool {
-	if r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || max == cachedOnly || r.Mount.Vacated(r.Path) {
+	if r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || max == cachedOnly || r.Unstored {
 		return false
 	}
 	if notInUFS(*r.Inode) {

@@ -95,45 +95,6 @@ func TestLookupTarget(t *testing.T) {
 	}
 }
 
-// What there is to move in the under file system, and what the command refuses by itself.
-func TestMovable(t *testing.T) {
-	mount := metastore.Mount{ID: 1}
-	file := &metastore.Inode{Persistence: metastore.Persisted}
-	dir := metastore.Inode{Dir: true}
-	src := metastore.Resolution{Path: "/a/x", Inode: file, Mount: mount}
-	dst := metastore.Resolution{Path: "/b/y", Deepest: dir, DeepestPath: "/b", Mount: mount}
-	for _, c := range []struct {
-		what string
-		edit func(src, dst *metastore.Resolution)
-		want bool
-		over bool // also where a rename may replace something
-	}{
-		{"a file to a free name", func(src, dst *metastore.Resolution) {}, true, true},
-		{"nothing", func(src, dst *metastore.Resolution) { src.Inode = nil }, false, false},
-		{"a file that is only here", func(src, dst *metastore.Resolution) { src.Inode = &metastore.Inode{} }, false, false},
-		{"a mount point", func(src, dst *metastore.Resolution) {
-			src.Inode = &metastore.Inode{Persistence: metastore.Persisted, MountID: 2}
-		}, false, false},
-		{"to another mount", func(src, dst *metastore.Resolution) { dst.Mount.ID = 2 }, false, false},
-		{"in a read-only mount", func(src, dst *metastore.Resolution) { src.Mount.ReadOnly = true }, false, false},
-		{"to a name that is taken", func(src, dst *metastore.Resolution) { dst.Inode = &metastore.Inode{ID: 9} }, false, true},
-		{"a file to a directory", func(src, dst *metastore.Resolution) { dst.Inode = &metastore.Inode{ID: 9, Dir: true} }, false, false},
-		{"to itself", func(src, dst *metastore.Resolution) { dst.Inode = file }, false, false},
-		{"a file of which there is an earlier version", func(src, dst *metastore.Resolution) {
-			src.Inode = &metastore.Inode{Persistence: metastore.ToBePersisted, Outdated: "v"}
-		}, true, true},
-		{"to a directory that is not there", func(src, dst *metastore.Resolution) { dst.DeepestPath = "/" }, false, false},
-		{"to below a file", func(src, dst *metastore.Resolution) { dst.Deepest.Dir = false }, false, false},
-		{"into itself", func(src, dst *metastore.Resolution) { dst.Path, dst.DeepestPath = "/a/x/y", "/a/x" }, false, false},
-	} {
-		src, dst := src, dst
-		c.edit(&src, &dst)
-		if got, over := movable(src, dst, false), movable(src, dst, true); got != c.want || over != c.over {
-			t.Errorf("%s: %v, %v, want %v, %v", c.what, got, over, c.want, c.over)
-		}
-	}
-}
-
 // When a listing is an answer, after a look at what was before.
 func TestAnswers(t *testing.T) {
 	now := time.UnixMilli(1_000_000)

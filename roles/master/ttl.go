@@ -211,11 +211,6 @@ func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool,
 			return false, err
 		}
 	}
-	change, err := x.lockPaths(ctx, p)
-	if err != nil {
-		return false, err
-	}
-	defer x.pathLocks.unlock(change)
 	if err := x.expiries.Acquire(ctx, 1); err != nil {
 		return false, err
 	}
@@ -227,12 +222,7 @@ func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool,
 	if err != nil || r.Inode == nil || r.Inode.ID != id || !x.holds(r) || ttlStateOf(r.Inode, x.mount.Policy, x.now) != ttlExpired {
 		return false, err // it was changed, removed or moved meanwhile, or another time was set
 	}
-	if !c.GoosefsOnly {
-		if err := x.removeFromUFS(ctx, &c, false); err != nil {
-			return false, err
-		}
-	}
-	_, err = x.proposeDone(ctx, c, p)
+	err = x.delete(ctx, c, true)
 	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
 		return false, nil
 	}

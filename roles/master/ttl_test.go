@@ -79,11 +79,11 @@ type heldRemovals struct {
 	over  atomic.Bool
 }
 
-func (u *heldRemovals) Remove(ctx context.Context, name string) error {
+func (u *heldRemovals) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 	u.began <- struct{}{}
 	<-u.may
 	defer u.over.Store(true)
-	return u.FaultyUFS.Remove(ctx, name)
+	return u.FaultyUFS.RemoveFiles(ctx, files)
 }
 
 // Once a time to live has been taken back, what is there stays: a file that was being removed for it is gone by then.

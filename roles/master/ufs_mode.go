@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
@@ -15,7 +16,7 @@ import (
 )
 
 // UpdateUfsMode lets an under file system be written, only read, or not be used at all, through all mounts of it or of what is below
-// it. When it returns, no live worker begins anything there that is not allowed any more.
+// it. When it returns, the write-back log has stopped, and no live worker begins anything there that is not allowed any more.
 func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePRequest) (*pb.UpdateUfsModePResponse, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
@@ -42,6 +43,9 @@ func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePR
 		}
 		update := metastore.UpdateMount{Header: s.head(nil), Path: m.Path, ReadOnly: now.ReadOnly, Shared: m.Shared, Options: now.Options}
 		if _, err := s.propose(ctx, update, m.Path); err != nil {
+			return nil, err
+		}
+		if err := s.withLog(func(l *writeback.Log) error { return l.Halt(ctx, m.ID) }); err != nil {
 			return nil, err
 		}
 	}

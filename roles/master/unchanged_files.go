@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
 
@@ -21,14 +22,14 @@ type comparisons struct{ inVain atomic.Int32 }
 // keepUnchanged lets a file keep its id, and so all that is cached of it, if its version has another name but the same bytes
 // ([ufs.Comparer]): after chmod, or because another server answers. The namespace learns the new name of the version here, so
 // that the entry of directory dir says nothing new.
-func (l *metadataSync) keepUnchanged(ctx context.Context, u ufs.UFS, dir metastore.Resolution, now ufs.Info, asked *comparisons) error {
+func (l *metadataSync) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.UFS, dir metastore.Resolution, now ufs.Info, asked *comparisons) error {
 	comparer, able := u.(ufs.Comparer)
 	if !able || now.Dir || asked.inVain.Load() >= mostInVain || !l.knowFormat(2) {
 		return nil
 	}
 	at := child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
-	if err != nil || r.Inode == nil || !sameButVersion(r.Inode, now) {
+	if err != nil || r.Inode == nil || r.Pending || !sameButVersion(r.Inode, now) {
 		return err
 	}
 	n := r.Inode
@@ -49,8 +50,12 @@ func (l *metadataSync) keepUnchanged(ctx context.Context, u ufs.UFS, dir metasto
 	if now.Owner != "" {
 		set.Owner, set.Group = &now.Owner, &now.Group
 	}
-	_, err = l.propose(ctx, set, at)
-	return err
+	return look.Tell(ctx, func(settled func(string) bool) (err error) {
+		if !settled(at) {
+			_, err = l.propose(ctx, set, at)
+		}
+		return err
+	})
 }
 
 // sameButVersion says whether only its version tells a file of the under file system from the one that is known.

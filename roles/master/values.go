@@ -71,3 +71,11 @@ func nameable(op, p string) error {
 
 // clean is p in the spelling of the namespace, which refuses what this cannot clean.
 func clean(p string) string { return path.Clean(p) }
+
+// within says whether p lies below dir.
+func within(p, dir string) bool {
+	if dir == "/" {
+		return len(p) > 1
+	}
+	return len(p) > len(dir) && p[:len(dir)] == dir && p[len(dir)] == '/'
+}

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -82,10 +83,10 @@ func (m *Master) freeOrphans(ctx context.Context, session *workers.Session, file
 	m.registry.FreeFilesOn(session, m.unknown(unknown))
 }
 
-// unknown are those of files that are not in the namespace.
+// unknown are those of files that are neither in the namespace nor in the write-back log.
 func (m *Master) unknown(files []int64) (unknown []int64) {
 	for _, id := range files {
-		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) {
+		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) && m.store.RecordOf(id, metastore.Put) == nil {
 			unknown = append(unknown, id)
 		}
 	}
@@ -108,36 +109,62 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	content := s.store.Content(req.GetFileId()) // first: when it is gone the file is persisted
-	n, path, err := s.store.Get(req.GetFileId())
-	if errnoOf(err) == syscall.ENOENT && s.store.Reserved(req.GetFileId()) {
-		return s.reservedSource(req.GetFileId()), nil
+	for range syncTries {
+		if source, err := s.source(ctx, req.GetFileId()); source != nil || err != nil {
+			return source, err
+		}
+	}
+	return nil, changesTooOften("source", fmt.Sprint("file ", req.GetFileId()))
+}
+
+// source is nil, without an error, if the file was renamed just now.
+func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
+	content := s.store.Content(file) // first: when it is gone the file is persisted
+	n, path, err := s.store.Get(file)
+	if put := s.store.RecordOf(file, metastore.Put); errnoOf(err) == syscall.ENOENT && put != nil {
+		n, path = s.inodeOfPut(put)
+		source := s.sourceOf(&n, path, s.store.MountAt(path), put.Name)
+		source.Content = content
+		return source, nil
+	}
+	if errnoOf(err) == syscall.ENOENT && s.store.Reserved(file) {
+		return s.reservedSource(file), nil
+	}
+	if err == nil && persisted(n) {
+		err = s.withLog(func(l *writeback.Log) error { return l.AwaitPlace(ctx, path) })
 	}
 	if err != nil {
 		return nil, err
 	}
 	r, err := s.store.Resolve(path)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if n.Dir || r.Inode == nil || r.Inode.ID != n.ID {
+	case n.Dir:
 		return nil, pathErr("source", path, syscall.ESTALE)
-	}
-	if n.Symlink != "" {
+	case n.Symlink != "":
 		return nil, linkError("source", path, n.Symlink)
+	case r.Inode == nil || r.Inode.ID != file:
+		return nil, nil
 	}
-	source := &clusterpb.FileSource{
-		FileId: n.ID, Path: path, Ufs: r.Mount.UFS, Options: s.sources.withDefaults(r.Mount.Options), Name: r.Rel, MountId: r.Mount.ID,
-		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: persisted(n),
-		Mode: uint32(access.UFSMode(&n)), Writing: !n.Completed, Through: !n.Completed && n.Persistence == metastore.ToBePersisted,
-	}
+	source := s.sourceOf(r.Inode, path, r.Mount, r.Rel)
 	if !source.Persisted {
 		source.Content = content
 	}
-	if blocksListed(&n) {
-		source.Owners = s.registry.Owners(n.ID, n.Length, n.BlockSize, s.options.StripeSize)
-	}
 	return source, nil
+}
+
+// sourceOf describes a file to a worker. name is its place in the under file system.
+func (m *Master) sourceOf(n *metastore.Inode, path string, mount metastore.Mount, name string) *clusterpb.FileSource {
+	source := &clusterpb.FileSource{
+		FileId: n.ID, Path: path, Ufs: mount.UFS, Options: m.sources.withDefaults(mount.Options), Name: name, MountId: mount.ID,
+		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: persisted(*n),
+		Mode: uint32(access.UFSMode(n)), Writing: !n.Completed, Through: !n.Completed && n.Persistence == metastore.ToBePersisted,
+	}
+	if blocksListed(n) {
+		source.Owners = m.registry.Owners(n.ID, n.Length, n.BlockSize, m.options.StripeSize)
+	}
+	return source
 }
 
 // Whereabouts tells a worker that was asked for a block which it has not got who has it.

@@ -26,10 +26,12 @@ const Patience = slowness * 20 * time.Second
 // Options of a cluster. The zero value is three masters and three workers.
 type Options struct {
 	Masters, Workers int
-	Root             string // folder that is mounted at /; an empty one by default
-	NoRoot           bool   // nothing is mounted at /
-	OneHost          bool   // all workers are on one host, that of [Cluster.ClientOn] worker 0
-	Quota            int64  // bytes of each worker's one tier; 64 MiB by default
+	Root             string        // folder that is mounted at /; an empty one by default
+	NoRoot           bool          // nothing is mounted at /
+	OneHost          bool          // all workers are on one host, that of [Cluster.ClientOn] worker 0
+	Quota            int64         // bytes of each worker's one tier; 64 MiB by default
+	Memory           bool          // that tier counts as memory, and each worker has a spool
+	ScrubEvery       time.Duration // between passes of the workers' scrubbers; by default there are none
 	High, Low        float64
 	BlockSize        int64
 	StripeSize       int64
@@ -46,6 +48,10 @@ type Options struct {
 	// How often masters cut their logs, and what they keep for followers; as in production by default.
 	SnapshotEntries, CatchUpEntries uint64
 	Log                             *slog.Logger
+
+	// Simulated is for a cluster in a bubble of testing/synctest. Its workers have no sockets. Its processes say little while nothing
+	// happens, because that is what simulated time costs.
+	Simulated bool
 
 	Auth        auth.Options // of masters and workers, which log in as who this process runs as
 	Permissions bool
@@ -134,7 +140,7 @@ func (c *Cluster) Addresses() (addresses []string) {
 func (c *Cluster) StartMaster(i int) {
 	c.t.Helper()
 	name := MasterName(i)
-	m, err := master.Start(master.Options{
+	o := master.Options{
 		Auth: c.options.Auth, Permissions: c.options.Permissions, Supergroup: c.options.Supergroup,
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
 		RootUFS: c.Root, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
@@ -142,7 +148,11 @@ func (c *Cluster) StartMaster(i int) {
 		ContentBytes: c.options.ContentBytes, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
-	})
+	}
+	if c.options.Simulated {
+		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second
+	}
+	m, err := master.Start(o)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -163,20 +173,35 @@ func (c *Cluster) StopMaster(i int) {
 func (c *Cluster) StartWorker(i int) {
 	c.t.Helper()
 	name := WorkerName(i)
-	w, err := worker.Start(worker.Options{
+	o := worker.Options{
 		Node: c.nodeOf(i),
 		Auth: c.options.Auth, Login: c.Login(""), Permissions: c.options.Permissions, Supergroup: c.options.Supergroup,
 		Host: name, Port: 9203, Masters: c.Addresses(), Socket: filepath.Join(c.dir, name+".socket"), Report: 50 * time.Millisecond, UFSWait: c.options.UFSWait,
-		Cache: blockcache.Options{Tiers: []blockcache.Tier{{
-			Alias: "SSD", High: c.options.High, Low: c.options.Low,
-			Dirs: []blockcache.Dir{{Path: filepath.Join(c.dir, name), Quota: c.options.Quota}},
-		}}},
+		Cache:   c.cacheOf(name),
 		OpenUFS: worker.OpenUFS(c.options.OpenUFS), Network: c.Net.Host(name), Log: c.options.Log,
-	})
+	}
+	if c.options.Simulated {
+		o.Socket, o.Report = "", 2*time.Second
+	}
+	w, err := worker.Start(o)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.Workers[i] = w
+}
+
+func (c *Cluster) cacheOf(worker string) blockcache.Options {
+	path := filepath.Join(c.dir, worker)
+	o := blockcache.Options{Tiers: []blockcache.Tier{{
+		Alias: "SSD", High: c.options.High, Low: c.options.Low, Dirs: []blockcache.Dir{{Path: path, Quota: c.options.Quota}},
+	}}}
+	if c.options.Memory {
+		o.Memory, o.Spool.Path = []string{path}, path+".spool"
+	}
+	if c.options.ScrubEvery > 0 {
+		o.ScrubRate, o.ScrubInterval = 1<<30, c.options.ScrubEvery
+	}
+	return o
 }
 
 // StopWorker stops a worker.
@@ -208,7 +233,7 @@ func (c *Cluster) ClientOf(user string) *client.FS {
 
 func (c *Cluster) newClient(o client.Config) *client.FS {
 	c.t.Helper()
-	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), Patience, c.options.Log
+	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
 	f, err := client.New(o)
 	if err != nil {
 		c.t.Fatal(err)
@@ -305,7 +330,7 @@ func (c *Cluster) links(host string, do func(a, b string)) {
 func (c *Cluster) WaitForVotes() {
 	c.t.Helper()
 	f := c.Client()
-	for end := time.Now().Add(3 * Patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(3 * Patience); ; c.pause() {
 		votes := 0
 		s, err := f.Cluster(c.t.Context())
 		for _, m := range s.Masters {
@@ -326,7 +351,7 @@ func (c *Cluster) WaitForVotes() {
 func (c *Cluster) WaitForWorkers(n int) {
 	c.t.Helper()
 	f := c.Client()
-	for end := time.Now().Add(Patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(Patience); ; c.pause() {
 		workers, err := f.Workers(c.t.Context())
 		live := 0
 		for _, w := range workers {
@@ -341,4 +366,12 @@ func (c *Cluster) WaitForWorkers(n int) {
 			c.t.Fatalf("%d of %d workers are live (%v)", live, n, err)
 		}
 	}
+}
+
+// pause lies between two looks at the cluster.
+func (c *Cluster) pause() {
+	if c.options.Simulated {
+		time.Sleep(500 * time.Millisecond)
+	}
+	time.Sleep(10 * time.Millisecond)
 }

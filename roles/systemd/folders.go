@@ -45,7 +45,7 @@ func foldersOf(c *conf.Conf, role conf.Role) ([]string, error) {
 	if role == conf.RoleMaster {
 		return []string{c.String("goosefs.master.journal.folder"), c.String("goosefs.master.metastore.dir")}, nil
 	}
-	folders := []string{c.String("goosefs.worker.data.folder")}
+	folders := []string{c.String("goosefs.worker.data.folder"), c.String("goosefs.worker.spool.folder")}
 	tiers, err := c.Tiers()
 	for _, t := range tiers {
 		for _, d := range t.Dirs {

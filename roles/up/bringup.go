@@ -24,6 +24,7 @@ func (u *session) bringUp(ctx context.Context) error {
 	if err := u.pods.await(ctx, startLimit); err != nil {
 		return err
 	}
+	u.served = true
 	if err := u.mountDataset(ctx); err != nil {
 		return err
 	}

@@ -26,6 +26,8 @@ type cluster interface {
 	Mount(ctx context.Context, path, ufs string, o client.MountOptions) error
 	UpdateMount(ctx context.Context, path string, o client.MountOptions) error
 	Unmount(ctx context.Context, path string) error
+	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
+	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
 	List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error]
 	StartLoad(ctx context.Context, path string, o client.LoadOptions) (client.Job, error)
 	Close() error

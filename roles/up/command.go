@@ -28,7 +28,7 @@ func Command(version string, properties []string) *cli.Command {
 		Description: "Without -f it starts three masters, three workers and a small sample dataset, served by a web server in the same process.\n" +
 			"This needs no network and no configuration. --dir keeps state and cache, so the next `up` starts warm: it does not ask the\n" +
 			"source for known files. `goosefs fs loadMetadata -R -F PATH` finds what changed there.\n" +
-			"The cluster runs until Ctrl-C, which stops and unmounts everything. A second Ctrl-C kills the processes.\n\n" +
+			"The cluster runs until Ctrl-C, which unmounts, waits for pending changes and stops. A second Ctrl-C kills the processes.\n\n" +
 			"Examples:\n" +
 			"  goosefs up\n" +
 			"  goosefs up -f dataset.yaml -f runtime.yaml --dir /srv/goosefs --mount /mnt/hbase\n" +
@@ -61,8 +61,8 @@ func runCommand(c *cli.Context, version string, properties []string) error {
 		}
 		o.Read = n
 	}
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	signals := make(chan os.Signal, 3)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, noWaitSignal)
 	defer signal.Stop(signals)
 	o.Signals = signals
 	return exit(run(c.Context, o))

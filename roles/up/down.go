@@ -22,16 +22,24 @@ func DownCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "down",
 		Usage:     "stop the cluster that `goosefs up` runs in a folder, and unmount it",
-		UsageText: "goosefs down [--dir DIR]",
-		Description: "State and cache remain, so the next `goosefs up` starts warm. To delete them, remove the folder afterwards.\n\n" +
+		UsageText: "goosefs down [--dir DIR] [--no-wait]",
+		Description: "It waits until the under file systems have all pending changes, and refuses if some are parked or keep failing.\n" +
+			"State and cache remain, so the next `goosefs up` starts warm. To delete them, remove the folder afterwards.\n\n" +
 			"Example:\n  goosefs down --dir /srv/goosefs",
-		Flags: []cli.Flag{dirFlag()},
+		Flags: []cli.Flag{
+			dirFlag(),
+			&cli.BoolFlag{Name: "no-wait", Usage: "stop at once; pending changes stay in the folder for the next goosefs up"},
+		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return exit(usageError(fmt.Sprintf("down: unexpected %q; the folder is given by --dir", c.Args().First())))
 			}
 			l, err := newLayout(c.String("dir"), "")
 			if err != nil {
+				return exit(err)
+			}
+			connect := func(r *Record) (cluster, error) { return dial(r.Masters, r.Hosts, 20*time.Second) }
+			if err := beforeDown(c.Context, l, !c.Bool("no-wait"), c.App.Writer, connect); err != nil {
 				return exit(err)
 			}
 			return exit(runDown(l, c.App.Writer, downPatience, podGrace))

@@ -205,7 +205,8 @@ func quick(o supervisorOptions) supervisorOptions {
 type fakeCluster struct {
 	masters []string
 	source  string
-	broken  error // of the source
+	broken  error                       // of the source
+	drain   func(context.Context) error // the wait for pending changes; nil: there are none
 
 	mu struct {
 		sync.Mutex
@@ -365,4 +366,20 @@ func rewriting() bool {
 
 func (f *fakeCluster) StartLoad(_ context.Context, path string, _ client.LoadOptions) (client.Job, error) {
 	return client.Job{ID: 1, Path: path}, nil
+}
+
+func (f *fakeCluster) Backlog(context.Context, string, int) (client.Backlog, error) {
+	if f.drain == nil {
+		return client.Backlog{}, nil
+	}
+	return client.Backlog{Mounts: []client.MountBacklog{{Path: "/hbase", Changes: 2, Bytes: 1 << 20}}}, nil
+}
+
+func (f *fakeCluster) Drain(ctx context.Context, path string, _ time.Duration, progress func(client.Backlog)) error {
+	if f.drain == nil {
+		return nil
+	}
+	left, _ := f.Backlog(ctx, path, 0)
+	progress(left)
+	return f.drain(ctx)
 }

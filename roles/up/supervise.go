@@ -96,20 +96,21 @@ func (s *supervisor) await(ctx context.Context, limit time.Duration) error {
 
 // stop ends all pods, the mount first, then workers, then masters, and returns when they are gone.
 func (s *supervisor) stop() {
-	keepers := s.keepers()
 	for _, role := range []Role{RoleFuse, RoleWorker, RoleMaster} {
-		var ending []*keeper
-		for _, k := range keepers {
-			if k.pod.Role == role {
-				k.once.Do(func() { close(k.stop) })
-				ending = append(ending, k)
-			}
-		}
-		for _, k := range ending {
-			<-k.done
-		}
+		s.stopRole(role)
 	}
 	s.spawner.close()
+}
+
+// stopRole ends the pods of a role, and returns when they are gone.
+func (s *supervisor) stopRole(role Role) {
+	keepers := slices.DeleteFunc(s.keepers(), func(k *keeper) bool { return k.pod.Role != role })
+	for _, k := range keepers {
+		k.once.Do(func() { close(k.stop) })
+	}
+	for _, k := range keepers {
+		<-k.done
+	}
 }
 
 // kill makes a stop that runs, or will, end every pod by SIGKILL at once.

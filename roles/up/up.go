@@ -35,6 +35,8 @@ type session struct {
 	ledger   *ledger
 	pods     *supervisor
 	masters  cluster
+	served   bool            // masters and workers have answered, so changes may be pending
+	patient  context.Context // ends when a stop is not to wait for pending changes
 
 	mu struct {
 		sync.Mutex // of what is written to Stdout
@@ -107,18 +109,26 @@ func (u *session) listen(cancel context.CancelCauseFunc) (end func()) {
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, syscall.SIGPIPE)
 	done := make(chan struct{})
+	var hurry context.CancelFunc
+	u.patient, hurry = context.WithCancel(context.Background())
 	go func() {
-		for n := 0; ; n++ {
+		defer hurry()
+		for n := 0; ; {
 			select {
-			case <-u.o.Signals:
+			case got := <-u.o.Signals:
+				if got == noWaitSignal {
+					hurry()
+					continue
+				}
 			case <-done:
 				return
 			}
-			if n == 0 {
+			if n++; n == 1 {
 				u.say("\nstopping; press Ctrl-C again to kill the processes")
 				cancel(errInterrupted)
 			} else {
 				u.pods.kill()
+				hurry()
 			}
 		}
 	}()
@@ -128,8 +138,10 @@ func (u *session) listen(cancel context.CancelCauseFunc) (end func()) {
 	}
 }
 
-// stop ends the pods, unmounts, and writes that down.
+// stop ends the mount, waits for pending changes, ends the other pods, and writes that down.
 func (u *session) stop() error {
+	u.pods.stopRole(RoleFuse)
+	u.drain()
 	u.pods.stop()
 	_, err := clearMount(u.layout.Mount) // nothing is left, unless the pod of the mount was killed
 	if u.masters != nil {

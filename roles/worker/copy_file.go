@@ -18,7 +18,7 @@ func (w *Worker) copyFile(ctx context.Context, src *clusterpb.FileSource, to *cl
 	if err != nil {
 		return err
 	}
-	from := w.masters.OpenInfo(info)
+	from := w.masters.OpenChecked(info)
 	defer from.Close()
 	out := w.masters.Fill(ctx, client.Info{
 		ID: to.GetFileId(), Path: to.GetPath(), BlockSize: to.GetBlockSize(), MountID: to.GetMountId(), UFSPath: to.GetUfsPath(),

@@ -205,7 +205,7 @@ func (d *directory) Source(_ context.Context, file int64) (*clusterpb.FileSource
 	return nil, &fs.PathError{Op: "source", Path: fmt.Sprint(file), Err: syscall.ENOENT}
 }
 
-func (d *directory) Destination(_ context.Context, _ int64, place string) (*clusterpb.FileSource, error) {
+func (d *directory) BeginUpload(_ context.Context, _ int64, place string) (*clusterpb.FileSource, error) {
 	return nil, &fs.PathError{Op: "write", Path: place, Err: syscall.ENOENT}
 }
 

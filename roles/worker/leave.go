@@ -3,10 +3,8 @@ package worker
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -149,29 +147,29 @@ func (s *peerService) TakeBlock(ctx context.Context, req *clusterpb.TakeBlockReq
 	if w.leaving.departure() != nil {
 		return nil, errStopping
 	}
-	if w.cache.Kept(block) {
+	if w.cache.Kept(block) && w.holds(block) {
 		return &clusterpb.TakeBlockReply{}, nil
 	}
 	where, err := w.masters.BlockLocations(ctx, block)
 	if err != nil {
 		return nil, err
 	}
-	err = fmt.Errorf("no worker has block %d: %w", block, syscall.ENOENT)
+	var length int64 // a shorter copy is damaged
 	for _, h := range where.GetHolders() {
-		if !h.GetLive() || h.GetNear() || h.GetWorkerId() == w.ID() {
-			continue
-		}
-		if err = w.copyBlock(ctx, h, block); err == nil {
-			w.reports.flush(ctx)
-			return &clusterpb.TakeBlockReply{}, nil
+		if h.GetLive() {
+			length = max(length, h.GetBytes())
 		}
 	}
-	return nil, err
+	if err := w.copyFromHolders(ctx, where, block, length); err != nil {
+		return nil, err
+	}
+	w.reports.flush(ctx)
+	return &clusterpb.TakeBlockReply{}, nil
 }
 
 // copyBlock copies all that another worker has of a block, as the only copy.
 func (w *Worker) copyBlock(ctx context.Context, from *clusterpb.BlockHolder, block int64) error {
-	to, err := w.cache.Create(block, from.GetBytes(), true)
+	to, err := w.cache.CreateDurable(block, from.GetBytes())
 	if err != nil {
 		return err
 	}
@@ -185,6 +183,9 @@ func (w *Worker) copyBlock(ctx context.Context, from *clusterpb.BlockHolder, blo
 	})
 	if err != nil {
 		return err
+	}
+	if w.cache.Has(block) && !w.holds(block) {
+		w.cache.Drop(block) // a damaged copy, which goes only now that all bytes are here
 	}
 	w.writtenBlocks.add(block) // before it can be dropped
 	if err := to.Commit(); err != nil {

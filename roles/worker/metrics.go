@@ -31,7 +31,11 @@ func (w *Worker) Metrics(p *metrics.Page) {
 	p.Counter("goosefs_cache_evicted_blocks_total", "Blocks that were evicted.", float64(stats.EvictedBlocks))
 	p.Counter("goosefs_cache_evicted_bytes_total", "Bytes that were evicted.", float64(stats.EvictedBytes))
 	p.Counter("goosefs_cache_damaged_chunks_total", "Chunks that failed a check, and were dropped.", float64(stats.Damaged))
+	p.Counter("goosefs_cache_scrubbed_bytes_total", "Bytes that the scrubber read from the disks and checked.", float64(stats.Scrubbed))
+	p.Counter("goosefs_cache_scrub_passes_total", "Passes of the scrubber over the whole cache that have ended.", float64(stats.ScrubPasses))
+	p.Counter("goosefs_cache_scrub_damaged_chunks_total", "Chunks that the scrubber found damaged on a disk.", float64(stats.Rotten))
 	w.tierMetrics(p)
+	w.spoolMetrics(p)
 }
 
 func (w *Worker) tierMetrics(p *metrics.Page) {

@@ -104,11 +104,15 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 		}
 	}
 	o.Cache = blockcache.Options{Policy: policy(c.String("goosefs.worker.block.annotator.class")), Log: log,
-		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks")}
+		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks"), Spool: Spool(c),
+		ScrubRate: c.Bytes("goosefs.worker.scrub.rate"), ScrubInterval: c.Duration("goosefs.worker.scrub.interval")}
 	for _, t := range tiers {
 		tier := blockcache.Tier{Alias: t.Alias, High: t.High, Low: t.Low}
 		for _, d := range t.Dirs {
 			tier.Dirs = append(tier.Dirs, blockcache.Dir{Path: d.Path, Quota: d.Quota})
+			if d.Medium == "MEM" {
+				o.Cache.Memory = append(o.Cache.Memory, d.Path)
+			}
 		}
 		o.Cache.Tiers = append(o.Cache.Tiers, tier)
 	}

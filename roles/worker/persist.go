@@ -18,6 +18,8 @@ import (
 // persistStep is how many bytes of a file are read at once to be persisted.
 const persistStep = 4 << 20
 
+// This file is for masters of format 7. Newer ones order an upload: see upload.go.
+
 // persist copies a file that is only cached to its under file system, under a temporary name, and reports the result to the
 // masters. They rename the file, or decide when to try again.
 func (w *Worker) persist(id int64) {
@@ -119,7 +121,7 @@ func (w *Worker) bytesOf(ctx context.Context, src *source) (send func(io.Writer)
 		return nil, writeErrorf(src.GetPath(), syscall.ESTALE, "%s was moved or replaced", src.GetPath())
 	}
 	return func(to io.Writer) error {
-		from := w.masters.OpenInfo(info)
+		from := w.masters.OpenChecked(info)
 		defer from.Close()
 		return copyAll(ctx, to, from)
 	}, nil

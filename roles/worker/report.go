@@ -227,7 +227,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
 		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
-		Departure: w.leaving.departure(),
+		Departure: w.leaving.departure(), Takes: true, Uploads: true,
 	}
 	for _, t := range w.cache.Usage() {
 		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used}
@@ -272,6 +272,7 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		if mounts := orders.GetForgetMounts(); len(mounts) > 0 {
 			r.worker.sources.forgetMounts(mounts)
 		}
+		r.worker.take(orders.GetTake())
 		if orders.GetLeave() {
 			r.worker.leave()
 		}
@@ -283,6 +284,10 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		for _, id := range orders.GetPersist() {
 			r.worker.wg.Go(func() { r.worker.persist(id) })
 		}
+		for _, order := range orders.GetUploads() {
+			r.worker.startUpload(order)
+		}
+		r.worker.uploads.stop(orders.GetStopUploads())
 		if order := orders.GetLoad(); order != nil {
 			r.worker.wg.Go(func() { r.worker.load(order) })
 		}

@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 
+	"goosefs/client"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -21,7 +23,8 @@ func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from 
 		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
 	}
 	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), func(ctx context.Context, to sink) error {
-		n, err := io.CopyBuffer(to, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), make([]byte, storeStep))
+		checked := &checkingWriter{to: to, off: req.GetOffset(), end: req.GetOffset() + req.GetLength(), sums: req.GetChecksums()}
+		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), make([]byte, storeStep))
 		if err != nil {
 			return err
 		}
@@ -33,4 +36,27 @@ func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from 
 		}
 		return to.commit(ctx)
 	})
+}
+
+// checkingWriter compares the bytes of a lent file with the checksums that its writer made.
+type checkingWriter struct {
+	to       io.Writer
+	off, end int64    // in the file
+	sums     []uint32 // of the piece at off, and those that follow; 0: not known
+	crc      uint32   // of that piece up to off
+}
+
+func (c *checkingWriter) Write(p []byte) (int, error) {
+	for rest := p; len(rest) > 0 && len(c.sums) > 0; {
+		part := rest[:min(int64(len(rest)), client.ChecksumPiece-c.off%client.ChecksumPiece)]
+		c.crc, c.off, rest = client.Checksum(c.crc, part), c.off+int64(len(part)), rest[len(part):]
+		if c.off%client.ChecksumPiece != 0 && c.off != c.end {
+			continue
+		}
+		if want := c.sums[0]; want != 0 && want != c.crc {
+			return 0, fmt.Errorf("the lent file has other bytes before %d than were written: %w", c.off, syscall.EIO)
+		}
+		c.crc, c.sums = 0, c.sums[1:]
+	}
+	return c.to.Write(p)
 }

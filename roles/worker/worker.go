@@ -41,12 +41,14 @@ type Worker struct {
 	backgroundFills *backgroundFills
 	reports         *reporter
 	calls           metrics.Calls
+	uploads         uploads
 	openWrites      *openWrites
 	writtenBlocks   *writtenBlocks
 	server          *grpc.Server
 	activeReads     activeStreams
 	activeWrites    activeStreams
 	leaving         leaving
+	takes           takes
 	hot             hotFiles
 	shortCircuit    *shortCircuit       // nil: no descriptors are handed out
 	async           *semaphore.Weighted // calls to cache something in the background

@@ -95,7 +95,7 @@ func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(c
 	if w.cache.CachedBytes(block) > 0 {
 		return blockFailed(src, block, syscall.EEXIST)
 	}
-	to, err := w.cache.Create(block, min(max(about, 0), src.GetBlockSize()), !src.GetThrough())
+	to, err := w.createBlock(ctx, src, block, min(max(about, 0), src.GetBlockSize()))
 	if err != nil {
 		return blockFailed(src, block, err)
 	}
@@ -154,6 +154,9 @@ func (b *blockSink) abort() { b.Abort() }
 func blockFailed(src *source, block int64, err error) error {
 	index, path := wire.BlockIndex(block), src.GetPath()
 	switch errno := errnoOf(err); {
+	case errors.Is(err, blockcache.ErrNoDisk):
+		return writeErrorf(path, syscall.ENOSPC, "the worker has no disk in service for block %d of %s, which is not persisted yet: "+
+			"see its log, and give it a tier on a disk or a goosefs.worker.spool.folder that it can write", index, path)
 	case errno == syscall.ENOSPC:
 		return writeErrorf(path, errno, "no room in the worker's cache for block %d of %s: all cached data is in use or is the only copy; "+
 			"persist or remove files, increase its quota, or write CACHE_THROUGH or THROUGH", index, path)

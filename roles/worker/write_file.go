@@ -10,8 +10,8 @@ import (
 	"goosefs/wire/pb"
 )
 
-// receiveFile writes a file to its under file system under a temporary name. The masters rename it when the client
-// completes the file.
+// receiveFile sends a file to its under file system, where nobody sees it yet. The masters give it its name when the client completes
+// the file.
 func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *pb.CreateUfsFileOptions) error {
 	if o.GetUfsPath() == "" {
 		return &fs.PathError{Op: "write", Path: "a file without an under file system path", Err: syscall.EINVAL}
@@ -25,6 +25,9 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 	}
 	defer src.Release()
 	defer s.openWrites.add(src.GetFileId())()
+	if src.GetUpload() != "" {
+		return s.receiveUpload(ctx, stream, src)
+	}
 	mode := fs.FileMode(src.GetMode()).Perm() // as the masters say: a client was told the mask of an access control list for it
 	if mode == 0 {
 		mode = fs.FileMode(o.GetMode()).Perm()
@@ -40,6 +43,31 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 	return s.checkNotReplaced(ctx, src, o)
 }
 
+// receiveUpload fills the upload that the masters have begun, and tells them of it. They refuse if the file is gone by now.
+func (s *blockService) receiveUpload(ctx context.Context, stream writeStream, src *source) error {
+	f, err := fill(ctx, src)
+	if err == nil {
+		err = s.copyStream(ctx, stream, f)
+		f.abort()
+	}
+	if err != nil { // now, rather than when the file is removed; if this fails, the leader does it then
+		_ = ufs.ChangerOf(src.UFS()).Cancel(s.ctx, ufs.Draft{Name: src.GetName()}, src.GetUpload())
+		return err
+	}
+	err = s.masters.Persisted(ctx, &clusterpb.PersistedRequest{FileId: src.GetFileId(), Upload: src.GetUpload(), Receipt: f.receipt, Length: f.length})
+	switch {
+	case errnoOf(err) == syscall.ESTALE:
+		return errReplaced(src)
+	case err != nil:
+		return writeErrorf(src.GetPath(), syscall.ETIMEDOUT, "cannot tell the masters that %s is written: %v", src.GetPath(), err)
+	}
+	return nil
+}
+
+func errReplaced(src *source) error {
+	return writeErrorf(src.GetPath(), syscall.ESTALE, "%s was removed, or replaced, while it was written", src.GetPath())
+}
+
 // checkNotReplaced deletes the data of a file whose path was removed or replaced while it was written: no master would ever
 // rename it, and the client must not mistake the new file for its own. If the masters cannot be asked, they decide when the
 // client completes the file.
@@ -51,10 +79,10 @@ func (s *blockService) checkNotReplaced(ctx context.Context, src *source, o *pb.
 	if err := src.UFS().Remove(ctx, src.GetName()); err != nil && errnoOf(err) != syscall.ENOENT {
 		s.log.Warn("cannot delete the data of a file that was removed while it was written; it stays in the under file system", "path", src.GetPath(), "name", src.GetName(), "err", err)
 	}
-	return writeErrorf(src.GetPath(), syscall.ESTALE, "%s was removed, or replaced, while it was written", src.GetPath())
+	return errReplaced(src)
 }
 
-// stage creates a file in its under file system. It waits there under the name in src, which [ufs.Staged] made.
+// stage creates a file in its under file system, for masters whose write-back log is not open. It waits there under the name in src, which [ufs.Staged] made.
 func stage(ctx context.Context, src *source, mode fs.FileMode) (*fileSink, error) {
 	if mode == 0 {
 		mode = 0o644
@@ -117,7 +145,7 @@ func fileFailed(src *source, err error) error {
 
 // destination returns where a file that a client writes through is stored.
 func (s *sources) destination(ctx context.Context, mount int64, place string) (*source, error) {
-	reply, err := s.masters.Destination(ctx, mount, place)
+	reply, err := s.masters.BeginUpload(ctx, mount, place)
 	if err != nil {
 		return nil, unknownPlace(place, err)
 	}
@@ -131,7 +159,8 @@ func (s *sources) destination(ctx context.Context, mount int64, place string) (*
 // unknownPlace returns the error for a client when the masters do not say where to store a file.
 func unknownPlace(place string, err error) error {
 	switch errnoOf(err) {
-	case syscall.EPERM, syscall.ENOENT, syscall.EINVAL, syscall.EROFS, syscall.ENAMETOOLONG:
+	case syscall.EPERM, syscall.ENOENT, syscall.EINVAL, syscall.EROFS, syscall.ENAMETOOLONG, syscall.EACCES, syscall.ENOTDIR, syscall.EEXIST, syscall.ENOSPC,
+		syscall.EDQUOT, syscall.EIO, syscall.EBUSY, syscall.ESTALE:
 		return err
 	}
 	return writeErrorf(place, syscall.ETIMEDOUT, "cannot ask the masters where to write %s: %v", place, err)
@@ -140,5 +169,5 @@ func unknownPlace(place string, err error) error {
 // masters answers where files are stored. A client of the cluster implements it.
 type masters interface {
 	Source(ctx context.Context, file int64) (*clusterpb.FileSource, error)
-	Destination(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error)
+	BeginUpload(ctx context.Context, mount int64, place string) (*clusterpb.FileSource, error)
 }

@@ -61,8 +61,12 @@ func (d *disk) mount() error {
 }
 
 func (d *disk) unmount() error {
-	_, err := command("umount", d.dir)
-	return err
+	for until := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		// The kernel lets go of the files of a killed mount a moment later.
+		if _, err := command("umount", d.dir); err == nil || !strings.Contains(err.Error(), "busy") || time.Now().After(until) {
+			return err
+		}
+	}
 }
 
 func (d *disk) remove() error {

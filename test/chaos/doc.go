@@ -13,6 +13,7 @@
 // Without flags a short share of the faults is told. For more:
 //
 //	make chaos DURATION=1h               all kinds of fault in turn; the result goes to docs/chaos.md
+//	make write-chaos DURATION=15m        programs write through a mount, to a folder and a bucket, under kills and power cuts
 //	make failover KILLS=100              how long until the masters answer again when the leader was killed
 //	go test ./test/chaos -args -faults 'pause.*' -for 5m -seed 42 -keep /tmp/red
 //

@@ -136,7 +136,7 @@ var names = []string{"a", "b", "c", "d", "e", "d/x", "d/y", "e/x", "e/y", "d/d",
 // mix is how often what is asked.
 var mix = []model.Kind{
 	model.Stat, model.Stat, model.Stat, model.Stat, model.List, model.List,
-	model.Create, model.Create, model.Create, model.Create, model.Complete, model.Complete,
+	model.Create, model.Create, model.Create, model.Publish, model.Publish, model.Complete, model.Complete,
 	model.Mkdir, model.Mkdir, model.Remove, model.Remove, model.Rename, model.Rename, model.SetMode,
 }
 
@@ -149,7 +149,7 @@ func (l *load) random(rng *rand.Rand) model.Input {
 	any := func() string { return top + "/" + names[rng.IntN(len(names))] }
 	in := model.Input{Kind: mix[rng.IntN(len(mix))], Path: any()}
 	switch in.Kind {
-	case model.Create, model.Mkdir, model.SetMode:
+	case model.Create, model.Publish, model.Mkdir, model.SetMode:
 		in.Mode = uint32(serial%0o777) + 1
 	case model.Complete:
 		in.Length = serial
@@ -166,10 +166,13 @@ func (l *load) random(rng *rand.Rand) model.Input {
 // perform does in, through the client that everything else uses too.
 func perform(ctx context.Context, fs *client.FS, in model.Input) (out model.Output, err error) {
 	var info client.Info
+	ctx = client.WithDefaultWriteType(ctx, client.AsyncThrough)
 	switch in.Kind {
 	case model.Create:
 		info, err = fs.Create(ctx, in.Path, client.CreateOptions{Mode: in.Mode})
 		out.Entry = entry(info)
+	case model.Publish: // the log has the folder follow it, and its renames and removals
+		_, err = fs.Publish(ctx, client.Publication{Path: in.Path, Mode: in.Mode, Default: client.AsyncThrough})
 	case model.Complete:
 		err = fs.Complete(ctx, in.Path, in.Length)
 	case model.Mkdir:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	goosefs "goosefs/test/program"
+	"goosefs/test/workload"
 )
 
 // options are what the command line says.
@@ -21,12 +22,15 @@ type options struct {
 	keep     string
 	docs     string
 	kills    int
+	writes   time.Duration
 }
 
 // said is what the command line said, for all tests. TestMain sets it once.
 var said options
 
 func TestMain(m *testing.M) {
+	workload.Main()
+	flag.DurationVar(&said.writes, "writes", 0, "how long TestWrites runs; 0: not at all")
 	flag.DurationVar(&said.duration, "for", 0, "tell histories for so long; 0: a short share")
 	flag.Uint64Var(&said.seed, "seed", 0, "of the first history; 0: any")
 	flag.StringVar(&said.faults, "faults", "", "tell only of faults whose names match this regular expression")

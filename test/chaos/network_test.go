@@ -33,7 +33,7 @@ type host struct {
 	name  string // as the masters call it
 	ns    string
 	ip    string
-	file  *os.File          // of the namespace
+	file  *os.File          // of the namespace; nil: that of the test
 	names map[string]string // of all hosts, and their addresses
 }
 
@@ -124,6 +124,9 @@ func removeNamespaces(prefix string) {
 // inside runs do on a thread that is in the host's namespace: sockets that it makes, and processes that it starts, are
 // there too.
 func (h *host) inside(do func() error) error {
+	if h.file == nil {
+		return do()
+	}
 	runtime.LockOSThread()
 	own, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// master is one of the three: a host, a folder, and a process that comes and goes.
+// master is one of the three: a host, a folder, and a process that comes and goes. A site runs its workers and its mount so, too.
 type master struct {
 	number  int
 	host    *host
@@ -65,7 +65,7 @@ func (m *master) start() error {
 	fmt.Fprintf(log, "--- started at %s\n", time.Now().Format("15:04:05.000"))
 	cmd := exec.Command(m.program, m.args...)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Dir = m.disk.dir
+	cmd.Dir, cmd.Env = m.disk.dir, append(os.Environ(), "TMPDIR="+m.disk.dir, "AWS_EC2_METADATA_DISABLED=true")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := m.host.inside(cmd.Start); err != nil {
 		return err

@@ -10,11 +10,12 @@ import (
 // Kind is what is asked.
 type Kind string
 
-// Create makes an incomplete file, Complete ends its writing, Remove with Recursive takes all below along, Rename
+// Create makes an incomplete file, Complete ends its writing, Publish makes a complete, empty one, Remove with Recursive takes all below along, Rename
 // replaces nothing, SetMode changes permission bits. Stat and List only read.
 const (
 	Create   Kind = "create"
 	Complete Kind = "complete"
+	Publish  Kind = "publish"
 	Mkdir    Kind = "mkdir"
 	Remove   Kind = "remove"
 	Rename   Kind = "rename"
@@ -33,7 +34,7 @@ type Input struct {
 	To        string // Rename; below the same top directory
 	Recursive bool   // Remove
 	Length    int64  // Complete
-	Mode      uint32 // Create, Mkdir, SetMode
+	Mode      uint32 // Create, Publish, Mkdir, SetMode
 }
 
 // Output is what it is told.
@@ -63,7 +64,7 @@ func (in Input) top() string {
 
 func (in Input) String() string {
 	switch in.Kind {
-	case Create, Mkdir, SetMode:
+	case Create, Publish, Mkdir, SetMode:
 		return fmt.Sprintf("%s %s %o", in.Kind, in.Path, in.Mode)
 	case Complete:
 		return fmt.Sprintf("%s %s %d", in.Kind, in.Path, in.Length)

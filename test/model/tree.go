@@ -124,12 +124,12 @@ func (t tree) moved(from, to string) tree {
 func (t tree) change(in Input) (tree, syscall.Errno) {
 	e, exists := t.get(in.Path)
 	switch in.Kind {
-	case Create, Mkdir:
+	case Create, Publish, Mkdir:
 		dir := in.Kind == Mkdir
 		if errno := t.vacant(in.Path); errno != 0 {
 			return t, errno
 		}
-		return t.with(in.Path, Entry{Name: path.Base(in.Path), Dir: dir, Complete: dir, Mode: in.Mode}), 0
+		return t.with(in.Path, Entry{Name: path.Base(in.Path), Dir: dir, Complete: in.Kind != Create, Mode: in.Mode}), 0
 	}
 	if !exists {
 		return t, syscall.ENOENT

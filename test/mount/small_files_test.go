@@ -8,17 +8,21 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 
 	"golang.org/x/sys/unix"
 )
 
-// In a directory that is being filled a small file takes one call, and one more if it must be the only one of its name.
+// In another client's directory that is being filled a small file takes one call, and one more if it must be the only one of its name.
 func TestCallsOfASmallFile(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1})
-	if err := os.Mkdir(dir+"/d", 0o755); err != nil {
+	if err := c.Client().Mkdir(t.Context(), "/d", client.MkdirOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.ReadDir(dir + "/d"); err != nil {
 		t.Fatal(err)
 	}
 	made := 0

@@ -4,6 +4,10 @@
 // SIGKILL, a backup, the checksums of the files in them, and surface.txt, the commands, flags, properties and calls of
 // that release (the test in the top folder reads it, and -surface writes it).
 //
+// A release with store.tar.gz, the folder of an S3 server, was killed with work pending: files that only the master or the worker
+// has, and a rename that a bucket has followed in part. That work must arrive when the server is back. facts.txt is what commands
+// printed of attributes, jobs, frozen states and namespaces.
+//
 // To add a release, run its program with a goosefs-site.properties like the ones here, store files of every write type,
 // kill both processes, and pack their folders.
 package released

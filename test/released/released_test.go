@@ -27,9 +27,9 @@ func TestMain(m *testing.M) {
 	os.Exit(goosefs.Main(m))
 }
 
-// releases runs a test for each release that has state here.
-func releases(t *testing.T, test func(t *testing.T, r *release)) {
-	folders, err := filepath.Glob("testdata/*/master.tar.gz")
+// releases runs a test for each release whose folder has such a file.
+func releases(t *testing.T, having string, test func(t *testing.T, r *release)) {
+	folders, err := filepath.Glob("testdata/*/" + having)
 	if err != nil || len(folders) == 0 {
 		t.Fatalf("no state of a release: %v", err)
 	}
@@ -44,7 +44,7 @@ func releases(t *testing.T, test func(t *testing.T, r *release)) {
 // TestState opens the folders of a master and a worker, and reads every file that was cached. Before that the master goes on with
 // the journal, in the format of today, and opens it again.
 func TestState(t *testing.T) {
-	releases(t, func(t *testing.T, r *release) {
+	releases(t, "namespaces.txt", func(t *testing.T, r *release) {
 		r.unpack("master.tar.gz")
 		r.unpack("worker.tar.gz")
 		stop := r.start("master")
@@ -71,7 +71,7 @@ func TestState(t *testing.T) {
 // TestBackup begins a new cluster from a backup. Workers drop what they had for another cluster, so only names and
 // lengths are compared.
 func TestBackup(t *testing.T) {
-	releases(t, func(t *testing.T, r *release) {
+	releases(t, "namespaces.txt", func(t *testing.T, r *release) {
 		backup, err := filepath.Abs(filepath.Join(r.dir, "backup.gz"))
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +158,7 @@ func (r *release) command(args ...string) *exec.Cmd {
 		r.t.Fatal(err)
 	}
 	cmd := exec.Command(r.program, args...)
-	cmd.Env = append(os.Environ(), "GOOSEFS_CONF_DIR="+conf)
+	cmd.Env = append(os.Environ(), "GOOSEFS_CONF_DIR="+conf, "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true")
 	cmd.Dir = r.home
 	return cmd
 }
@@ -176,13 +176,17 @@ func (r *release) run(args ...string) string {
 	return string(out)
 }
 
-func (r *release) startWorker() {
+func (r *release) startWorker() { r.t.Helper(); r.startWorkerIn("worker") }
+
+// startWorkerIn starts a worker in a folder below home, and returns when the master knows one.
+func (r *release) startWorkerIn(folder string) (stop func()) {
 	r.t.Helper()
-	r.start("worker", "-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(r.home, "worker", "cache"))
+	dir := filepath.Join(r.home, folder)
+	stop = r.start("worker", "-Dgoosefs.work.dir="+dir, "-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(dir, "cache"))
 	quota := strconv.Itoa(16 << 20)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if out, err := r.command("fs", "getCapacityBytes").Output(); err == nil && strings.Contains(string(out), quota) {
-			return
+			return stop
 		}
 		if time.Now().After(end) {
 			r.t.Fatal("the master does not know the worker after a minute")
@@ -242,6 +246,14 @@ func unpack(archive, to string) error {
 			err = os.MkdirAll(path, 0o700)
 		} else {
 			err = writeSparse(path, in, h.Size)
+		}
+		for key, value := range h.PAXRecords {
+			if name, is := strings.CutPrefix(key, "SCHILY.xattr."); is && err == nil {
+				err = syscall.Setxattr(path, name, []byte(value), 0)
+			}
+		}
+		if err == nil {
+			err = os.Chtimes(path, h.ModTime, h.ModTime)
 		}
 		if err != nil {
 			return err

@@ -28,13 +28,18 @@ func newClient(w *world, id int) *client {
 // run does operations until the plan is over. After an outcome that it does not know it is somebody else: who asks must
 // not wait for an answer that may never come.
 func (c *client) run(over <-chan struct{}) {
+	first := []kind{mount, openLog}
 	for {
 		select {
 		case <-over:
 			return
 		case <-time.After(between(c.dice, 0, 2*c.world.plan.think)):
 		}
-		if c.do(c.choose()) == unknown {
+		o := c.choose()
+		if len(first) > 0 {
+			o, first = op{kind: first[0], number: o.number, path: o.path}, first[1:]
+		}
+		if c.do(o) == unknown {
 			c.id = c.world.newcomer()
 		}
 	}
@@ -95,6 +100,8 @@ func (c *client) ask(target uint64, o op) (a answer, maybe bool, err error) {
 func (c *client) choose() op {
 	o := op{number: c.world.number(), path: c.path()}
 	switch n := c.dice.IntN(100); {
+	case n < 6:
+		o.kind = publish
 	case n < 18:
 		o.kind, o.recursive = create, c.dice.IntN(2) == 0
 	case n < 26:
@@ -108,6 +115,8 @@ func (c *client) choose() op {
 		for o.dst = c.path(); top(o.dst) != o.top(); {
 			o.dst = c.path()
 		}
+	case n < 60:
+		o.kind = advance
 	case n < 66:
 		o.kind = setattr
 	case n < 86:

@@ -7,8 +7,8 @@
 // loses, delays, duplicates, reorders and partitions; machines stop, pause and have clocks that are slow or jump; disks
 // are slow, fail, fill, lose what was not synced and tear what was being written.
 //
-// Model clients (client_test.go) make, complete, move, remove, change, look at and list a few names, and ask again, with
-// the same operation id, when they got no answer. Everything that is decided follows from the seed: what happens is
+// Model clients (client_test.go) make, complete, publish, move, remove, change, look at and list a few names, and advance the
+// write-back log. They ask again, with the same operation id, when they got no answer. Everything that is decided follows from the seed: what happens is
 // written down before the run begins (plan_test.go). What order goroutines run in at one instant does not follow from it,
 // so a seed that fails may need to be run a few times.
 //

@@ -39,6 +39,10 @@ func (t tree) apply(o op) (answer, tree) {
 		return t.make(o, thing{owner: o.tag(), group: o.tag()})
 	case mkdir:
 		return t.make(o, directory(o))
+	case publish:
+		return t.make(o, thing{owner: o.tag(), group: o.tag(), complete: true})
+	case mount, openLog, advance:
+		return answer{open: true}, t
 	case stat:
 		return t.see(o.path), t
 	case list:

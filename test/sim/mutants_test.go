@@ -1,16 +1,14 @@
 package sim
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"goosefs/test/mutant"
 )
 
 var allMutants = flag.Bool("mutants", false, "build and run all mutants, not only two")
@@ -18,60 +16,10 @@ var allMutants = flag.Bool("mutants", false, "build and run all mutants, not onl
 // within is how many seeds may pass before the simulation notices a mutant.
 const within = 300
 
-// mutant is a patch below testdata/mutants that puts a mistake into the masters.
-type mutant string
-
-func mutants(t *testing.T) (all []mutant) {
-	t.Helper()
-	files, err := filepath.Glob("testdata/mutants/*.patch")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no mutants: %v", err)
-	}
-	for _, f := range files {
-		all = append(all, mutant(f))
-	}
-	return all
-}
-
-func (m mutant) name() string { return strings.TrimSuffix(filepath.Base(string(m)), ".patch") }
-
-// overlay applies the patch to copies of the files, and returns the file that tells the compiler to use these.
-func (m mutant) overlay(t *testing.T) string {
-	t.Helper()
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	patch, err := os.ReadFile(string(m))
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := patched(root, string(patch))
-	if err != nil {
-		t.Fatalf("%s does not apply: write it anew for the code as it is: %v", m, err)
-	}
-	dir, replace := t.TempDir(), make(map[string]string)
-	for path, text := range files {
-		replace[path] = filepath.Join(dir, filepath.Base(path))
-		if err := os.WriteFile(replace[path], []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
 // TestMutantsApply keeps the patches in step with the code.
 func TestMutantsApply(t *testing.T) {
-	for _, m := range mutants(t) {
-		t.Run(m.name(), func(t *testing.T) { m.overlay(t) })
+	for _, m := range mutant.All(t) {
+		t.Run(m.Name(), func(t *testing.T) { m.Overlay(t) })
 	}
 }
 
@@ -81,25 +29,17 @@ func TestMutants(t *testing.T) {
 	if *seed != 0 || *shard || testing.Short() {
 		t.Skip("not in a short test, nor for one seed")
 	}
-	compiler, err := exec.LookPath("go")
-	if err != nil {
-		t.Skip("there is no go to build mutants with")
-	}
-	tried := mutants(t)
+	tried := mutant.All(t)
 	if !*allMutants {
 		day := time.Now().YearDay() * 2
-		tried = []mutant{tried[day%len(tried)], tried[(day+1)%len(tried)]}
+		tried = []mutant.Mutant{tried[day%len(tried)], tried[(day+1)%len(tried)]}
 	}
 	for _, m := range tried {
-		t.Run(m.name(), func(t *testing.T) { m.mustTurnRed(t, compiler) })
+		t.Run(m.Name(), func(t *testing.T) { mustTurnRed(t, m.Build(t)) })
 	}
 }
 
-func (m mutant) mustTurnRed(t *testing.T, compiler string) {
-	binary := filepath.Join(t.TempDir(), m.name())
-	if out, err := exec.Command(compiler, "test", "-c", "-overlay", m.overlay(t), "-o", binary, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+func mustTurnRed(t *testing.T, binary string) {
 	var total sum
 	parts := runtime.NumCPU()
 	done := make(chan struct{})

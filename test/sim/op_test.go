@@ -22,10 +22,16 @@ const (
 	setattr
 	stat
 	list
+	publish
+
+	// These are about the write-back log. They change nothing that the model has, and all masters must come to the same state by them.
+	mount
+	openLog
+	advance
 )
 
 func (k kind) String() string {
-	return [...]string{"create", "complete", "mkdir", "remove", "move", "setattr", "stat", "list"}[k]
+	return [...]string{"create", "complete", "mkdir", "remove", "move", "setattr", "stat", "list", "publish", "mount", "open the log", "advance"}[k]
 }
 
 func (k kind) reads() bool { return k == stat || k == list }
@@ -79,8 +85,28 @@ func (o op) command(ms int64) []byte {
 	case setattr:
 		group := o.tag()
 		return metastore.SetAttribute{Header: h, Path: o.path, Group: &group}.Encode()
+	case publish:
+		return metastore.PublishFile{Header: h, Path: o.path, Persist: true}.Encode()
+	case mount:
+		return metastore.AddMount{Header: h, Path: "/", UFS: "mem://"}.Encode()
+	case openLog:
+		return metastore.OpenLog{Header: h, Last: true}.Encode()
+	case advance:
+		return metastore.Advance{Header: h, Steps: o.steps()}.Encode()
 	}
 	panic("sim: " + o.kind.String() + " changes nothing")
+}
+
+// steps claim records, and end or park some. Which records there are is not known: there is about one for every ten operations.
+func (o op) steps() (steps []metastore.Step) {
+	for seq := 1 + o.number%2; seq <= 2+o.number/8; seq += 2 {
+		last := metastore.Step{Seq: seq, Kind: metastore.Settle, Token: "t", Version: o.tag()}
+		if (seq+o.number)%5 == 0 {
+			last.Kind, last.Park = metastore.Stall, metastore.Refused
+		}
+		steps = append(steps, metastore.Step{Seq: seq, Kind: metastore.Resume}, metastore.Step{Seq: seq, Kind: metastore.Claim, Token: "t"}, last)
+	}
+	return steps
 }
 
 // answer is what an operation came to.
@@ -88,6 +114,7 @@ type answer struct {
 	errno syscall.Errno // 0: it was done
 	text  string        // what was made, changed, removed or seen
 	blank bool          // done, but nothing was said of it
+	open  bool          // of the model: it does not say
 }
 
 func (a answer) String() string {
@@ -99,7 +126,7 @@ func (a answer) String() string {
 
 // fits says whether a master that should answer want may answer a.
 func (a answer) fits(want answer) bool {
-	return a == want || a.blank && want.errno == 0
+	return a == want || want.open || a.blank && want.errno == 0
 }
 
 // answerOf is the answer to a change, from what Apply returned for it.

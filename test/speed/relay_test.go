@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -16,6 +17,8 @@ import (
 type far struct {
 	late time.Duration // each request gets there so much later
 	pace int64         // bytes a second that a connection brings; 0: as many as there are
+
+	requests *atomic.Int64 // counts them; may be nil
 }
 
 // relay is a server before another that answers like one that is far. It costs next to no processor time, which is what
@@ -56,6 +59,9 @@ func (f far) connect(client net.Conn, target string) {
 		r, err := http.ReadRequest(requests)
 		if err != nil {
 			return
+		}
+		if f.requests != nil {
+			f.requests.Add(1)
 		}
 		time.Sleep(f.late)
 		if r.Write(server) != nil {

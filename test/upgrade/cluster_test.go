@@ -30,6 +30,7 @@ type cluster struct {
 	addresses map[string]string
 	fs        *client.FS
 	running   map[string]*process // by role and host
+	writable  bool                // the mount is
 }
 
 // process is a program that runs in the background.
@@ -69,7 +70,8 @@ func newCluster(t *testing.T) *cluster {
 // command is a program with the configuration of the cluster.
 func (c *cluster) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GOOSEFS_") }), "GOOSEFS_CONF_DIR="+filepath.Join(c.dir, "conf"))
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GOOSEFS_") }), "GOOSEFS_CONF_DIR="+filepath.Join(c.dir, "conf"),
+		"AWS_EC2_METADATA_DISABLED=true")
 	cmd.Dir, cmd.WaitDelay = c.dir, time.Second
 	return cmd
 }
@@ -104,6 +106,9 @@ func (c *cluster) launch(program, role, host string) *process {
 	state := filepath.Join(c.dir, host, role)
 	args := []string{role, "-Dgoosefs.work.dir=" + state}
 	if role == "fuse" {
+		if c.writable {
+			args = append(args, "-o", "rw")
+		}
 		args = append(args, c.mount, "/")
 	} else {
 		args = append(args, "-Dgoosefs."+role+".hostname="+host, "-Dgoosefs."+role+".bind.host="+c.addresses[host],
@@ -120,6 +125,16 @@ func (c *cluster) launch(program, role, host string) *process {
 	}()
 	c.running[role+" "+host] = p
 	return p
+}
+
+// launchAll starts all masters and workers.
+func (c *cluster) launchAll(program string) {
+	c.t.Helper()
+	for _, h := range c.hosts {
+		c.launch(program, "master", h)
+		c.launch(program, "worker", h)
+	}
+	c.healthy()
 }
 
 // stop ends a role on a host as systemd does.

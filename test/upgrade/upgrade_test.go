@@ -13,11 +13,13 @@ import (
 	"testing"
 
 	goosefs "goosefs/test/program"
+	"goosefs/test/workload"
 )
 
-var released = flag.String("released", "", "the commit of the version to upgrade from")
+var released = flag.String("released", "", "the commits of the versions to upgrade from, with spaces between them")
 
 func TestMain(m *testing.M) {
+	workload.Main()
 	flag.Parse()
 	if *released == "" {
 		os.Exit(m.Run())
@@ -25,13 +27,24 @@ func TestMain(m *testing.M) {
 	os.Exit(goosefs.Main(m))
 }
 
-// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. Until something needs the
-// new format a host can go back to the version that it had; afterwards that is refused, and loses nothing.
-func TestUpgrade(t *testing.T) {
+// firstRelease has no jobs, and its mounts only read.
+const firstRelease = "fa75545"
+
+// releases runs a test for each version to upgrade from.
+func releases(t *testing.T, test func(t *testing.T, old, now string, first bool)) {
 	if *released == "" {
 		t.Skip("it takes minutes: make upgrade")
 	}
-	old, now := build(t, *released), goosefs.Path(t, "a cluster")
+	for commit := range strings.FieldsSeq(*released) {
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), goosefs.Path(t, "a cluster"), commit == firstRelease) })
+	}
+}
+
+// TestUpgrade upgrades a cluster host by host, and then its mount. No call of any program may fail. Until something needs the
+// new format a host can go back to the version that it had; afterwards that is refused, and loses nothing.
+func TestUpgrade(t *testing.T) { releases(t, upgrade) }
+
+func upgrade(t *testing.T, old, now string, first bool) {
 	dataset := map[string][]byte{}
 	web := t.TempDir()
 	random := rand.NewChaCha8([32]byte{})
@@ -45,11 +58,7 @@ func TestUpgrade(t *testing.T) {
 	defer server.Close()
 
 	c := newCluster(t)
-	for _, h := range c.hosts {
-		c.launch(old, "master", h)
-		c.launch(old, "worker", h)
-	}
-	c.healthy()
+	c.launchAll(old)
 	must(t, os.Mkdir(filepath.Join(c.dir, "local"), 0o755))
 	if _, err := c.run(old, "fs", "mount", "--readonly", "/web", server.URL+"/"); err != nil {
 		t.Fatal(err)
@@ -65,8 +74,9 @@ func TestUpgrade(t *testing.T) {
 		l.goOn()
 	}
 	for _, h := range c.hosts {
-		if _, err := c.run(now, "fs", "distributedLoad", "/web"); err == nil || !strings.Contains(err.Error(), "upgrade") {
-			t.Errorf("a job starts while masters are old: %v", err)
+		_, err := c.run(now, "fs", "distributedLoad", "/web")
+		if refused := err != nil && strings.Contains(err.Error(), "upgrade"); refused != first || !refused && err != nil {
+			t.Errorf("a job, while masters are old: %v", err)
 		}
 		c.replace(now, h)
 		l.goOn()
@@ -79,7 +89,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	c.stop("master", "h2")
 	p := c.launch(old, "master", "h2")
-	if !p.ends(patience) || p.cmd.ProcessState.ExitCode() == 0 || !says(p, "format 3") && !says(p, "newer") || says(p, "panic") {
+	if !p.ends(patience) || p.cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
 		t.Errorf("the old master is not refused: %v\n%s", p.cmd.ProcessState, p.out)
 	}
 	c.start(now, "master", "h2")

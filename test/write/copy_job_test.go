@@ -30,7 +30,7 @@ func sameTree(t testing.TB, f *client.FS, root, at string) {
 	t.Helper()
 	files := 0
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
 		files++
@@ -152,9 +152,10 @@ func TestMoveJobSurvives(t *testing.T) {
 	}
 	sameTree(t, f, filepath.Join(kept, "data"), "/other/data")
 	gone(t, f, "/data")
-	if names, err := filepath.Glob(filepath.Join(other, "data", "*", "*")); err != nil || len(names) != 200 {
-		t.Errorf("%d files in the folder, %v", len(names), err)
-	}
+	eventually(t, "the folder has the files, and no upload of the dead leader", func() bool {
+		names, err := filepath.Glob(filepath.Join(other, "data", "*", "*"))
+		return err == nil && len(names) == 200
+	})
 }
 
 func TestMoveJob(t *testing.T) {

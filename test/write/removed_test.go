@@ -28,6 +28,7 @@ func TestRemovedWhileWritten(t *testing.T) {
 			if _, err := w.Write(data); err != nil {
 				t.Fatal(err)
 			}
+			eventually(t, "the upload has begun", func() bool { return len(folder(t, c)) > 0 })
 			if err := f.Remove(t.Context(), path, client.RemoveOptions{}); err != nil {
 				t.Fatal(err)
 			}

@@ -12,7 +12,7 @@ import (
 	"goosefs/ufs/s3/s3test"
 )
 
-// A small new file is not staged in a bucket. An object with its bytes is taken for an earlier try; another one stays.
+// A small file is not staged in a bucket. An object with its bytes is taken for an earlier try; another one stays.
 func TestSmallFileIsPutIntoABucket(t *testing.T) {
 	t.Parallel()
 	g := s3test.Start(t, false)
@@ -46,9 +46,8 @@ func TestSmallFileIsPutIntoABucket(t *testing.T) {
 		}
 		publish(d, "ours", c.want)
 	}
-	staged := proxy.Hits()
 	publish(files.Open(stat(t, f, "/b/new")), "next", "next")
-	if staged != 0 || proxy.Hits() != 1 {
-		t.Errorf("%d new files were staged, and %d with the next version of one", staged, proxy.Hits())
+	if proxy.Hits() != 0 {
+		t.Errorf("%d files were staged", proxy.Hits())
 	}
 }

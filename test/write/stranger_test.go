@@ -5,6 +5,7 @@ import (
 	"context"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -20,21 +21,25 @@ import (
 // right then.
 type forgetful struct {
 	ufs.UFS
+	ufs.Changer
 	times *atomic.Int64
 }
 
 var errForgotten = &fs.PathError{Op: "rename", Path: "nobody knows what", Err: syscall.EIO}
 
-func (f forgetful) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Info, error) {
-	info, err := f.UFS.(ufs.Mover).Move(ctx, from, to, v)
+func (f forgetful) forget(info ufs.Info, err error) (ufs.Info, error) {
 	if err == nil && f.times.Add(-1) >= 0 {
 		return ufs.Info{}, errForgotten
 	}
 	return info, err
 }
 
-func (f forgetful) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
-	return f.UFS.(ufs.Mover).Moved(ctx, to, v)
+func (f forgetful) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	return f.forget(f.Changer.PutFile(ctx, d, content))
+}
+
+func (f forgetful) Complete(ctx context.Context, d ufs.Draft, upload, receipt string) (ufs.Info, error) {
+	return f.forget(f.Changer.Complete(ctx, d, upload, receipt))
 }
 
 func startForgetful(t *testing.T) (*rolestest.Cluster, *atomic.Int64) {
@@ -43,7 +48,7 @@ func startForgetful(t *testing.T) (*rolestest.Cluster, *atomic.Int64) {
 	return rolestest.Start(t, rolestest.Options{Masters: 3, Workers: 2, BlockSize: blockSize,
 		OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			u, kind, err := scheme.Open(uri, options)
-			return forgetful{u, times}, kind, err
+			return forgetful{u, ufs.ChangerOf(u), times}, kind, err
 		}}), times
 }
 
@@ -94,16 +99,20 @@ func TestAStrangerIsThere(t *testing.T) {
 	replace(t, c, "/both", other)
 	refused("/both", 5000, syscall.EEXIST, "", other)
 
-	info := staged(t, c, f, "/vanished", data)
+	staged(t, c, f, "/vanished", data)
 	replace(t, c, "/vanished", other)
-	if err := os.Remove(c.Root + "/" + ufs.Staged("", info.ID)); err != nil {
+	uploads, err := filepath.Glob(c.Root + "/.goosefs-*")
+	if err != nil || len(uploads) != 1 {
+		t.Fatalf("uploads: %v, %v", uploads, err)
+	}
+	if err := os.Remove(uploads[0]); err != nil {
 		t.Fatal(err)
 	}
 	refused("/vanished", 5000, syscall.EIO, "/vanished has 0 bytes in the under file system, not 5000", other)
 
 	staged(t, c, f, "/empty", nil)
-	replace(t, c, "/empty", nil)
-	refused("/empty", 0, syscall.EEXIST, "", nil)
+	replace(t, c, "/empty", other)
+	refused("/empty", 0, syscall.EEXIST, "", other)
 
 	staged(t, c, f, "/replaced", data)
 	times.Store(1)

@@ -11,7 +11,7 @@ import (
 )
 
 // What keeps a file out of the under file system is told to whoever asks, and once it is mended the file is persisted when
-// he asks for it again.
+// that is asked for again.
 func TestStuckPersistence(t *testing.T) {
 	t.Parallel()
 	for what, test := range map[string]struct {
@@ -26,13 +26,13 @@ func TestStuckPersistence(t *testing.T) {
 			"/V/k1", "ours",
 			func(root string) error { return os.WriteFile(root+"/V/k1", []byte("theirs"), 0o644) },
 			func(root string) error { return os.Remove(root + "/V/k1") },
-			syscall.EEXIST, []string{"/V/k1 already exists and goosefs did not create it", "rename /V/k1 (goosefs fs mv)"},
+			syscall.EEXIST, []string{"another program has written /V/k1", "goosefs fs resolve /V/k1"},
 		},
 		"the name of an empty file is taken": {
 			"/V/k2", "",
 			func(root string) error { return os.WriteFile(root+"/V/k2", []byte("theirs"), 0o644) },
 			func(root string) error { return os.Remove(root + "/V/k2") },
-			syscall.EEXIST, []string{"/V/k2 already exists and goosefs did not create it"},
+			syscall.EEXIST, []string{"another program has written /V/k2"},
 		},
 		"the folder is a file": {
 			"/V/sub/k3", "ours",

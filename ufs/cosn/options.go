@@ -40,7 +40,7 @@ func Options() options.Table {
 		{Name: storageClass, Meaning: "storage class of new files"},
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
 		{Name: uploads, Default: "4", Meaning: "parts of one file that go up at once"},
-		{Name: cleanAge, Default: "3d", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
+		{Name: cleanAge, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
 	}, limit.Options("", connections), foreign())
 }
 

@@ -23,14 +23,27 @@ func mount(t testing.TB, s *costest.Server, dir string) *object.UFS {
 	return u
 }
 
+func fixture(t *testing.T, s *costest.Server) ufstest.Fixture {
+	return ufstest.Fixture{
+		UFS: mount(t, s, "/a set"), Modeless: true,
+		Put:    func(_ testing.TB, name string, data []byte) { s.Put("a set/"+name, data) },
+		Mkdir:  func(_ testing.TB, name string) { s.Put("a set/"+name+"/", nil) },
+		Remove: func(_ testing.TB, name string) { s.Remove("a set/" + name) },
+	}
+}
+
 func TestSuite(t *testing.T) {
-	ufstest.Run(t, func(t *testing.T) ufstest.Fixture {
+	ufstest.Run(t, func(t *testing.T) ufstest.Fixture { return fixture(t, costest.Start(t)) })
+}
+
+func TestChanger(t *testing.T) {
+	ufstest.RunChanger(t, func(t *testing.T) ufstest.Fixture {
 		s := costest.Start(t)
-		return ufstest.Fixture{
-			UFS: mount(t, s, "/a set"), Modeless: true,
-			Put:    func(_ testing.TB, name string, data []byte) { s.Put("a set/"+name, data) },
-			Mkdir:  func(_ testing.TB, name string) { s.Put("a set/"+name+"/", nil) },
-			Remove: func(_ testing.TB, name string) { s.Remove("a set/" + name) },
-		}
+		t.Cleanup(func() {
+			if n := s.Uploads(); n != 0 {
+				t.Errorf("%d uploads stay", n)
+			}
+		})
+		return fixture(t, s)
 	})
 }

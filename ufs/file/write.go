@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"io/fs"
 	"os"
-	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -207,31 +206,34 @@ func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
 	if err != nil {
 		return err
 	}
-	return u.within(ctx, op, from, func(root *os.Root, _ string) error {
-		source, err := root.Open(localParent(from))
-		if err != nil {
-			return err
-		}
-		defer source.Close()
-		target, err := root.Open(localParent(to))
-		if err != nil {
-			return err
-		}
-		defer target.Close()
-		// A rename does not follow links in its last element, so two open folders and
-		// two plain elements cannot leave the mount.
-		err = unix.Renameat2(int(source.Fd()), ufs.Base(from), int(target.Fd()), ufs.Base(to), flags)
-		if flags != 0 && (err == unix.EINVAL || err == unix.ENOSYS) {
-			err = renameSlowly(root, from, to, err)
-		}
-		if err != nil {
-			return err
-		}
-		if err := target.Sync(); err != nil {
-			return err
-		}
-		return source.Sync()
-	})
+	return u.within(ctx, op, from, func(root *os.Root, _ string) error { return renameIn(root, from, to, flags) })
+}
+
+// renameIn renames with the flags of renameat2, and flushes the folders.
+func renameIn(root *os.Root, from, to string, flags uint) error {
+	source, err := root.Open(localParent(from))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	target, err := root.Open(localParent(to))
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	// A rename does not follow links in its last element, so two open folders and
+	// two plain elements cannot leave the mount.
+	err = unix.Renameat2(int(source.Fd()), ufs.Base(from), int(target.Fd()), ufs.Base(to), flags)
+	if flags == unix.RENAME_NOREPLACE && (err == unix.EINVAL || err == unix.ENOSYS) {
+		err = renameSlowly(root, from, to, err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := target.Sync(); err != nil || ufs.Parent(from) == ufs.Parent(to) {
+		return err
+	}
+	return source.Sync()
 }
 
 // Move is Rename for a file, whose version has the time of the last change of its attributes in it: a rename is one.
@@ -252,24 +254,6 @@ func (u *UFS) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Inf
 		return after, otherwise
 	}
 	return ufs.Info{}, err
-}
-
-// Moved tells what a file of version v is called at its new name.
-func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
-	info, err := u.Stat(ctx, to)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	if !sameContent(info.Version, v) {
-		return ufs.Info{}, &fs.PathError{Op: "rename", Path: u.path(to), Err: &ufs.Reason{Errno: syscall.ESTALE, Text: "the file changed"}}
-	}
-	return info, nil
-}
-
-// sameContent says whether two versions differ in nothing but the time of the last change of attributes.
-func sameContent(a, b ufs.Version) bool {
-	i, j := strings.LastIndexByte(string(a), ':'), strings.LastIndexByte(string(b), ':')
-	return i > 0 && j > 0 && a[:i] == b[:j]
 }
 
 // renameSlowly is for file systems without RENAME_NOREPLACE, which say EINVAL to it

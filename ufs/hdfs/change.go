@@ -104,10 +104,7 @@ func (u *UFS) Replace(ctx context.Context, from, to string, old ufs.Version) err
 
 // move renames. If the answer got lost, a file of version v under its new name is the answer.
 func (u *UFS) move(ctx context.Context, op, from, to string, v ufs.Version, replace bool) error {
-	err := u.change(ctx, op, to, func(c *hdfs.Client) error {
-		_, err := execute(c, "rename2", map[string]any{"src": u.path(from), "dst": u.path(to), "overwriteDest": replace})
-		return err
-	})
+	err := u.change(ctx, op, to, func(c *hdfs.Client) error { return store{u, c}.rename(from, to, replace) })
 	if err == nil || !ufs.Retryable(err) || v == "" {
 		return err
 	}

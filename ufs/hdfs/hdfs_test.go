@@ -36,3 +36,8 @@ func TestExecute(t *testing.T) {
 		ufstest.WantErrno(t, u.ask(t.Context(), "call", "", call), syscall.ENOSYS)
 	}
 }
+
+func TestChanger(t *testing.T) {
+	c := start(t)
+	ufstest.RunChanger(t, func(t *testing.T) ufstest.Fixture { return c.fixture(t) })
+}

@@ -100,3 +100,31 @@ func TestLostAnswers(t *testing.T) {
 		t.Errorf("%v, %v", all, err)
 	}
 }
+
+// A Changer finds its own work when it tries again.
+func TestLostAnswersOfChanges(t *testing.T) {
+	c := start(t)
+	path, given := c.folder(t)
+	w := startLossy(t, "127.0.0.1:"+c.do(t, "port", "0"))
+	u := mount(t, "hdfs://"+w.address+path, given)
+	ctx, f := t.Context(), ufs.Object{Name: "d/f"}
+	must(t, u.PutDir(ctx, "d", 0o755))
+	for _, method := range []string{"create", "complete", "setTimes", "rename2"} {
+		w.lose.Store(method)
+		info, err := u.PutFile(ctx, ufstest.Draft(f.Name, f.Version), []byte(method))
+		must(t, err)
+		if got, err := ufstest.Read(ctx, u, f.Name, info.Version, 0, info.Size); string(got) != method {
+			t.Fatalf("%q, %v", got, err)
+		}
+		f.Version = info.Version
+	}
+	w.lose.Store("rename2")
+	_, err := u.MoveFile(ctx, f, ufs.Object{Name: "d/g"})
+	must(t, err)
+	w.lose.Store("delete")
+	must(t, u.RemoveFiles(ctx, []ufs.Object{{Name: "d/g", Version: f.Version}})[0])
+	must(t, u.RemoveDirs(ctx, []string{"d"})[0]) // nothing hidden stays
+	if w.lost.Load() != 6 {
+		t.Errorf("%d answers were lost", w.lost.Load())
+	}
+}

@@ -96,11 +96,11 @@ func (w *writer) Commit(ctx context.Context) (ufs.Info, error) {
 	}
 	var info ufs.Info
 	err := w.session.do(ctx, func(c *hdfs.Client) (err error) {
-		if err = w.finish(ctx); err == nil {
+		if err = finish(ctx, w.file); err == nil {
 			info, err = w.u.look(c, w.temp)
 		}
 		if err == nil && info.Size != w.size {
-			err = &ufs.Reason{Errno: syscall.EIO, Text: "HDFS has another length of the file than was written", Temporary: true}
+			err = errLength()
 		}
 		return err
 	})
@@ -116,11 +116,15 @@ func (w *writer) Commit(ctx context.Context) (ufs.Info, error) {
 	return info, nil
 }
 
+func errLength() error {
+	return &ufs.Reason{Errno: syscall.EIO, Text: "HDFS has another length of the file than was written", Temporary: true}
+}
+
 // finish ends the last block and the file. The name node may have to wait for a data node's report first.
-func (w *writer) finish(ctx context.Context) error {
+func finish(ctx context.Context, file *hdfs.FileWriter) error {
 	const longest = time.Second
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, longest) {
-		err := w.file.Close()
+		err := file.Close()
 		if !errors.Is(err, hdfs.ErrReplicating) {
 			return err
 		}

@@ -24,8 +24,9 @@ import (
 type UFS struct {
 	mu struct {
 		sync.Mutex
-		nodes   map[string]node // by clean name; "" is the base
-		version uint64          // the last one given
+		nodes   map[string]node    // by clean name; "" is the base
+		version uint64             // the last one given
+		uploads map[string]*upload // by handle
 	}
 }
 
@@ -35,6 +36,9 @@ type node struct {
 	data    []byte
 	mode    fs.FileMode
 	version uint64
+
+	modified time.Time // zero: the version tells
+	token    string    // of the draft that made it
 }
 
 var (
@@ -46,6 +50,7 @@ var (
 func New() *UFS {
 	u := &UFS{}
 	u.mu.nodes = map[string]node{"": {dir: true, mode: 0o755}}
+	u.mu.uploads = map[string]*upload{}
 	return u
 }
 
@@ -120,6 +125,9 @@ func describe(name string, n node) ufs.Info {
 	if !n.dir {
 		info.Size, info.Version = int64(len(n.data)), versionOf(n)
 		info.ModTime = time.Unix(1_600_000_000+int64(n.version), 0).UTC()
+	}
+	if !n.modified.IsZero() {
+		info.ModTime = n.modified
 	}
 	return info
 }

@@ -158,6 +158,12 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 	if strings.HasPrefix(to, from+"/") {
 		return failed(op, to, syscall.EINVAL)
 	}
+	u.moveLocked(from, to)
+	return nil
+}
+
+// moveLocked renames a node and all below it.
+func (u *UFS) moveLocked(from, to string) {
 	moved := map[string]node{}
 	for key, n := range u.mu.nodes {
 		if key == from || strings.HasPrefix(key, from+"/") {
@@ -168,5 +174,4 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 		delete(u.mu.nodes, key)
 		u.mu.nodes[to+key[len(from):]] = n
 	}
-	return nil
 }

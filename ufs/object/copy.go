@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -32,69 +33,88 @@ const copyPart = 1 << 30
 // metadata which version it was.
 func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo, noted bool) (etag string, err error) {
 	large := o.Size > u.opt.MostCopy
+	var options *minio.PutObjectOptions
+	if noted || large {
+		described, err := u.head(ctx, op, from)
+		if err != nil {
+			return "", err
+		}
+		options = new(u.sameDescription(described))
+	}
+	if !large {
+		err = u.do(ctx, op, from, func(ctx context.Context, c *call) error {
+			made, err := u.copyWhole(ctx, c, from, to, o, options)
+			etag = made.ETag
+			return err
+		})
+		return etag, err
+	}
+	return "", u.copyParts(ctx, op, from, to, o, *options, func(id string, parts []minio.CompletePart) error {
+		_, err := u.complete(ctx, to, id, "", parts, true)
+		return err
+	})
+}
+
+// sourceHeader has what a request says of the object that it copies.
+func (u *UFS) sourceHeader(o minio.ObjectInfo) http.Header {
 	header := http.Header{}
 	if o.ETag != "" {
 		header.Set("X-Amz-Copy-Source-If-Match", `"`+o.ETag+`"`)
 	}
 	if key := u.ownKey(); key != nil {
 		encrypt.SSECopy(key).Marshal(header)
+		key.Marshal(header)
 	}
-	if large {
-		if key := u.ownKey(); key != nil { // each part wants it, for what is copied and for the copy
-			key.Marshal(header)
-		}
-		return "", u.copyParts(ctx, op, from, to, o, header)
-	}
-	if u.opt.Encryption != nil {
-		u.opt.Encryption.Marshal(header)
-	}
-	if u.opt.Storage != "" {
-		header.Set("X-Amz-Storage-Class", u.opt.Storage)
-	}
-	if noted {
-		described, err := u.head(ctx, op, from)
-		if err != nil {
-			return "", err
-		}
-		header.Set("X-Amz-Metadata-Directive", "REPLACE")
-		for name, values := range u.sameDescription(described).Header() {
-			header[name] = values
-		}
-	}
+	return header
+}
+
+func flatten(header http.Header) map[string]string {
 	flat := map[string]string{}
 	for name := range header {
 		flat[name] = header.Get(name)
 	}
-	err = u.do(ctx, op, from, func(ctx context.Context, _ *call) error {
-		made, err := u.store.CopyObject(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), flat, minio.CopySrcOptions{}, minio.PutObjectOptions{})
-		if err == nil && made.ETag == "" {
-			err = errHalfCopied()
-		}
-		etag = strings.Trim(made.ETag, `"`)
-		return err
-	})
-	return etag, err
+	return flat
 }
 
-// copyParts copies an object that is too large for one request.
-func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, header http.Header) error {
-	described, err := u.head(ctx, op, from)
-	if err != nil {
-		return err
+// copyWhole is the one request that copies an object. Without options the copy is described as the object is.
+func (u *UFS) copyWhole(ctx context.Context, c *call, from, to string, o minio.ObjectInfo, options *minio.PutObjectOptions) (minio.ObjectInfo, error) {
+	header := u.sourceHeader(o)
+	if u.opt.Encryption != nil {
+		u.opt.Encryption.Marshal(header)
 	}
-	options := u.sameDescription(described)
+	if class := u.classOfCopy(o); class != "" {
+		header.Set("X-Amz-Storage-Class", class)
+	}
+	if options != nil {
+		header.Set("X-Amz-Metadata-Directive", "REPLACE")
+		maps.Copy(header, options.Header())
+	}
+	made, err := u.store.CopyObject(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), flatten(header), minio.CopySrcOptions{}, minio.PutObjectOptions{})
+	if err == nil && made.ETag == "" {
+		err = errHalfCopied()
+	}
+	return c.made(made.ETag, o.Size), err
+}
+
+// classOfCopy is the storage class that a copy gets: the mount's, or else the object's. A restored object leaves the archive.
+func (u *UFS) classOfCopy(o minio.ObjectInfo) string {
+	if class := storageClass(o); u.opt.Storage == "" && class != "STANDARD" && !archived(o) {
+		return class
+	}
+	return u.opt.Storage
+}
+
+// copyParts copies an object that is too large for one request into an upload, which complete ends.
+func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, options minio.PutObjectOptions, complete func(id string, parts []minio.CompletePart) error) error {
 	var id string
-	err = u.do(ctx, op, from, func(ctx context.Context, _ *call) (err error) {
+	err := u.do(ctx, op, from, func(ctx context.Context, _ *call) (err error) {
 		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(to), options)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	flat := map[string]string{}
-	for name := range header {
-		flat[name] = header.Get(name)
-	}
+	flat := flatten(u.sourceHeader(o))
 	length := min(u.opt.MostCopy, max(copyPart, o.Size/9999+1))
 	parts := make([]minio.CompletePart, (o.Size+length-1)/length)
 	group, inner := errgroup.WithContext(ctx)
@@ -102,7 +122,7 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.Object
 	for i := range parts {
 		group.Go(func() error {
 			off := int64(i) * length
-			return u.do(inner, op, from, func(ctx context.Context, _ *call) (err error) {
+			return u.doLong(inner, op, from, func(ctx context.Context, _ *call) (err error) {
 				parts[i], err = u.store.CopyObjectPart(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), id, i+1, off, min(length, o.Size-off), flat)
 				if err == nil && parts[i].ETag == "" {
 					err = errHalfCopied()
@@ -113,7 +133,7 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.Object
 	}
 	err = group.Wait()
 	if err == nil {
-		_, err = u.complete(ctx, to, id, "", parts, true)
+		err = complete(id, parts)
 	}
 	if err != nil {
 		u.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
@@ -129,6 +149,7 @@ func errHalfCopied() error {
 // sameDescription are the options of an object that is described as another one, whose version it notes.
 func (u *UFS) sameDescription(o minio.ObjectInfo) minio.PutObjectOptions {
 	options := u.put("")
+	options.StorageClass = u.classOfCopy(o)
 	options.ContentType, options.ContentEncoding, options.Expires = o.ContentType, o.ContentEncoding, o.Expires
 	options.CacheControl = o.Headers.Get("Cache-Control")
 	options.ContentDisposition = o.Headers.Get("Content-Disposition")
@@ -138,8 +159,10 @@ func (u *UFS) sameDescription(o minio.ObjectInfo) minio.PutObjectOptions {
 		options.UserMetadata[name] = value
 	}
 	now := string(u.pinOf(o).version())
-	if before := options.UserMetadata[wasKey]; before != "" && len(now)+len(before) < mostWas {
-		now += "|" + before
+	for before := range strings.SplitSeq(options.UserMetadata[wasKey], "|") {
+		if before != "" && len(now)+len(before) < mostWas && !slices.Contains(strings.Split(now, "|"), before) {
+			now += "|" + before
+		}
 	}
 	options.UserMetadata[wasKey] = now
 	return options

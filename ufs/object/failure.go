@@ -22,6 +22,11 @@ import (
 func (u *UFS) do(ctx context.Context, op, name string, f func(context.Context, *call) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
+	return u.doLong(ctx, op, name, f)
+}
+
+// doLong is do for an operation that takes as long as it has bytes. Only silence ends it.
+func (u *UFS) doLong(ctx context.Context, op, name string, f func(context.Context, *call) error) error {
 	return u.retry(ctx, func() error { return u.once(ctx, op, name, f) })
 }
 
@@ -32,6 +37,9 @@ func (u *UFS) retry(ctx context.Context, f func() error) error {
 
 // once makes one attempt.
 func (u *UFS) once(ctx context.Context, op, name string, f func(context.Context, *call) error) error {
+	if ctx.Err() != nil {
+		return ufs.Ended(op, u.path(name), context.Cause(ctx))
+	}
 	c := &call{}
 	return u.explain(ctx, op, name, c, f(context.WithValue(ctx, callKey{}, c), c))
 }
@@ -91,6 +99,16 @@ func (u *UFS) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 		if answer.Region != "" {
 			reason.Text = "the bucket is in region " + answer.Region + ": set it as the mount's region"
 		}
+	case "NotImplemented": // some stores say it with 400
+		reason.Errno = syscall.EOPNOTSUPP
+	case "AccessDenied": // for one key of many it comes without a status
+		reason.Errno = syscall.EACCES
+	case "PreconditionFailed", "FileAlreadyExists":
+		reason.Errno, reason.Text = syscall.ESTALE, "the object changed"
+	case "ObjectParentIsFile": // stores that keep objects as files
+		reason.Errno = syscall.ENOTDIR
+	case "ExistingObjectIsDirectory":
+		reason.Errno = syscall.EEXIST
 	case "PathStyleDomainForbidden":
 		reason.Errno = syscall.EINVAL
 	case "KeyTooLongError", "KeyTooLong":

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"context"
 	"io/fs"
 
@@ -25,8 +26,10 @@ func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
 
 // mark puts the marker of a directory, or puts it again.
 func (u *UFS) mark(ctx context.Context, name string) error {
-	_, err := u.putWhole(ctx, name+"/", nil, u.put(""), false)
-	return err
+	return u.do(ctx, "mkdir", name, func(ctx context.Context, _ *call) error {
+		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", u.put(""))
+		return err
+	})
 }
 
 // keepParent sees to it that the directory which name was in outlives it.

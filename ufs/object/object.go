@@ -11,7 +11,7 @@
 //   - an empty element ("a//b"), "." and "..", control characters, bytes that are not UTF-8, elements above 255 bytes;
 //   - the content of a marker.
 //
-// A directory that only other keys made would vanish with the last of them: Remove and Rename leave a marker then.
+// A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
 // Buckets keep no permissions; those live in the cluster's own metadata.
 //
 // # Versions
@@ -22,7 +22,7 @@
 // # Writing
 //
 // Parts go up while a file is written, several at once, and become the object in one step at Commit. Nothing is visible
-// before. Rename copies within the store and then deletes.
+// before. Rename copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
 package object
 
 import (
@@ -61,12 +61,13 @@ type Options struct {
 	RequesterPays bool
 	Versioned     bool // pin reads by version id, and list versions to know them
 	ListV1        bool // list by marker
-	Conditional   bool // the store knows If-None-Match on writes
+	Conditional   bool // the store may know If-None-Match and If-Match on writes, and ETags in removals
+	Forbids       bool // the store knows x-cos-forbid-overwrite instead
 	CRC32C        bool // the store may know that checksum of parts
 
 	PartSize int64         // of an upload; default 8 MiB. It grows with files of more than 1,000 parts
 	Parallel int           // parts of one file, or objects of one directory, at once; default 4
-	CleanAge time.Duration // of uploads that Sweep gives up; default 3 days; negative: none
+	CleanAge time.Duration // of uploads that Sweep gives up; default: none
 	MostCopy int64         // bytes that the store copies in one request; default 5 GiB
 
 	CallTimeout time.Duration // of one operation, retries included, but for the bytes of objects; default 60 s
@@ -92,6 +93,11 @@ type UFS struct {
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
 	renaming      atomic.Bool // the store gives copies other ETags
+	keeping       atomic.Bool // the store has given a copy the same ETag
+	plainRemovals atomic.Bool // the store refused ETags in a removal
+
+	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
+	removing removing
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }
@@ -187,9 +193,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MostCopy <= 0 {
 		o.MostCopy = 5 << 30
-	}
-	if o.CleanAge == 0 {
-		o.CleanAge = 72 * time.Hour
 	}
 	if o.CallTimeout <= 0 {
 		o.CallTimeout = 60 * time.Second

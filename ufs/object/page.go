@@ -85,7 +85,7 @@ func (u *UFS) identify(ctx context.Context, op, name string, q query, found []mi
 				found[i] = o
 				left--
 			}
-			if left == 0 || o.Key > last && !strings.HasSuffix(o.Key, "/") {
+			if left == 0 || o.Key > last && !o.IsDeleteMarker && !strings.HasSuffix(o.Key, "/") { // some stores list those marks first
 				break
 			}
 		}

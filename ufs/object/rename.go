@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"strings"
@@ -91,13 +92,13 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 			gone = append(gone, minio.ObjectInfo{Key: o.Key})
 		}
 		if len(gone) == mostKeys {
-			if err := u.removeKeys(ctx, op, from, gone); err != nil {
+			if err := u.removeKeys(ctx, op, gone); err != nil {
 				return err
 			}
 			gone = gone[:0]
 		}
 	}
-	return u.removeKeys(ctx, op, from, gone)
+	return u.removeKeys(ctx, op, gone)
 }
 
 // keys yields all keys with a prefix, in their order.
@@ -120,29 +121,8 @@ func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[minio
 }
 
 // removeKeys removes up to mostKeys keys in one request.
-func (u *UFS) removeKeys(ctx context.Context, op, name string, keys []minio.ObjectInfo) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	return u.do(ctx, op, name, func(ctx context.Context, _ *call) error {
-		all := func(yield func(minio.ObjectInfo) bool) {
-			for _, o := range keys {
-				if !yield(o) {
-					return
-				}
-			}
-		}
-		results, err := u.store.RemoveObjectsWithIter(ctx, u.opt.Bucket, all, minio.RemoveObjectsOptions{})
-		if err != nil {
-			return err
-		}
-		for result := range results {
-			if result.Err != nil && err == nil {
-				err = result.Err
-			}
-		}
-		return err
-	})
+func (u *UFS) removeKeys(ctx context.Context, op string, keys []minio.ObjectInfo) error {
+	return cmp.Or(u.removeBatch(ctx, op, keys)...)
 }
 
 // Move is Rename for an object, which may have another ETag afterwards.
@@ -203,7 +183,7 @@ func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, er
 		if err != nil {
 			return ufs.Info{}, err
 		}
-		if was(o, v) || stagedVersion(o.Size, o.UserMetadata[tokenKey]) == v {
+		if u.is(o, v) || stagedVersion(o.Size, o.UserMetadata[tokenKey]) == v {
 			return u.info(to, o), nil
 		}
 	}

@@ -31,6 +31,30 @@ type note struct {
 	Sums   []string `json:"sums,omitempty"` // CRC32C of the parts, if the store checked them by that
 }
 
+// note describes an upload whose parts are all up.
+func (w *upload) note() note {
+	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size}
+	for _, part := range w.mu.parts {
+		n.Parts = append(n.Parts, part.ETag)
+		if w.crc {
+			n.Sums = append(n.Sums, part.ChecksumCRC32C)
+		}
+	}
+	return n
+}
+
+// parts are the parts as the request that completes the upload names them.
+func (n note) parts() []minio.CompletePart {
+	parts := make([]minio.CompletePart, len(n.Parts))
+	for i, etag := range n.Parts {
+		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: etag}
+		if i < len(n.Sums) {
+			parts[i].ChecksumCRC32C = n.Sums[i]
+		}
+	}
+	return parts
+}
+
 // staging is what a writer knows that lets its object wait.
 type staging struct{ staged string }
 
@@ -61,14 +85,7 @@ func (s *staging) keep(ctx context.Context, w *upload) (ufs.Info, error) {
 	if err := w.settle(ctx); err != nil {
 		return ufs.Info{}, err
 	}
-	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size}
-	for _, part := range w.mu.parts {
-		n.Parts = append(n.Parts, part.ETag)
-		if w.crc {
-			n.Sums = append(n.Sums, part.ChecksumCRC32C)
-		}
-	}
-	text, err := json.Marshal(n)
+	text, err := json.Marshal(w.note())
 	if err != nil {
 		return ufs.Info{}, err
 	}
@@ -163,14 +180,7 @@ func (u *UFS) completeNote(ctx context.Context, n *note, v ufs.Version) (ufs.Inf
 	if ufs.Errno(err) != syscall.ENOENT {
 		return done, err
 	}
-	parts := make([]minio.CompletePart, len(n.Parts))
-	for i, etag := range n.Parts {
-		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: etag}
-		if i < len(n.Sums) {
-			parts[i].ChecksumCRC32C = n.Sums[i]
-		}
-	}
-	return u.complete(ctx, n.Name, n.Upload, n.Token, parts, true)
+	return u.complete(ctx, n.Name, n.Upload, n.Token, n.parts(), true)
 }
 
 // readNote reads the note under a staged name; nil if the object itself is there.

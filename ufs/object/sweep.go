@@ -9,11 +9,11 @@ import (
 )
 
 // Sweep gives up the uploads below the mount that were begun longer ago than age, and than the mount's own CleanAge, and never
-// completed. The store keeps and charges their parts until then. It does not tell which program began them: the long age is what
-// keeps those of others that are still being written.
+// completed. The store keeps and charges their parts until then. It does not tell which program began them, so nothing is
+// given up unless the mount has a CleanAge.
 func (u *UFS) Sweep(ctx context.Context, age time.Duration) (gone int, err error) {
 	const op = "sweep"
-	if u.opt.CleanAge < 0 {
+	if u.opt.CleanAge <= 0 {
 		return 0, nil
 	}
 	before := time.Now().Add(-max(age, u.opt.CleanAge))

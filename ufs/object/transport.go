@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -29,7 +30,11 @@ type call struct {
 	onePage func()
 	hurried bool // give up an answer that is stuck: another one may be quicker
 
-	pages      int // that a listing asked for
+	conditions http.Header // for a request that changes something; the library has no options for most of them
+	batch      *batch      // not nil: the request removes many keys
+
+	header     http.Header // of the answer
+	pages      int         // that a listing asked for
 	status     int
 	retryAfter time.Duration
 	algorithm  string // of the checksums that the store expects in an upload
@@ -42,7 +47,8 @@ type callKey struct{}
 type transport struct {
 	line *limit.Line
 	idle time.Duration
-	pays *credentials.Credentials // sign anew as one who pays for requests; nil: no
+	keys *credentials.Credentials // to sign a request anew; nil: requests are not signed
+	pays bool                     // the requester pays
 }
 
 func newTransport(opt Options) *transport {
@@ -63,11 +69,7 @@ func newTransport(opt Options) *transport {
 		ReadBufferSize:         64 << 10,
 		WriteBufferSize:        64 << 10,
 	}
-	t := &transport{idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing)}
-	if opt.RequesterPays {
-		t.pays = opt.Credentials
-	}
-	return t
+	return &transport{idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing), keys: opt.Credentials, pays: opt.RequesterPays}
 }
 
 // isListing tells the requests for a page of keys.
@@ -97,11 +99,9 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.timer.Stop()
 	// The store is silent from when it has the request: waiting for our turn or for a connection is our own affair.
 	r = r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { w.timer.Reset(idle) }}))
-	if t.pays != nil {
-		if err := t.pay(r); err != nil {
-			w.end()
-			return nil, err
-		}
+	if err := t.amend(r, c); err != nil {
+		w.end()
+		return nil, err
 	}
 	if r.Body != nil {
 		r.Body = &sending{r.Body, w, t.line, ctx}
@@ -116,6 +116,10 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	c.status, c.retryAfter = answer.StatusCode, limit.RetryAfter(answer.Header, time.Now())
+	if _, err := http.ParseTime(answer.Header.Get("Expires")); err != nil {
+		answer.Header.Del("Expires") // such as "0", for which the library would refuse the whole answer
+	}
+	c.header = answer.Header
 	c.algorithm = answer.Header.Get(algorithmHeader)
 	c.foreign = answer.Header.Get("X-Amz-Request-Id") == "" && answer.Header.Get("X-Amzn-Requestid") == "" && answer.Header.Get("X-Cos-Request-Id") == "" &&
 		!strings.Contains(answer.Header.Get("Content-Type"), "xml")
@@ -123,24 +127,44 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		ReadCloser: answer.Body, w: w, line: t.line, ctx: ctx,
 		hurried: c.hurried, left: answer.ContentLength, pace: limit.Progress{Window: t.idle / 2},
 	}
+	if c.batch != nil && r.Method == http.MethodPost && answer.StatusCode == http.StatusOK {
+		if err := c.batch.read(answer); err != nil {
+			return nil, err
+		}
+	}
 	return answer, nil
 }
 
-// pay signs a request as one of a requester who pays. The library has no option for it on every call.
-func (t *transport) pay(r *http.Request) error {
+// amend adds to a request what the library has no option for, and signs it anew.
+func (t *transport) amend(r *http.Request, c *call) error {
+	conditional := len(c.conditions) > 0 && r.Method != http.MethodGet // the library may ask for the region first
+	batched := c.batch != nil && len(c.batch.etags) > 0 && r.Method == http.MethodPost
+	if !conditional && !batched && !t.pays {
+		return nil
+	}
+	r.Header = r.Header.Clone()
+	if conditional {
+		maps.Copy(r.Header, c.conditions)
+	}
+	if batched {
+		if err := c.batch.write(r); err != nil {
+			return err
+		}
+	}
 	_, scope, found := strings.Cut(r.Header.Get("Authorization"), "Credential=")
 	parts := strings.Split(scope, "/")
-	if !found || len(parts) < 3 {
+	if !found || len(parts) < 3 || t.keys == nil {
 		return nil // not signed
 	}
-	who, err := t.pays.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: t.line}, Context: r.Context()})
+	keys, err := t.keys.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: t.line}, Context: r.Context()})
 	if err != nil {
 		return err
 	}
-	r.Header = r.Header.Clone()
 	r.Header.Del("Authorization")
-	r.Header.Set("X-Amz-Request-Payer", "requester")
-	r.Header = signer.SignV4(*r, who.AccessKeyID, who.SecretAccessKey, who.SessionToken, parts[2]).Header
+	if t.pays {
+		r.Header.Set("X-Amz-Request-Payer", "requester")
+	}
+	r.Header = signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, parts[2]).Header
 	return nil
 }
 

@@ -109,7 +109,7 @@ func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hid
 	if err := next(0); err != nil {
 		return err
 	}
-	r := &removals{u: u, ctx: ctx, op: op, name: name, next: next}
+	r := &removals{u: u, ctx: ctx, op: op, next: next}
 	for o, err := range u.removable(ctx, op, name, hidden) {
 		if err == nil && (newest.IsZero() || !o.LastModified.Truncate(time.Second).After(newest)) {
 			err = r.add(o.Key)
@@ -121,7 +121,7 @@ func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hid
 	if err := r.flush(); err != nil {
 		return err
 	}
-	if err := u.removeMarkers(ctx, op, name, r); err != nil {
+	if _, err := u.removeMarkers(ctx, op, name, r, true); err != nil {
 		return err
 	}
 	return u.keepParent(ctx, op, name)
@@ -150,8 +150,9 @@ func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.
 	}
 }
 
-// removeMarkers removes what waits for a name in a directory, and the markers below which nothing else is left.
-func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals) error {
+// removeMarkers removes the markers in a directory below which nothing else is left and, if staged, what waits for a name. It
+// says how many objects stay.
+func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, staged bool) (kept int, err error) {
 	var open []string // markers, each within the one before
 	leave := func(key string) (err error) {
 		for last := len(open) - 1; err == nil && last >= 0 && !strings.HasPrefix(key, open[last]); last-- {
@@ -166,30 +167,30 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals) e
 		}
 		switch {
 		case err != nil:
-			return err
-		case strings.HasSuffix(o.Key, "/"):
+			return kept, err
+		case strings.HasSuffix(o.Key, "/") && (staged || o.Size == 0):
 			open = append(open, o.Key)
-		case ufs.IsStaged(ufs.Base(o.Key)):
+		case staged && ufs.IsStaged(ufs.Base(o.Key)):
 			err = r.add(o.Key)
 		default:
-			open = open[:0]
+			open, kept = open[:0], kept+1
 		}
 		if err != nil {
-			return err
+			return kept, err
 		}
 	}
 	if err := leave("\x00"); err != nil {
-		return err
+		return kept, err
 	}
-	return r.flush()
+	return kept, r.flush()
 }
 
 // removals removes keys by the thousand.
 type removals struct {
-	u        *UFS
-	ctx      context.Context
-	op, name string
-	next     func(done int) error
+	u    *UFS
+	ctx  context.Context
+	op   string
+	next func(done int) error
 
 	gone []minio.ObjectInfo
 	done int
@@ -204,7 +205,7 @@ func (r *removals) add(key string) error {
 }
 
 func (r *removals) flush() error {
-	if err := r.u.removeKeys(r.ctx, r.op, r.name, r.gone); err != nil {
+	if err := r.u.removeKeys(r.ctx, r.op, r.gone); err != nil {
 		return err
 	}
 	r.done += len(r.gone)

@@ -27,6 +27,7 @@ type upload struct {
 	ctx    context.Context // of the parts; ends with the upload
 	cancel context.CancelCauseFunc
 
+	least int64       // bytes of a part
 	part  []byte      // being filled
 	room  chan []byte // of parts that are up
 	size  int64
@@ -44,11 +45,11 @@ type upload struct {
 func (u *UFS) newUpload(ctx context.Context, name string) *upload {
 	// The bytes come after the call that began it: its context has no say over them.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	return &upload{u: u, name: name, token: rand.Text(), ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
+	return &upload{u: u, name: name, token: rand.Text(), least: u.opt.PartSize, ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
 }
 
 // partSize is the length of the part that is being filled. A store takes 10,000 parts, so they grow.
-func (w *upload) partSize() int { return int(w.u.opt.PartSize << (w.count / 1000)) }
+func (w *upload) partSize() int { return int(w.least << (w.count / 1000)) }
 
 func (w *upload) write(p []byte) (n int, err error) {
 	for len(p) > 0 {
@@ -128,7 +129,7 @@ func (w *upload) send() error {
 // settle sends what is left and waits until all parts are up. ctx ends the waiting.
 func (w *upload) settle(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { w.cancel(ufs.Ended("commit", w.u.path(w.name), context.Cause(ctx))) })()
-	if len(w.part) > 0 {
+	if len(w.part) > 0 || w.count == 0 {
 		if err := w.send(); err != nil {
 			return err
 		}

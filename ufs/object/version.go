@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -72,7 +73,43 @@ func parsePin(v ufs.Version) (p pin, ok bool) {
 // info describes an object.
 func (u *UFS) info(name string, o minio.ObjectInfo) ufs.Info {
 	p := u.pinOf(o)
-	return ufs.Info{Name: ufs.Base(name), Size: o.Size, ModTime: o.LastModified.UTC().Truncate(time.Second), Version: p.version(), Weak: p.etag == ""}
+	return ufs.Info{Name: ufs.Base(name), Size: o.Size, ModTime: o.LastModified.UTC().Truncate(time.Second), Version: p.version(), Weak: p.etag == "", Archived: archived(o)}
+}
+
+// storageClass is that of an object in a listing or in the answer to a HEAD; "" if the store does not say.
+func storageClass(o minio.ObjectInfo) string {
+	return cmp.Or(o.StorageClass, o.Headers.Get("X-Amz-Storage-Class"), o.Headers.Get("X-Cos-Storage-Class"))
+}
+
+// archived says whether an object is of a class that must be restored before it can be read.
+func archived(o minio.ObjectInfo) bool {
+	switch strings.ToUpper(storageClass(o)) {
+	case "GLACIER", "DEEP_ARCHIVE", "ARCHIVE", "MAZ_ARCHIVE":
+		return true
+	}
+	return false
+}
+
+// sameBytes says whether two pins name the same bytes, under whatever ids.
+func (p pin) sameBytes(q pin) bool {
+	return p.size == q.size && p.etag == q.etag && p.modified == q.modified
+}
+
+// is says whether an object has the bytes of a version: it is that one, or a copy that we made of it.
+func (u *UFS) is(o minio.ObjectInfo, v ufs.Version) bool {
+	want, ok := parsePin(v)
+	if !ok || want.size != o.Size {
+		return false
+	}
+	if want.sameBytes(u.pinOf(o)) {
+		return true
+	}
+	for before := range strings.SplitSeq(o.UserMetadata[wasKey], "|") {
+		if p, ok := parsePin(ufs.Version(before)); ok && p.sameBytes(want) {
+			return true
+		}
+	}
+	return false
 }
 
 // Unchanged says whether an object only got another version when it was moved. See [ufs.Comparer].

@@ -61,7 +61,7 @@ func Options() options.Table {
 		{Name: storageClass, Aliases: []string{"fs.s3a.create.storage.class"}, Meaning: "storage class of new files"},
 		{Name: partSize, Aliases: []string{"alluxio.underfs.s3.streaming.upload.partition.size", "fs.s3a.multipart.size"}, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
 		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Default: "4", Meaning: "parts of one file that go up at once"},
-		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "3d", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
+		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
 	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), foreign())
 }
 

@@ -52,3 +52,26 @@ func TestSuiteVersioned(t *testing.T) {
 		return f
 	})
 }
+
+func TestChanger(t *testing.T) {
+	g := s3test.Start(t, false)
+	ufstest.RunChanger(t, func(t *testing.T) ufstest.Fixture {
+		return mount(t, g, "s3://"+g.Bucket(t)+"/a set", map[string]string{partSize: "5MB"})
+	})
+}
+
+func TestChangerVersioned(t *testing.T) {
+	g := s3test.Start(t, true)
+	ufstest.RunChanger(t, func(t *testing.T) ufstest.Fixture {
+		bucket := g.Bucket(t)
+		if err := g.Owner.SetBucketVersioning(t.Context(), bucket, minio.BucketVersioningConfiguration{Status: "Enabled"}); err != nil {
+			t.Fatal(err)
+		}
+		f := mount(t, g, "s3://"+bucket, map[string]string{versioned: "true", partSize: "5MB"})
+		f.Cannot = map[string]string{}
+		for _, name := range []string{"PutFile", "PutConflict", "Upload", "UploadConflict", "Adopt", "MoveDir", "RemoveMoved"} {
+			f.Cannot[name] = "versitygw keeps the folder of a file that was removed"
+		}
+		return f
+	})
+}

@@ -14,7 +14,7 @@ import (
 
 // Fault is one planned misbehaviour.
 type Fault struct {
-	Op    string // stat, list, open, read (of an opened body), create, write, commit, mkdir, remove, rename; "" any
+	Op    string // stat, list, open, read (of an opened body), create, write, commit, mkdir, remove, rename, or see faulty_change.go; "" any
 	Name  string // a pattern of path.Match; "" any
 	Skip  int    // calls of that kind that go well first
 	Times int    // calls that fail then; 0: all
@@ -228,7 +228,16 @@ type Slowness struct {
 }
 
 // Slow is a UFS whose reads take their time. Every wait ends with the call's context.
-func Slow(inner ufs.UFS, how Slowness) ufs.UFS { return &slowUFS{UFS: inner, how: how} }
+func Slow(inner ufs.UFS, how Slowness) ufs.UFS {
+	slow := &slowUFS{UFS: inner, how: how}
+	if c, able := inner.(ufs.Changer); able {
+		return struct {
+			*slowUFS
+			ufs.Changer
+		}{slow, c}
+	}
+	return slow
+}
 
 type slowUFS struct {
 	ufs.UFS

@@ -141,3 +141,22 @@ func TestSlowStalls(t *testing.T) {
 		}
 	})
 }
+
+func TestFaultsOfChanges(t *testing.T) {
+	u, ctx := mem.New(), t.Context()
+	f := ufstest.Faulty(mem.Bucket{UFS: u}, ufstest.Fault{Op: "commit", Name: "c", Err: syscall.EIO}, ufstest.Fault{Op: "remove", Name: "a", Err: syscall.EACCES})
+	var files []ufs.Object
+	for _, name := range []string{"a", "b", "c"} {
+		info, err := f.PutFile(ctx, ufstest.Draft(name, ""), nil)
+		if (err != nil) != (name == "c") {
+			t.Fatalf("%s: %v", name, err)
+		}
+		files = append(files, ufs.Object{Name: name, Version: info.Version})
+	}
+	if errs := f.RemoveFiles(ctx, files); ufs.Errno(errs[0]) != syscall.EACCES || errs[1] != nil || errs[2] != nil {
+		t.Errorf("%v", errs)
+	}
+	u.Put("a", []byte("theirs"))
+	_, err := f.SetAttributes(ctx, files[0], nil, time.Now())
+	ufstest.WantErrno(t, err, syscall.ESTALE)
+}

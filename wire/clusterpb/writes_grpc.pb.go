@@ -11,6 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
+	pb "goosefs/wire/pb"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -22,6 +23,10 @@ const (
 	Writes_Reserve_FullMethodName        = "/goosefs.cluster.v1.Writes/Reserve"
 	Writes_Publish_FullMethodName        = "/goosefs.cluster.v1.Writes/Publish"
 	Writes_PublishContent_FullMethodName = "/goosefs.cluster.v1.Writes/PublishContent"
+	Writes_MakeDirectory_FullMethodName  = "/goosefs.cluster.v1.Writes/MakeDirectory"
+	Writes_Claim_FullMethodName          = "/goosefs.cluster.v1.Writes/Claim"
+	Writes_HoldClaim_FullMethodName      = "/goosefs.cluster.v1.Writes/HoldClaim"
+	Writes_ReleaseClaim_FullMethodName   = "/goosefs.cluster.v1.Writes/ReleaseClaim"
 )
 
 // WritesClient is the client API for Writes service.
@@ -36,6 +41,14 @@ type WritesClient interface {
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
 	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
 	PublishContent(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
+	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
+	MakeDirectory(ctx context.Context, in *pb.CreateDirectoryPRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
+	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
+	Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error)
+	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
+	HoldClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
+	// ReleaseClaim ends a claim. Its holder has published all files that it made under it.
+	ReleaseClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error)
 }
 
 type writesClient struct {
@@ -76,6 +89,46 @@ func (c *writesClient) PublishContent(ctx context.Context, in *PublishRequest, o
 	return out, nil
 }
 
+func (c *writesClient) MakeDirectory(ctx context.Context, in *pb.CreateDirectoryPRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(pb.GetStatusPResponse)
+	err := c.cc.Invoke(ctx, Writes_MakeDirectory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *writesClient) Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClaimState)
+	err := c.cc.Invoke(ctx, Writes_Claim_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *writesClient) HoldClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClaimState)
+	err := c.cc.Invoke(ctx, Writes_HoldClaim_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *writesClient) ReleaseClaim(ctx context.Context, in *ClaimID, opts ...grpc.CallOption) (*ClaimState, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClaimState)
+	err := c.cc.Invoke(ctx, Writes_ReleaseClaim_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WritesServer is the server API for Writes service.
 // All implementations must embed UnimplementedWritesServer
 // for forward compatibility.
@@ -88,6 +141,14 @@ type WritesServer interface {
 	Publish(context.Context, *PublishRequest) (*PublishedFile, error)
 	// PublishContent is Publish with content, which older masters would overlook. UNIMPLEMENTED: write the file to workers.
 	PublishContent(context.Context, *PublishRequest) (*PublishedFile, error)
+	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
+	MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error)
+	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
+	Claim(context.Context, *ClaimRequest) (*ClaimState, error)
+	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
+	HoldClaim(context.Context, *ClaimID) (*ClaimState, error)
+	// ReleaseClaim ends a claim. Its holder has published all files that it made under it.
+	ReleaseClaim(context.Context, *ClaimID) (*ClaimState, error)
 	mustEmbedUnimplementedWritesServer()
 }
 
@@ -106,6 +167,18 @@ func (UnimplementedWritesServer) Publish(context.Context, *PublishRequest) (*Pub
 }
 func (UnimplementedWritesServer) PublishContent(context.Context, *PublishRequest) (*PublishedFile, error) {
 	return nil, status.Error(codes.Unimplemented, "method PublishContent not implemented")
+}
+func (UnimplementedWritesServer) MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MakeDirectory not implemented")
+}
+func (UnimplementedWritesServer) Claim(context.Context, *ClaimRequest) (*ClaimState, error) {
+	return nil, status.Error(codes.Unimplemented, "method Claim not implemented")
+}
+func (UnimplementedWritesServer) HoldClaim(context.Context, *ClaimID) (*ClaimState, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldClaim not implemented")
+}
+func (UnimplementedWritesServer) ReleaseClaim(context.Context, *ClaimID) (*ClaimState, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseClaim not implemented")
 }
 func (UnimplementedWritesServer) mustEmbedUnimplementedWritesServer() {}
 func (UnimplementedWritesServer) testEmbeddedByValue()                {}
@@ -182,6 +255,78 @@ func _Writes_PublishContent_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Writes_MakeDirectory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(pb.CreateDirectoryPRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).MakeDirectory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_MakeDirectory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).MakeDirectory(ctx, req.(*pb.CreateDirectoryPRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Writes_Claim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClaimRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).Claim(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_Claim_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).Claim(ctx, req.(*ClaimRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Writes_HoldClaim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClaimID)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).HoldClaim(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_HoldClaim_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).HoldClaim(ctx, req.(*ClaimID))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Writes_ReleaseClaim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClaimID)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).ReleaseClaim(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_ReleaseClaim_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).ReleaseClaim(ctx, req.(*ClaimID))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Writes_ServiceDesc is the grpc.ServiceDesc for Writes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +345,22 @@ var Writes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PublishContent",
 			Handler:    _Writes_PublishContent_Handler,
+		},
+		{
+			MethodName: "MakeDirectory",
+			Handler:    _Writes_MakeDirectory_Handler,
+		},
+		{
+			MethodName: "Claim",
+			Handler:    _Writes_Claim_Handler,
+		},
+		{
+			MethodName: "HoldClaim",
+			Handler:    _Writes_HoldClaim_Handler,
+		},
+		{
+			MethodName: "ReleaseClaim",
+			Handler:    _Writes_ReleaseClaim_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

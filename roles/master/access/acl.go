@@ -77,7 +77,7 @@ func baseMode(list []metastore.ACLEntry) (mode uint32) {
 
 // UFSMode is the mode of an inode in its under file system, which has no access control lists. There the group gets the rights
 // of its own entry, not the mask, which may allow more.
-func UFSMode(n *metastore.Inode) fs.FileMode { return fs.FileMode(baseMode(n.FullACL())).Perm() }
+func UFSMode(n *metastore.Inode) fs.FileMode { return fs.FileMode(n.UFSMode()) }
 
 func entriesOf(list []metastore.ACLEntry) (entries []*pb.PAclEntry) {
 	for _, e := range list {

@@ -1,6 +1,8 @@
 package access
 
 import (
+	"cmp"
+
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -26,6 +28,8 @@ func requiredPermissions(req any) ([]requirement, bool) {
 			return one("publish", r.GetPath(), toMake)
 		}
 		return one("publish", r.GetPath(), toWrite)
+	case *clusterpb.ClaimRequest:
+		return one("claim", r.GetPath(), toOwn)
 	case *clusterpb.GetQuotaRequest:
 		return one("quota", r.GetPath(), toStat)
 	case *clusterpb.SetLockRequest:
@@ -56,6 +60,11 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return []requirement{{op: "setacl", path: r.GetPath(), action: toOwn, recursive: r.GetOptions().GetRecursive()}}, true
 	case *clusterpb.PersistenceRequest:
 		return one("persist", r.GetPath(), toFill)
+	case *clusterpb.BacklogRequest:
+		if r.GetMost() > 0 {
+			return nil, false // it names files of all users
+		}
+		return one("flush", cmp.Or(r.GetPath(), "/"), toStat)
 	case *clusterpb.StartLoadRequest:
 		return one("load", r.GetPath(), toRead)
 	case *clusterpb.StartPersistRequest: // each file below the path is checked when the job comes to it
@@ -134,6 +143,8 @@ func open(method string) bool {
 		clusterpb.Jobs_ListJobs_FullMethodName,
 		clusterpb.Jobs_CancelJob_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
+		clusterpb.Writes_HoldClaim_FullMethodName, // only its holder knows the id
+		clusterpb.Writes_ReleaseClaim_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName:
 		return true
 	}

@@ -25,8 +25,9 @@ func (r *Registry) isLost(w *worker, now time.Time) bool {
 }
 
 // blockStateLocked decides about a block. What is known is soft: a worker that comes back with it changes it.
-func (r *Registry) blockStateLocked(block int64, now time.Time) blockState {
-	holders := r.mu.locations[wire.FileID(block)][block]
+// Copies with fewer bytes than length are damaged, and do not count.
+func (r *Registry) blockStateLocked(block, length int64, now time.Time) blockState {
+	holders := slices.DeleteFunc(slices.Clone(r.mu.locations[wire.FileID(block)][block]), func(h holder) bool { return h.bytes < length })
 	if len(holders) == 0 {
 		return r.unreportedLocked(now)
 	}
@@ -56,7 +57,7 @@ func (r *Registry) unreportedLocked(now time.Time) blockState {
 	return blockLost
 }
 
-// FirstLostBlock finds the first block of a file of which nothing is left, by its index, and says whether there is one: a file's bytes
+// FirstLostBlock finds the first block of a file of which no whole copy is left, by its index, and says whether there is one: a file's bytes
 // are lost only if it has any, is complete and only cached.
 func (r *Registry) FirstLostBlock(n *metastore.Inode, now time.Time) (index int64, found bool) {
 	if n.Dir || n.Symlink != "" || !n.Completed || n.Persistence == metastore.Persisted || n.BlockSize <= 0 || n.Length <= 0 {
@@ -67,7 +68,7 @@ func (r *Registry) FirstLostBlock(n *metastore.Inode, now time.Time) (index int6
 	last, places := (n.Length-1)/n.BlockSize, r.mu.locations[n.ID]
 	index = last + 1
 	for block := range places {
-		if i := wire.BlockIndex(block); i < index && r.blockStateLocked(block, now) == blockLost {
+		if i := wire.BlockIndex(block); i < index && r.blockStateLocked(block, BlockLength(i, n.BlockSize, n.Length), now) == blockLost {
 			index = i
 		}
 	}
@@ -85,7 +86,7 @@ func (r *Registry) FirstLostBlock(n *metastore.Inode, now time.Time) (index int6
 func (r *Registry) Holders(block int64, now time.Time) *clusterpb.BlockWhereabouts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	found := &clusterpb.BlockWhereabouts{Lost: r.blockStateLocked(block, now) == blockLost}
+	found := &clusterpb.BlockWhereabouts{Lost: r.blockStateLocked(block, 0, now) == blockLost}
 	for _, h := range r.mu.locations[wire.FileID(block)][block] {
 		w := r.mu.workers[h.worker]
 		found.Holders = append(found.Holders, &clusterpb.BlockHolder{

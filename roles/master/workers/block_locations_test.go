@@ -30,7 +30,7 @@ func (c *crew) fates() string {
 	var all []string
 	c.mu.Lock()
 	for i := range int64(3) {
-		all = append(all, map[blockState]string{blockCached: "held", blockOffline: "away", blockLost: "lost"}[c.blockStateLocked(block(i), c.now)])
+		all = append(all, map[blockState]string{blockCached: "held", blockOffline: "away", blockLost: "lost"}[c.blockStateLocked(block(i), BlockLength(i, 10, 25), c.now)])
 	}
 	c.mu.Unlock()
 	n := metastore.Inode{ID: testFile, Completed: true, Length: 25, BlockSize: 10}
@@ -71,6 +71,8 @@ func TestFates(t *testing.T) {
 	c.tells(1, block(0), 10, block(1), 10)
 	c.wantFates("it is back", "held held held")
 
+	c.tells(2, block(1), 9, block(2), 4)
+	c.wantFates("one found some chunks damaged", "held held lost: block 2")
 	c.tells(2, block(1), 10)
 	c.wantFates("one found its bytes damaged", "held held lost: block 2")
 	c.says(3, true)

@@ -1,6 +1,9 @@
 package workers
 
-import "goosefs/wire/clusterpb"
+import (
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+)
 
 // Live are the workers that live.
 func (r *Registry) Live() map[int64]bool {
@@ -30,12 +33,40 @@ func (r *Registry) CachedBytes(file int64) map[int64]int64 {
 	return held
 }
 
-// PersistOn tells a worker to persist files.
-func (r *Registry) PersistOn(worker int64, files ...int64) {
+// Uploaders are the workers that live, and whether each obeys an UploadOrder.
+func (r *Registry) Uploaders() map[int64]bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w := r.mu.workers[worker]; w != nil && w.session != nil {
-		w.session.sendLocked(&clusterpb.WorkerOrders{Persist: files})
+	live := make(map[int64]bool)
+	for id, w := range r.mu.workers {
+		if w.session != nil {
+			live[id] = w.uploads
+		}
+	}
+	return live
+}
+
+// OrderOn gives a worker an order, and says whether it could.
+func (r *Registry) OrderOn(worker int64, o *clusterpb.WorkerOrders) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	w := r.mu.workers[worker]
+	return w != nil && w.session != nil && w.session.sendLocked(o)
+}
+
+// PersistOn tells a worker of an older version to persist files.
+func (r *Registry) PersistOn(worker int64, files ...int64) {
+	r.OrderOn(worker, &clusterpb.WorkerOrders{Persist: files})
+}
+
+// CacheOn has the owner of a small file keep its content, unless that worker is behind with its orders.
+func (r *Registry) CacheOn(file *clusterpb.FileSource) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.ownersLocked(wire.BlockID(file.GetFileId(), 0), file.GetLength(), 1) {
+		if w.uploads && w.session != nil && len(w.session.Commands) < cap(w.session.Commands)/2 {
+			w.session.sendLocked(&clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{{Source: file}}})
+		}
 	}
 }
 

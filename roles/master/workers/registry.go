@@ -26,6 +26,7 @@ type Registry struct {
 		sync.Mutex
 		workers   map[int64]*worker            // by id
 		locations map[int64]map[int64][]holder // by file id and block id
+		doubled   map[int64]bool               // files in locations of which two hosts have kept a block
 		ring      *ring.Ring                   // of live workers; nil: to be made
 		nodes     map[string][]*worker         // by host: those of the ring that tell it
 		changed   chan struct{}                // closed and replaced when places go away
@@ -47,9 +48,11 @@ type worker struct {
 	reportedAll  bool     // it has told all that it holds since it last began anew
 	blocks       map[int64]int64
 	writing      []int64              // files that are being written on it
+	uploads      bool                 // it obeys an UploadOrder
 	readsContent bool                 // it takes the bytes of small files from the masters
 	loads        bool                 // it obeys orders to load
 	copies       bool                 // and to copy
+	takes        bool                 // and to take blocks from other workers
 	departure    *clusterpb.Departure // it leaves; nil: it stays
 }
 
@@ -83,6 +86,7 @@ func New(timeout time.Duration, virtualNodes int, now time.Time) *Registry {
 	r := &Registry{timeout: timeout, since: now, virtualNodes: virtualNodes}
 	r.mu.workers = make(map[int64]*worker)
 	r.mu.locations = make(map[int64]map[int64][]holder)
+	r.mu.doubled = make(map[int64]bool)
 	r.mu.changed = make(chan struct{})
 	return r
 }
@@ -106,9 +110,10 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	w.session, w.lastSeen = s, now
 	s.acked = max(s.acked, in.GetObeyed())
 	w.host, w.port, w.started = in.GetHost(), int(in.GetRpcPort()), in.GetStartTimeMs()
-	w.node, w.readsContent = in.GetNode(), in.GetReadsContent()
+	w.node, w.readsContent, w.uploads = in.GetNode(), in.GetReadsContent(), in.GetUploads()
 	w.tiers, w.counters, w.socket, w.writing = in.GetTiers(), in.GetCounters(), in.GetSocket(), in.GetWriting()
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
+	w.takes = in.GetTakes()
 	if in.GetReset_() {
 		w.reportedAll = false
 		for block := range w.blocks {
@@ -123,6 +128,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		}
 		if c.GetKept() {
 			keeps[wire.FileID(c.GetBlockId())] = true
+			r.noteKeptLocked(w, c.GetBlockId())
 		}
 	}
 	r.notifyLocked()
@@ -180,6 +186,7 @@ func (r *Registry) setLocationLocked(w *worker, block, bytes int64, near bool) {
 		delete(blocks, block)
 		if len(blocks) == 0 {
 			delete(r.mu.locations, file)
+			delete(r.mu.doubled, file)
 		}
 	}
 }

@@ -128,6 +128,13 @@ func (s *Server) Remove(key string) {
 	}
 }
 
+// Clear removes all objects.
+func (s *Server) Clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.mu.objects)
+}
+
 // Uploads is how many uploads are neither complete nor given up.
 func (s *Server) Uploads() int {
 	s.mu.Lock()
@@ -262,9 +269,20 @@ func (s *Server) source(r *http.Request) (o object, copies bool, no *refusal) {
 	return o, true, nil
 }
 
+// forbidden refuses a request that would replace an object and has asked not to.
+func (s *Server) forbidden(r *http.Request, key string) *refusal {
+	if _, there := s.mu.objects[key]; there && r.Header.Get("X-Cos-Forbid-Overwrite") == "true" {
+		return &refusal{409, "FileAlreadyExists", "File already exists."}
+	}
+	return nil
+}
+
 func (s *Server) put(w http.ResponseWriter, r *http.Request, key string, body []byte) *refusal {
 	from, copies, no := s.source(r)
 	if no != nil {
+		return no
+	}
+	if no := s.forbidden(r, key); no != nil {
 		return no
 	}
 	made := newObject(body, r.Header.Clone())
@@ -315,6 +333,9 @@ func (s *Server) serveUpload(w http.ResponseWriter, r *http.Request, id, key str
 		w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(body, crc64.MakeTable(crc64.ECMA)), 10))
 		return nil
 	case http.MethodPost:
+		if no := s.forbidden(r, key); no != nil {
+			return no
+		}
 		return s.complete(w, id, u, body)
 	}
 	return &refusal{405, "MethodNotAllowed", "The specified method is not allowed against this resource."}

@@ -1,0 +1,183 @@
+package blockcache
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"goosefs/diskspace"
+)
+
+// The spool is a directory on a disk for a cache whose tiers are all in memory. It takes durable files only, and only while they
+// are kept: then they move to the tiers. It has a store id of its own, because it outlives the tiers and theirs.
+
+// ErrNoDisk comes with ENOSPC when a durable file finds no directory on a disk in service.
+var ErrNoDisk = errors.New("no cache directory on a disk is in service")
+
+// CreateDurable is [Cache.Create] of a kept file that must outlive a restart of the host. It goes to a tier on a disk or, if there
+// is none, to the spool. A cache that has neither takes it into memory.
+func (c *Cache) CreateDurable(id, about int64) (*Writer, error) {
+	if len(c.disks) == 0 {
+		return c.Create(id, about, true)
+	}
+	w, err := c.createIn(c.disks, id, about, true)
+	if errors.Is(err, syscall.ENOSPC) && c.allFailed(c.disks) {
+		return nil, errors.Join(ErrNoDisk, err)
+	}
+	return w, err
+}
+
+func (c *Cache) allFailed(tiers []*tier) bool {
+	for _, t := range tiers {
+		if slices.ContainsFunc(t.dirs, func(d *dir) bool { return !d.isFailed() }) {
+			return false
+		}
+	}
+	return true
+}
+
+// findDisks decides where durable files go. It opens the spool if they go there, or may have gone there before.
+func (c *Cache) findDisks(o Options) {
+	var quota int64
+	for _, t := range c.tiers {
+		onDisk := &tier{alias: t.alias, high: t.high, low: t.low}
+		for _, d := range t.dirs {
+			quota = min(quota+min(d.quota.Load(), maxLength), maxLength)
+			if !slices.Contains(o.Memory, d.path) && !diskspace.InMemory(d.path) {
+				onDisk.dirs = append(onDisk.dirs, d)
+			}
+		}
+		if len(onDisk.dirs) > 0 {
+			c.disks = append(c.disks, onDisk)
+		}
+	}
+	needed := len(c.disks) == 0
+	if o.Spool.Path == "" || !needed && !exists(filepath.Join(o.Spool.Path, identityName)) {
+		return
+	}
+	t := &tier{high: 1, low: 1}
+	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, LRU)
+	c.dirs = append(c.dirs, c.spool)
+	if err := c.openSpool(); err != nil {
+		c.failDir(c.spool, err) // the tiers work without it
+	}
+	switch {
+	case !needed:
+	case diskspace.InMemory(c.spool.path):
+		c.log.Warn("all cache directories and the spool are in memory: a restart of the host loses files that are not persisted yet", "spool", c.spool.path)
+	default:
+		c.disks = []*tier{t}
+	}
+}
+
+func (c *Cache) openSpool() error {
+	d := c.spool
+	if err := c.prepare(d); err != nil {
+		return err
+	}
+	id, err := d.readIdentity()
+	if err == nil && id.StoreID == 0 {
+		id.StoreID = newStoreID()
+		err = d.writeIdentity(id)
+	}
+	if err != nil {
+		return err
+	}
+	d.storeID, d.cluster = id.StoreID, id.Cluster
+	if err := errors.Join(c.noteMount(d), d.makeFolders()); err != nil {
+		return err
+	}
+	return syncUpwards(d.path)
+}
+
+// syncUpwards makes the names durable that lead to a directory. It stops at the first folder that we may not read: that is not new.
+func syncUpwards(path string) error {
+	for ; path != "/"; path = filepath.Dir(path) {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil
+		}
+		err = f.Sync()
+		_ = f.Close()
+		if errors.Is(err, syscall.EIO) { // some file systems above it cannot sync folders
+			return err
+		}
+	}
+	return nil
+}
+
+// SpoolUsage is the use of the spool, which is in no tier of [Cache.Usage]. It is false if the cache has none open.
+func (c *Cache) SpoolUsage() (DirUsage, bool) {
+	if c.spool == nil {
+		return DirUsage{}, false
+	}
+	u, folders := c.spool.usage()
+	u.Used = max(0, u.Used-folders)
+	return u, true
+}
+
+// wakeSpool has the files moved that the spool need not keep any more.
+func (c *Cache) wakeSpool() {
+	select {
+	case c.spoolKick <- struct{}{}:
+	default:
+	}
+}
+
+// emptySpool is the goroutine that does so.
+func (c *Cache) emptySpool(ctx context.Context) {
+	buf := make([]byte, maxSpan*ChunkSize)
+	for {
+		for _, k := range c.spool.cold(math.MaxInt64) { // kept files are not ranked
+			if ctx.Err() != nil {
+				return
+			}
+			c.unspool(k.block.body, buf)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.spoolKick:
+		}
+	}
+}
+
+// unspool moves a file that has another copy to a tier. If that fails the file is dropped, unless it is pinned.
+func (c *Cache) unspool(b *body, buf []byte) {
+	if err := c.copyToTier(b, buf); err != nil && b.pinned.Load() {
+		return
+	}
+	c.running.RLock()
+	defer c.running.RUnlock()
+	if !c.closed {
+		c.dropBody(b, func() bool { return !b.kept.Load() })
+	}
+}
+
+// copyToTier puts a copy in the place of a body. Readers find one of the two at any moment.
+func (c *Cache) copyToTier(b *body, buf []byte) error {
+	info := b.entry.info
+	w, err := c.Create(info.ID, info.Length, false)
+	if err != nil {
+		return err
+	}
+	defer w.Abort()
+	w.replaces = b
+	for w.length < info.Length {
+		c.running.RLock()
+		n, ok := c.readSpan(b.entry, buf[:min(int64(len(buf)), info.Length-w.length)], w.length)
+		c.running.RUnlock()
+		if !ok {
+			return ErrMiss
+		}
+		if _, err := w.Write(buf[:n]); err != nil {
+			return err
+		}
+	}
+	return w.Commit()
+}

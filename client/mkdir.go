@@ -1,0 +1,70 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
+)
+
+// Mkdir makes the directory path, here and, unless o.CacheOnly, in the under file system.
+func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
+	req := f.mkdirRequest(path, o)
+	ctx, done := f.changing(ctx, path)
+	defer done()
+	if o.CacheOnly {
+		ctx = wire.WithWriteWish(ctx, wire.WriteWish{Chosen: pb.WritePType_MUST_CACHE})
+	}
+	return change(ctx, f, "mkdir", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
+		_, err := c.CreateDirectory(ctx, req)
+		return err
+	})
+}
+
+// NewDirectory is Mkdir of one directory that must not exist, and tells what was made. The Info is zero if the masters do not say.
+// The caller of [FS.Watch] need not hear of it, if there is only one.
+func (f *FS) NewDirectory(ctx context.Context, path string, mode uint32) (Info, error) {
+	req := f.mkdirRequest(path, MkdirOptions{Mode: mode})
+	call, done := f.changing(f.quietly(ctx), path)
+	sent := time.Now()
+	reply, err := callLeader(call, f, "mkdir", path, func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusPResponse, error) {
+		reply, err := clusterpb.NewWritesClient(conn).MakeDirectory(ctx, req)
+		if err != nil && errors.Is(wire.FromStatus("mkdir", path, err), errors.ErrUnsupported) { // an older master
+			_, err = pb.NewFileSystemMasterClientServiceClient(conn).CreateDirectory(ctx, req)
+		}
+		return reply, err
+	})
+	done()
+	if err != nil || reply.GetFileInfo() == nil {
+		return Info{}, err
+	}
+	f.note(path, emptyDir, sent)
+	return infoOf(reply.GetFileInfo()), nil
+}
+
+func (f *FS) mkdirRequest(path string, o MkdirOptions) *pb.CreateDirectoryPRequest {
+	if o.Mode == 0 {
+		o.Mode = 0o777 &^ f.cfg.Umask
+	}
+	write := pb.WritePType_CACHE_THROUGH // for older masters, which never store a directory of another type
+	if o.CacheOnly || f.cfg.Writes.cacheOnly() {
+		write = pb.WritePType_MUST_CACHE
+	}
+	return &pb.CreateDirectoryPRequest{Path: &path, Options: &pb.CreateDirectoryPOptions{
+		Recursive: &o.Recursive, AllowExists: &o.AllowExists, Mode: modeOf(o.Mode),
+		WriteType: &write, CommonOptions: newOperation(),
+	}}
+}
+
+// quietly is the context of a change that the caller of [FS.Watch] makes itself.
+func (f *FS) quietly(ctx context.Context) context.Context {
+	if f.watches.Load() != 1 {
+		return ctx
+	}
+	return wire.Quietly(ctx)
+}

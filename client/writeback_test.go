@@ -1,0 +1,96 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
+)
+
+// scriptedBacklog answers with one state of a mount after the other, and stays with the last. nil is an empty backlog.
+type scriptedBacklog struct {
+	clusterpb.UnimplementedWritebackServer
+	mu     sync.Mutex
+	states []*clusterpb.MountBacklog
+	upTo   []uint64 // of the requests
+}
+
+func (s *scriptedBacklog) Backlog(_ context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	report := &clusterpb.BacklogReport{UpTo: uint64(7 + len(s.upTo))}
+	if m := s.states[min(len(s.upTo), len(s.states)-1)]; m != nil {
+		report.Mounts = append(report.Mounts, m)
+	}
+	s.upTo = append(s.upTo, req.GetUpTo())
+	return report, nil
+}
+
+func withBacklog(t *testing.T, states ...*clusterpb.MountBacklog) (*FS, *scriptedBacklog) {
+	p, s := newPlay(t, 0, 0), &scriptedBacklog{states: states}
+	p.serve("m0", 9200, func(server *grpc.Server) { clusterpb.RegisterWritebackServer(server, s) })
+	return p.client(), s
+}
+
+func TestFlushWaitsForWhatWasPendingAtItsStart(t *testing.T) {
+	failing := &clusterpb.MountBacklog{Changes: 1, Failing: 1}
+	f, s := withBacklog(t, &clusterpb.MountBacklog{Changes: 3}, failing, failing, nil)
+	var told []int64
+	err := f.Flush(t.Context(), "/", func(b Backlog) { told = append(told, b.Total().Changes) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil || !slices.Equal(told, []int64{3, 1, 1}) || !slices.Equal(s.upTo, []uint64{0, 7, 7, 7}) {
+		t.Errorf("told %v, asked up to %v: %v", told, s.upTo, err)
+	}
+}
+
+func TestDrainGivesUpWithTheReason(t *testing.T) {
+	for remedy, state := range map[string]*clusterpb.MountBacklog{
+		"goosefs fs resolve /m/d": {Changes: 3, Parked: 1},
+		"--mode readWrite":        {Changes: 3, Stopped: true},
+		"report ufs":              {Changes: 3, Failing: 2},
+	} {
+		state.Path, state.Reason = "/m", "the reason"
+		f, _ := withBacklog(t, state)
+		err := f.Drain(t.Context(), "/m/d", 0, nil)
+		if _, stuck := errors.AsType[*StuckError](err); !stuck || !errors.Is(err, syscall.EBUSY) || !strings.Contains(err.Error(), remedy) ||
+			!strings.Contains(err.Error(), "the reason") {
+			t.Errorf("%v: %v", state, err)
+		}
+	}
+}
+
+func TestFlushEndsWithItsContext(t *testing.T) {
+	f, _ := withBacklog(t, &clusterpb.MountBacklog{Changes: 1})
+	ctx, cancel := context.WithCancel(t.Context())
+	if err := f.Flush(ctx, "/", func(Backlog) { cancel() }); !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+}
+
+// olderMaster has persisted all at the third question.
+type olderMaster struct {
+	pb.UnimplementedFileSystemMasterClientServiceServer
+	asked atomic.Int64
+}
+
+func (m *olderMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
+	return &pb.CheckPersistenceDonePResponse{Done: new(m.asked.Add(1) >= 3)}, nil
+}
+
+func TestFlushWithOlderMasters(t *testing.T) {
+	p, m := newPlay(t, 0, 0), &olderMaster{}
+	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
+	if err := p.client().Flush(t.Context(), "/", nil); err != nil || m.asked.Load() != 3 {
+		t.Errorf("asked %d times: %v", m.asked.Load(), err)
+	}
+}

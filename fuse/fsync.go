@@ -1,0 +1,38 @@
+package fuse
+
+import (
+	"context"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// There is no answer to sync and syncfs: Linux asks only virtiofs and fuseblk about them.
+
+// Fsync returns when what was written to the file, by any descriptor, is on disks and there for all.
+func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	if in.Fh&handleWritten != 0 {
+		return s.publish(in.NodeId, in.Fh)
+	}
+	n := node{s.m, s.m.staleInodes.identity(fileIno(in.NodeId))} // the writers' node: the reader may have an older one
+	f := n.draft()
+	if f == nil {
+		return gofuse.OK
+	}
+	if err := n.publish(f, f.Publish); err != nil {
+		return status(s.m.failed("write", n.path(), err))
+	}
+	return gofuse.OK
+}
+
+// FsyncDir returns when the masters have the names of the new files in a directory. Other changes of names are on their disks already.
+func (s *fileSystem) FsyncDir(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	if s.m.changes == nil {
+		return gofuse.OK
+	}
+	n := node{s.m, in.NodeId}
+	dir, _ := n.version()
+	if err := s.m.changes.files.AnnounceIn(context.Background(), dir.ID); err != nil {
+		return status(s.m.failed("fsync", n.path(), err))
+	}
+	return gofuse.OK
+}

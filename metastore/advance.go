@@ -1,0 +1,392 @@
+package metastore
+
+import (
+	"path"
+	"slices"
+
+	"goosefs/metastore/metapb"
+)
+
+// Advance says how far records of the write-back log are. A step that does not fit its record any more does nothing. The Result
+// has the removed files and the touched paths.
+type Advance struct {
+	Header
+	Steps []Step
+}
+
+// StepKind says what has become of a record.
+type StepKind uint8
+
+// The steps. They are stored: do not reorder.
+const (
+	Claim  StepKind = iota + 1 // it starts under Token, unless it has to wait: it is not merged any more
+	Note                       // it has Upload and Receipt
+	Settle                     // the UFS has followed, and has Version now
+	Stall                      // it is parked; unless Unsure, the UFS has none of it and it is no longer claimed
+	Drop                       // it will not happen: the namespace is to show what the UFS has
+	Resume                     // it is no longer parked; Version and Source, if set, are what it may replace and move
+)
+
+// Step is one step of one record.
+type Step struct {
+	Seq             uint64
+	Kind            StepKind
+	Token           string
+	Upload, Receipt string
+	Version, Source string
+	Weak            bool
+	Copied          bool // what is moved is, or may in part be, under both names
+	Stale           bool // the UFS has something else at the names than the namespace
+	Unsure          bool // the UFS may have followed
+	Park            Park
+	Reason          string
+}
+
+// Encode is the command as the log holds it.
+func (c Advance) Encode() []byte { return encode(c) }
+
+func (c Advance) name() string { return "advance" }
+
+func (c Advance) fill(m *metapb.Command) {
+	body := &metapb.Advance{}
+	for _, s := range c.Steps {
+		body.Steps = append(body.Steps, &metapb.Step{
+			Seq: s.Seq, Kind: uint32(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
+			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: uint32(s.Park), Reason: s.Reason,
+		})
+	}
+	m.Body = &metapb.Command_Advance{Advance: body}
+}
+
+func advanceOf(h Header, m *metapb.Advance) Advance {
+	c := Advance{Header: h}
+	for _, s := range m.Steps {
+		c.Steps = append(c.Steps, Step{
+			Seq: s.Seq, Kind: StepKind(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
+			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: Park(s.Park), Reason: s.Reason,
+		})
+	}
+	return c
+}
+
+func (c Advance) apply(t *tree) (*Result, error) {
+	a := advancing{tree: t}
+	for _, s := range c.Steps {
+		if r := t.log().records[s.Seq]; r != nil {
+			a.step(r, s)
+		}
+	}
+	return &Result{Touched: a.touched}, nil
+}
+
+// advancing is an Advance under way.
+type advancing struct {
+	*tree
+	touched []string
+}
+
+func (a *advancing) step(r *Record, s Step) {
+	next := *r
+	switch ours := r.Token == s.Token; {
+	case s.Kind == Claim && !r.Tried || s.Kind == Claim && !r.Claimed():
+		if a.log().of(r.Mount).blocker(r) == 0 && (r.Park == NotParked || !r.Destructive()) {
+			if next.Tried = true; !r.Claimed() {
+				next.Token = s.Token
+			}
+			a.setRecord(&next)
+		}
+	case s.Kind == Note && ours:
+		next.Upload, next.Receipt = s.Upload, s.Receipt
+		a.setRecord(&next)
+	case s.Kind == Settle && ours && r.Claimed():
+		a.settle(r, s)
+		a.forgetRelogged(r)
+	case s.Kind == Stall && ours && r.Held == "":
+		if next.Park, next.Reason = s.Park, s.Reason; !s.Unsure {
+			next.Token, next.Upload, next.Receipt = "", "", ""
+			next.Tried = !r.Copies || s.Copied
+		}
+		a.setRecord(&next)
+		a.mergeNext(r.Seq)
+		a.dropNeedless(r.Seq)
+	case s.Kind == Drop && ours:
+		if r.Kind == Put && r.Park != NotParked {
+			a.parkRemovals(r)
+		}
+		a.drop(r, s)
+		a.forgetRelogged(r)
+	case s.Kind == Resume && r.Park != NotParked:
+		next.Park, next.Reason, next.Restored = NotParked, "", false
+		if s.Version != "" {
+			next.Over = Stored{Version: s.Version}
+		}
+		if s.Source != "" {
+			next.Source = Stored{Version: s.Source}
+		}
+		next.Unchecked = r.Unchecked || r.Kind == Move && (s.Source != "" || r.Copies && r.Park == Conflict)
+		a.setRecord(&next)
+	}
+}
+
+// settle ends a record, or leaves of it the removal of the old name.
+func (a *advancing) settle(r *Record, s Step) {
+	rest := &Record{Seq: r.Seq, Mount: r.Mount, Kind: Remove, Client: r.Client, Time: r.Time, Restored: r.Restored && !r.Older}
+	switch {
+	case r.Kind == Move && r.Dir && s.Copied && !r.Copied:
+		rest.Kind, rest.Name, rest.From, rest.Dir, rest.Copies, rest.Copied = Move, r.Name, r.From, true, true, true
+	case r.Kind == Move && !r.Dir && s.Copied, r.Kind == Put && r.Source.Version != "":
+		rest.Name, rest.Over = r.From, Stored{Version: r.Source.Version}
+	default:
+		rest = nil
+	}
+	if a.endRecord(r); rest != nil {
+		a.setRecord(rest.parkedIfRestored())
+	}
+	switch {
+	case r.Held != "":
+		a.touch(r)
+		s.Stale = a.applyHeld(r, s) != nil || s.Stale
+	case r.Kind == Mkdir:
+		if a.inode(r.File) != nil {
+			a.persistUp(r.File)
+		}
+	case r.Kind == Put:
+		a.notePersisted(r, s)
+		a.noteVersion(r, s.Version)
+	case !r.Dir && (r.Kind == Move || r.Kind == Attributes) && s.Version != "":
+		a.noteVersion(r, s.Version)
+	}
+	if r.Kind == Move && r.Unchecked && !r.Dir {
+		a.forgetMoved(r)
+	}
+	if s.Stale || r.Kind == Move && r.Unchecked {
+		a.reread(r)
+	}
+}
+
+// forgetMoved forgets a file of which another program's version was moved: length and cached bytes are not that version's.
+func (a *advancing) forgetMoved(r *Record) {
+	for _, seq := range slices.Clone(a.log().byFile[r.File].after(r.Seq)) {
+		if later := *a.log().records[seq]; later.Kind == Move && later.File == r.File {
+			later.Unchecked = true
+			a.setRecord(&later)
+		}
+	}
+	a.forgetUnstored(r)
+}
+
+// parkRemovals parks the removals that have waited for a put which is dropped. One of them may be that of the only older copy.
+func (a *advancing) parkRemovals(put *Record) {
+	for _, seq := range slices.Clone(a.log().of(put.Mount).all.after(put.Seq)) {
+		r := *a.log().records[seq]
+		if r.rank() == removalRank && r.Client == put.Client && r.mergeable() && r.Park == NotParked && r.Over.File != put.File {
+			r.Park, r.Reason = Unreplaced, a.pathNow(put, put.Name)+" was written before this removal, and has been dropped"
+			a.setRecord(&r)
+		}
+	}
+}
+
+func (t *tree) notePersisted(r *Record, s Step) {
+	old := t.inode(r.File)
+	if old == nil {
+		return
+	}
+	n := *old
+	n.Version, n.Weak, n.Outdated = s.Version, s.Weak, ""
+	if n.Symlink == "" {
+		n.Persistence, n.SyncTime = Persisted, t.header.Time
+		t.persistUp(n.ParentID)
+	}
+	t.update(&n)
+}
+
+// noteVersion tells later records, and the namespace, which version a record has left of its file.
+func (t *tree) noteVersion(r *Record, version string) {
+	for _, seq := range slices.Clone(t.log().byFile[r.File].after(r.Seq)) {
+		later := *t.log().records[seq]
+		for _, s := range []*Stored{&later.Over, &later.Source} {
+			if s.File == r.File {
+				s.Version = version
+			}
+		}
+		t.setRecord(&later)
+	}
+	if n := t.inode(r.File); n != nil && n.Version != "" && n.Version != version && version != "" {
+		same := *n
+		same.Version = version
+		t.update(&same)
+	}
+	if n := t.walk(t.pathNow(r, r.Name)).inode; n != nil && n.Outdated == awaiting(r.File) && !t.changingAfter(r) {
+		known := *n
+		known.Outdated = version
+		t.update(&known)
+	}
+}
+
+func (t *tree) changingAfter(r *Record) bool {
+	return slices.ContainsFunc(t.log().byFile[r.File].after(r.Seq), func(seq uint64) bool { return t.log().records[seq].File == r.File })
+}
+
+// dropNeedless drops a parked put whose file has been replaced or removed, unless something waits for it with reason.
+func (a *advancing) dropNeedless(seq uint64) {
+	r := a.log().records[seq]
+	if r == nil || r.Kind != Put || r.Claimed() || r.From != "" || a.reliedOn(r) {
+		return
+	}
+	if n := a.inode(r.File); n != nil {
+		if _, named := a.pathOf(n); named {
+			return
+		}
+	}
+	if !a.changingAfter(r) && a.log().of(r.Mount).nameNow(r.Name, r.Seq) == r.Name { // else an older version would be moved in its place
+		a.drop(r, Step{})
+		a.forgetRelogged(r)
+	}
+}
+
+// drop takes a record out of the log, with the later ones about its file, and takes back what the namespace has of them.
+func (a *advancing) drop(r *Record, s Step) {
+	if r.Held != "" && (s.Unsure || r.Upload != "") {
+		a.setRecord(r.unheld())
+	} else {
+		a.endRecord(r)
+	}
+	if r.Held != "" || !r.IsChange() {
+		if s.Stale {
+			a.reread(r)
+		}
+		return
+	}
+	if r.Upload != "" {
+		orphan := r.unheld()
+		orphan.File = 0 // the leader cancels it
+		a.appendRecord(orphan)
+	}
+	if !r.Dir && (r.Kind == Put || r.Kind == Move) {
+		a.noteVersion(r, r.Over.Version)
+	}
+	a.reread(r)
+	if r.Kind != Put && r.Kind != Move && r.Kind != Mkdir || r.Copied {
+		return
+	}
+	for _, seq := range a.log().byFile[r.File].after(r.Seq) {
+		if later := a.log().records[seq]; later.File == r.File && later.Kind != RemoveTree && later.Held == "" && !later.Claimed() {
+			a.drop(later, s)
+			a.forgetRelogged(later)
+			break
+		}
+	}
+	a.forgetUnstored(r)
+}
+
+// forgetRelogged takes the directories above a record that has ended out of the namespace that were kept only for it, see relogDirs.
+func (a *advancing) forgetRelogged(r *Record) {
+	for _, name := range r.Names() {
+		a.forgetReloggedAbove(r, name)
+	}
+}
+
+func (a *advancing) forgetReloggedAbove(r *Record, name string) {
+	root := a.s.mu.mounts.byID(r.Mount).Path
+	var emptied int64 // a directory on the way that has lost its last file
+	for p := path.Dir(a.pathNow(r, name)); len(p) > len(root); p = path.Dir(p) {
+		dir := a.walk(p).inode
+		if dir == nil || !dir.Dir {
+			continue
+		}
+		if dir.Persistence == NotPersisted {
+			if dir.Children == 0 {
+				emptied = dir.ID
+			}
+			continue
+		}
+		if dir.Persistence != ToBePersisted || a.log().recordOf(dir.ID, Mkdir) != nil || a.log().of(r.Mount).locate(relative(p, root)).changesBelow {
+			return
+		}
+		for _, id := range []int64{emptied, dir.ID} {
+			a.forgetUnstored(&Record{Mount: r.Mount, Kind: Mkdir, File: id})
+		}
+	}
+}
+
+// unheld is what is left of a held record that failed: the upload, which its writer may try to complete again, or a look at what has
+// happened.
+func (r *Record) unheld() *Record {
+	if r.Upload != "" {
+		return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Upload, Name: r.Name, File: r.File, Length: r.Length, ModTime: r.ModTime, Time: r.Time, Token: r.Token, Upload: r.Upload, Receipt: r.Receipt}
+	}
+	return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Look, Name: r.Name, From: r.From, Dir: r.Dir, Time: r.Time}
+}
+
+// forgetUnstored takes the inode of a dropped record out of the namespace. A directory stays for what only the cache has in it.
+func (a *advancing) forgetUnstored(r *Record) {
+	old := a.inode(r.File)
+	if old == nil {
+		return
+	}
+	p, named := a.pathOf(old)
+	switch {
+	case !named && !old.Dir:
+		n := *old
+		n.Persistence, n.Version, n.Outdated = NotPersisted, "", r.Over.Version
+		a.update(&n)
+		return
+	case !named || !old.Dir && r.Kind == Move && !a.isStored(old):
+		return // only an earlier version was to be moved
+	case old.Dir && (&loading{tree: a.tree}).holdsOwn(old, p):
+		(&loading{tree: a.tree}).prune(old)
+		a.relogDirs(r.Mount, p)
+	default:
+		a.discard(old)
+		a.touchDir(old.ParentID, -1)
+	}
+	a.unload(old.ParentID)
+	a.touched = append(a.touched, p)
+	// A directory above that is only here was kept for this inode alone, and would hide the one that the UFS has.
+	if dir := a.inode(old.ParentID); dir.Persistence == NotPersisted && dir.Children == 0 && dir.MountID == 0 && dir.ID != RootID {
+		a.forgetUnstored(&Record{Mount: r.Mount, Kind: Mkdir, File: dir.ID})
+	}
+}
+
+// relogDirs lets a directory count as one that the UFS is to get, if records will put something into it.
+func (a *advancing) relogDirs(mount int64, p string) {
+	if a.log().of(mount).locate(relative(p, a.s.mu.mounts.byID(mount).Path)).changesBelow {
+		dir := *a.walk(p).inode
+		dir.Persistence = ToBePersisted
+		a.update(&dir)
+	}
+}
+
+// reread has the names of a record read from the UFS again, with all below them.
+func (a *advancing) reread(r *Record) {
+	for _, name := range r.places() {
+		p := a.pathNow(r, name)
+		a.unloadAround(p)
+		if moved := path.Dir(a.pathNow(r, name+"/x")); moved != p { // a later record moves the name itself
+			a.unloadAround(moved)
+			a.touched = append(a.touched, moved)
+		}
+	}
+	a.touch(r)
+}
+
+func (a *advancing) unloadAround(p string) {
+	if above := a.walk(path.Dir(p)).deepest; above.Dir {
+		a.unload(above.ID)
+	}
+	if n := a.walk(p).inode; n != nil && n.Dir {
+		a.unload(n.ID)
+		_ = a.eachBelow(n, func(below *Inode) error { // which never fails
+			if below.Dir {
+				a.unload(below.ID)
+			}
+			return nil
+		})
+	}
+}
+
+func (a *advancing) touch(r *Record) {
+	for _, name := range r.places() {
+		a.touched = append(a.touched, a.pathNow(r, name))
+	}
+}

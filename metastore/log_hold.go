@@ -1,0 +1,154 @@
+package metastore
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"syscall"
+)
+
+// A command with [Header.Wait] changes the namespace only after the UFS has changed, so a refusal leaves both as they were. Until
+// then a record holds it, and other commands on its names are turned away with a [HeldError]. So it is still possible at the end.
+
+// planner is a command that can be held.
+type planner interface {
+	command
+	// plan changes nothing. It fails if apply would, and returns nil if the UFS has nothing to do.
+	plan(*tree) (*Record, error)
+}
+
+// HeldError says that a command was not applied, and can be proposed again when a record no longer holds another one.
+type HeldError struct{ Seq uint64 }
+
+func (e *HeldError) Error() string {
+	return fmt.Sprintf("the path is being changed in the under file system (record %d)", e.Seq)
+}
+
+func (e *HeldError) Unwrap() error { return syscall.EBUSY }
+
+// Plan is what the UFS has to do before a [CreateDirectory], [Rename], [Delete] or [CompleteFile] is applied; nil if nothing. It is
+// for a leader whose log is not open.
+func (s *Store) Plan(c any) (r *Record, err error) {
+	err = s.read(func(t *tree) error {
+		if p, ok := c.(planner); ok {
+			t.begin(p.head())
+			r, err = p.plan(t)
+		}
+		return err
+	})
+	return r, err
+}
+
+// hold decides whether a command is applied now: it is if both results are nil.
+func (t *tree) hold(c command) (*Result, error) {
+	for _, seq := range t.log().held {
+		r := t.log().records[seq]
+		if r.OpID != (OpID{}) && r.OpID == t.header.OpID {
+			return &Result{Held: seq}, nil
+		}
+		if t.disturbs(c, r) {
+			return nil, &HeldError{Seq: seq}
+		}
+	}
+	p, ok := c.(planner)
+	if !ok || !t.header.Wait || !t.logging() {
+		return nil, nil
+	}
+	r, err := p.plan(t)
+	if err != nil || r == nil || r.Copies || t.changedBefore(r) {
+		return nil, nil // apply has the same error
+	}
+	if u := t.log().recordOf(r.File, Upload); u != nil && r.Upload != "" {
+		t.endRecord(u)
+	}
+	r.Held, r.OpID = string(encode(c)), t.header.OpID
+	if r.Seq = newest; t.log().of(r.Mount).blocker(r) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
+		r.Token, r.Tried = cmp.Or(r.Token, "held"), true
+	}
+	t.appendRecord(r)
+	return &Result{Held: r.Seq}, nil
+}
+
+// changedBefore says whether a record moves or removes what the UFS has not got yet. The two are better merged than waited for.
+func (t *tree) changedBefore(r *Record) bool {
+	if !r.Destructive() {
+		return false
+	}
+	m, name := t.log().of(r.Mount), r.Name
+	if r.Kind == Move {
+		name = r.From
+	}
+	for _, set := range []seqs{m.at[name], m.below[name]} {
+		for _, seq := range set {
+			if kind := m.records[seq].Kind; kind == Put || kind == Mkdir || kind == Move && m.records[seq].Park != NotParked {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// disturbs says whether a command could make that of a held record impossible, or the other way round.
+func (t *tree) disturbs(c command, r *Record) bool {
+	paths, trees := changedPaths(c)
+	root := t.s.mu.mounts.byID(r.Mount).Path
+	for _, name := range r.Names() {
+		held := join(root, name)
+		for _, p := range paths {
+			if p = path.Clean(p); inside(p, held) || trees && inside(held, p) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// changedPaths are the paths that a command changes; trees says that it may change what is below them too.
+func changedPaths(c command) (paths []string, trees bool) {
+	switch c := c.(type) {
+	case CreateFile:
+		return []string{c.Path}, true
+	case CreateDirectory:
+		return []string{c.Path}, !c.AllowExists
+	case CreateSymlink:
+		return []string{c.Path}, true
+	case PublishFile:
+		return []string{c.Path}, true
+	case CompleteFile:
+		return []string{c.Path}, false
+	case Delete:
+		return []string{c.Path}, true
+	case Rename:
+		return []string{c.Src, c.Dst}, true
+	case AddMount:
+		return []string{c.Path}, true
+	case SetAttribute:
+		if !c.FromSource {
+			return []string{c.Path}, c.Recursive
+		}
+	}
+	return nil, false
+}
+
+// applyHeld applies the command of a record that the UFS has followed, and remembers its result for a caller that asks again.
+func (t *tree) applyHeld(r *Record, s Step) error {
+	c, err := decode([]byte(r.Held))
+	if err != nil {
+		panic(&Damage{What: "a held command", Err: err})
+	}
+	switch held := c.(type) {
+	case Rename:
+		held.Version = s.Version
+		c = held
+	case CompleteFile:
+		held.Persistence, held.Version, held.Weak = Persisted, s.Version, s.Weak
+		c = held
+	}
+	outer := t.header
+	t.header, t.settling = c.head(), true
+	t.header.Time = outer.Time
+	result, err := c.apply(t)
+	t.remember(c, result, err)
+	t.header, t.settling = outer, false
+	return err
+}

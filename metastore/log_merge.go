@@ -1,0 +1,312 @@
+package metastore
+
+import (
+	"cmp"
+	"path"
+	"slices"
+)
+
+// Two records on one name become one if neither is claimed, and nothing between them touches the names of the later one:
+//
+//	put or remove, put     the newer put, with the older time and place in the log
+//	put, attributes        the put with those
+//	put, move              a put at the new name, which then removes the old object if there is one
+//	put, remove            the removal of what the put would have replaced, if anything
+//	mkdir, remove          nothing
+//	mkdir, move            the directory and its content are made at the new name
+//	move, move or remove   one move, or the removal of the old name
+//	move, move back        the removal of what was copied already, if anything
+//
+// A put keeps its place in the log or moves ahead, so what waited for it still does.
+
+// mostMerged bounds the records that one command rewrites or cancels below a directory.
+const mostMerged = 4096
+
+func (r *Record) mergeable() bool { return r != nil && !r.Claimed() && r.Held == "" }
+
+// merge merges a record with the one before it on its name, if it can.
+func (t *tree) merge(r *Record) {
+	m := t.log().of(r.Mount)
+	name := r.Name
+	if r.Kind == Move {
+		name = r.From
+	}
+	p := m.records[m.at[name].before(r.Seq).last()]
+	if !r.mergeable() || !p.mergeable() || p.Name != name || p.Copied || r.Copied {
+		return
+	}
+	if r.Kind == Move && m.lastTouching(r.Name, r.Seq) > p.Seq {
+		return
+	}
+	if p.Park == Conflict {
+		defer t.showOthers(p)
+	}
+	if p.Kind == Mkdir && r.Kind == Move {
+		t.makeElsewhere(p, r)
+		return
+	}
+	if m.lastTouching(name, r.Seq) != p.Seq || p.Dir != r.Dir {
+		return
+	}
+	switch [2]RecordKind{p.Kind, r.Kind} {
+	case [2]RecordKind{Put, Put}, [2]RecordKind{Remove, Put}:
+		t.putNewer(p, r)
+	case [2]RecordKind{Put, Attributes}, [2]RecordKind{Attributes, Attributes}:
+		t.putAttributes(p, r)
+	case [2]RecordKind{Put, Move}:
+		t.putElsewhere(p, r)
+	case [2]RecordKind{Put, Remove}:
+		t.cancelPut(p, r)
+	case [2]RecordKind{Mkdir, Remove}:
+		t.endRecord(p)
+		t.endRecord(r)
+	case [2]RecordKind{Move, Move}:
+		t.moveOnce(p, r)
+	case [2]RecordKind{Move, Remove}:
+		t.removeUnmoved(p, r)
+	}
+}
+
+// showOthers has the namespace learn what another program has put under the name of a record, if the record has left that name.
+func (t *tree) showOthers(p *Record) {
+	if now := t.log().records[p.Seq]; now == nil || now.Name != p.Name {
+		if dir := t.walk(path.Dir(t.pathNow(p, p.Name))).deepest; dir.Dir {
+			t.unload(dir.ID)
+		}
+	}
+}
+
+// mergeNext merges a record that is no longer claimed with those that came on its name meanwhile.
+func (t *tree) mergeNext(seq uint64) {
+	for p := t.log().records[seq]; p != nil; {
+		later := t.log().of(p.Mount).at[p.Name].after(seq)
+		if len(later) == 0 {
+			return
+		}
+		t.merge(t.log().records[later[0]])
+		now := t.log().records[seq]
+		if now == p {
+			return
+		}
+		p = now
+	}
+}
+
+// follows says whether no record lies between two.
+func (t *tree) follows(p, r *Record) bool {
+	return t.log().of(r.Mount).all.before(r.Seq).last() == p.Seq
+}
+
+func (t *tree) putNewer(p, r *Record) {
+	if r.From != "" {
+		return
+	}
+	if r.rank() != dataRank && !t.follows(p, r) { // it would overtake what it has to wait for
+		t.skipOlder(p, r)
+		return
+	}
+	one := *r
+	one.Seq, one.Time, one.Over, one.From, one.Source, one.Placed = p.Seq, p.Time, p.Over, p.From, p.Source, p.Placed
+	if p.Kind == Put && p.Park != BytesLost {
+		one.Park, one.Reason, one.Restored = p.Park, p.Reason, p.Restored
+	}
+	if p.Client != r.Client && t.reliedOn(p) {
+		return // the removals of the first client would no longer wait for it
+	}
+	if st := &t.s.mu.state.log; p.Kind == Remove {
+		st.guarded = max(st.guarded, p.Seq-1)
+	}
+	t.setRecord(&one)
+	t.endRecord(r)
+}
+
+// skipAge is for how many ms of command time a version may give way to a later one. After that it is sent, or none ever would be.
+const skipAge = 1000
+
+// skipOlder drops a version that is replaced at once, if no removal has come since.
+func (t *tree) skipOlder(p, r *Record) {
+	if p.Kind != Put || p.From != "" || p.Park != NotParked || p.Older || p.Seq < t.s.mu.state.log.lastRemoval || t.header.Time-p.Time >= skipAge ||
+		p.rank() != r.rank() || r.rank() != pointerRank || t.ranksAbove(p, r) {
+		return
+	}
+	one := *r
+	one.Time, one.Over = p.Time, p.Over
+	t.setRecord(&one)
+	t.endRecord(p)
+}
+
+// ranksAbove says whether an empty file or a marker lies between two records: it may wait for the first.
+func (t *tree) ranksAbove(p, r *Record) bool {
+	m := t.log().of(p.Mount)
+	return m.lastOf(rankKey{emptyRank, false, ""}, r.Seq, true) > p.Seq || m.lastOf(rankKey{markerRank, false, ""}, r.Seq, true) > p.Seq
+}
+
+func (t *tree) putAttributes(p, r *Record) {
+	one := *p
+	one.ModTime = cmp.Or(r.ModTime, p.ModTime)
+	if r.HasMode {
+		one.Mode, one.HasMode = r.Mode, true
+	}
+	t.setRecord(&one)
+	t.endRecord(r)
+}
+
+func (t *tree) putElsewhere(p, r *Record) {
+	one := *p
+	one.Name, one.Over, one.Placed, one.Renamed = r.Name, r.Over, "", true
+	switch {
+	case p.File != r.File, p.From != "" && p.Over.Exists():
+		return // a record removes one old name
+	case p.From == r.Name:
+		one.Over, one.From, one.Source = p.Source, "", Stored{}
+	case p.Over.Exists():
+		one.From, one.Source = p.Name, p.Over
+	}
+	if one.rank() == markerRank && !t.follows(p, r) || p.Client != r.Client && t.reliedOn(p) {
+		return
+	}
+	if one.Client = r.Client; p.Park != BytesLost {
+		one.Park, one.Reason = NotParked, ""
+	}
+	t.setRecord(&one)
+	t.endRecord(r)
+	t.merge(&one)
+}
+
+func (t *tree) cancelPut(p, r *Record) {
+	if p.From != "" || t.reliedOn(p) {
+		return
+	}
+	t.endRecord(p)
+	rest := *r
+	if rest.Over = p.Over; rest.Over.Exists() {
+		t.setRecord(&rest)
+	} else {
+		t.endRecord(r)
+	}
+}
+
+// reliedOn says whether a later record may remove something because this one replaces it, while the next replacement is still on its
+// way. Checkpoints that rotate faster than the UFS takes them would leave it empty if such a record were canceled.
+func (t *tree) reliedOn(p *Record) bool {
+	if p.Seq > t.s.mu.state.log.guarded {
+		return false
+	}
+	if p.Park == NotParked {
+		return true // few are parked, so only for those it pays to look closely
+	}
+	m, removed := t.log().of(p.Mount), false
+	for _, seq := range m.all.after(p.Seq) {
+		r := m.records[seq]
+		if removed && (r.Kind == Put || r.Kind == Move) {
+			return true
+		}
+		removed = removed || r.Destructive() && r.Client == p.Client && r.Name != p.Name && r.From != p.Name
+	}
+	return false
+}
+
+func (t *tree) moveOnce(p, r *Record) {
+	if p.File != r.File || p.Over.Exists() || p.Restored && p.From != r.Name {
+		return
+	}
+	one := *p
+	one.Park, one.Reason = NotParked, ""
+	switch partly := p.Copies && (p.Tried || p.Older); {
+	case p.From == r.Name && partly:
+		one.Name, one.From, one.Copied, one.Restored = p.From, p.Name, true, false
+		t.setRecord(&one)
+	case p.From == r.Name:
+		t.endRecord(p)
+		t.noteVersion(r, p.Source.Version)
+	case partly || p.Park == NotParked && (p.Dir || !t.follows(p, r)):
+		return
+	default:
+		one.Name, one.Over = r.Name, r.Over
+		t.setRecord(&one)
+	}
+	t.endRecord(r)
+}
+
+func (t *tree) removeUnmoved(p, r *Record) {
+	if p.Dir || p.Over.Exists() || p.Restored || t.reliedOn(p) || t.log().of(p.Mount).lastTouching(p.From, r.Seq) != p.Seq || !t.isLast(r) {
+		return
+	}
+	rest := *r
+	rest.Name, rest.Over = p.From, p.Source
+	t.endRecord(p)
+	t.setRecord(&rest)
+}
+
+func (t *tree) isLast(r *Record) bool { return t.log().of(r.Mount).all.last() == r.Seq }
+
+// makeElsewhere has a new directory made under the name that it is moved to. A UFS that moves it in one step does that instead: there
+// it then appears whole.
+func (t *tree) makeElsewhere(p, r *Record) {
+	m := t.log().of(p.Mount)
+	within := append(seqs{p.Seq}, m.below[p.Name].before(r.Seq).after(p.Seq)...)
+	if p.File != r.File || r.Over.Exists() || !r.Copies && p.Park == NotParked || len(within) > mostMerged {
+		return
+	}
+	for dir := parentName(p.Name); dir != ""; dir = parentName(dir) {
+		if m.at[dir].before(r.Seq).last() > p.Seq {
+			return
+		}
+	}
+	if p.Park == NotParked && m.supersedes(within) {
+		return
+	}
+	renamed := func(name string) string {
+		if name != "" && inside(name, r.From) {
+			return r.Name + name[len(r.From):]
+		}
+		return name
+	}
+	t.endRecord(r)
+	for _, seq := range within {
+		moved := *t.log().records[seq]
+		moved.Name, moved.From = renamed(moved.Name), renamed(moved.From)
+		if seq == p.Seq {
+			moved.Park, moved.Reason = NotParked, ""
+		}
+		t.setRecord(&moved)
+	}
+}
+
+// supersedes says whether one of some records takes away what another brings. Under a new name, that would never have been there.
+func (m *mountLog) supersedes(some seqs) bool {
+	brought := map[string]bool{}
+	for _, seq := range some {
+		r := m.records[seq]
+		if r.Kind != Attributes && (brought[r.Name] || brought[r.From]) {
+			return true
+		}
+		brought[r.Name] = true
+	}
+	return false
+}
+
+// cancelBelow cancels what would only be made to be removed with a directory. It says whether that leaves nothing of the directory.
+func (t *tree) cancelBelow(r *Record) (gone bool) {
+	m := t.log().of(r.Mount)
+	below := m.below[r.Name]
+	for _, seq := range slices.Backward(append(slices.Clone(m.at[r.Name]), below[max(0, len(below)-mostMerged):]...)) {
+		p := t.log().records[seq]
+		if !p.mergeable() || t.log().of(r.Mount).lastTouching(p.Name, newest) != seq {
+			continue
+		}
+		n := t.inode(p.File)
+		switch {
+		case n == nil:
+		case p.Kind == Mkdir:
+			t.endRecord(p)
+			gone = p.File == r.File
+		case p.Kind == Put && p.From == "" && !t.reliedOn(p) && !t.log().changing(p.Over.File):
+			unsent := *n
+			unsent.Persistence, unsent.Outdated = NotPersisted, p.Over.Version
+			t.endRecord(p)
+			t.update(&unsent)
+		}
+	}
+	return gone
+}

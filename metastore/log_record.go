@@ -1,0 +1,172 @@
+package metastore
+
+import (
+	"path"
+
+	"goosefs/metastore/metapb"
+)
+
+// LogFormat is the first format that has the write-back log.
+const LogFormat = 8
+
+// RecordKind says what a [Record] asks of a UFS.
+type RecordKind uint8
+
+// The kinds. They are stored: do not reorder.
+const (
+	Put        RecordKind = iota + 1 // write File to Name; then remove From, if there is one
+	Mkdir                            // make the directory Name
+	Move                             // rename From to Name
+	Remove                           // remove a file or an empty directory
+	RemoveTree                       // remove what the deleted directory File has, and the directories that are empty then
+	Attributes                       // set the mode or the time
+	Upload                           // none yet: File is being written through. The upload is canceled if that never ends
+	Look                             // none: a held change failed, and may have happened. The names are read again
+)
+
+// Park says why a record does not go on.
+type Park uint8
+
+// The reasons. They are stored: do not reorder.
+const (
+	NotParked  Park = iota
+	Conflict        // somebody else has changed the name in the UFS
+	Refused         // by the UFS
+	Restored        // it comes from a backup, and would remove something
+	BytesLost       // no worker has the file any more
+	Unreplaced      // it is a removal, and a file before it will never arrive
+)
+
+// String is the reason as users see it.
+func (p Park) String() string {
+	return [...]string{"", "conflict", "refused", "restored", "lost", "unreplaced"}[p]
+}
+
+// Stored is what a UFS has under a name, at one point of the log. While earlier records are about File, the version is not final:
+// each of them sets it when it is over. So a record that may run has the version, or none if the name is free.
+type Stored struct {
+	File    int64
+	Version string
+}
+
+// Exists says whether there is, or will be, anything.
+func (s Stored) Exists() bool { return s != Stored{} }
+
+// Record is one change that a UFS has yet to follow. Names are paths within the mount, as they are at this point of the log.
+type Record struct {
+	Seq   uint64 // rises, from 1
+	Mount int64
+	Kind  RecordKind
+
+	Name   string
+	Over   Stored // what may be replaced, changed or removed at Name
+	From   string
+	Source Stored // what is at From
+	File   int64  // the inode
+	Dir    bool
+
+	Length, BlockSize int64
+	Mode              uint32
+	HasMode           bool
+	ModTime           int64  // 0: none
+	Link              string // the target, if File is a symbolic link
+
+	Client string
+	Time   int64 // of the oldest change that is merged in it
+
+	Copies  bool // the directory is moved object by object
+	Copied  bool // all of it is at Name: what is left is to remove the old objects
+	Renamed bool // the put stands for a rename too
+	// Unchecked is that of a [Delete]. Of a move it says that an operator has allowed it to take along, or to join, what others wrote.
+	Unchecked bool
+
+	// Older says that it was made of state of format 7. Newest is that of an [Intent], and Placed the version of what a master had
+	// staged for a put.
+	Older  bool
+	Newest int64
+	Placed string
+
+	Token           string // not empty: it is claimed, so the UFS may have some or all of it
+	Tried           bool   // it has been claimed
+	Upload, Receipt string // of a put
+
+	Held string // the encoded command that is applied when the UFS has followed, see [Header.Wait]
+	OpID OpID   // of that
+
+	Park     Park
+	Reason   string
+	Restored bool // it was in a backup
+}
+
+// Claimed says whether the UFS may have been asked, and the outcome is not in the log.
+func (r *Record) Claimed() bool { return r.Token != "" }
+
+// Destructive says whether the record takes a name away in the UFS.
+func (r *Record) Destructive() bool {
+	return r.Kind == Move || r.Kind == Remove || r.Kind == RemoveTree
+}
+
+// IsChange says whether anything would be lost with the record.
+func (r *Record) IsChange() bool { return r.Kind != Upload && r.Kind != Look }
+
+// Names are the names by which the record is ordered. An upload has none: nothing of it is visible.
+func (r *Record) Names() []string {
+	if r.Kind == Upload {
+		return nil
+	}
+	return r.places()
+}
+
+// places are the one or two names that the record is about.
+func (r *Record) places() []string {
+	if r.From != "" {
+		return []string{r.Name, r.From}
+	}
+	return []string{r.Name}
+}
+
+// Bytes is how much the record has to send.
+func (r *Record) Bytes() int64 {
+	if r.Kind != Put || r.Link != "" {
+		return 0
+	}
+	return r.Length
+}
+
+// parentName is the directory of a name; "" is the mount's root.
+func parentName(name string) string {
+	if dir := path.Dir(name); dir != "." {
+		return dir
+	}
+	return ""
+}
+
+func encodeRecord(r *Record) []byte {
+	m := &metapb.LogRecord{
+		Mount: r.Mount, Kind: uint32(r.Kind), Name: r.Name, OverFile: r.Over.File, OverVersion: r.Over.Version,
+		From: r.From, SourceFile: r.Source.File, SourceVersion: r.Source.Version, File: r.File, Dir: r.Dir,
+		Length: r.Length, BlockSize: r.BlockSize, Mode: r.Mode, HasMode: r.HasMode, ModTime: r.ModTime, Link: r.Link,
+		Client: r.Client, Time: r.Time, Copies: r.Copies, Copied: r.Copied, Unchecked: r.Unchecked,
+		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
+		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed,
+	}
+	if r.OpID != (OpID{}) {
+		m.OpId = r.OpID[:]
+	}
+	return marshal(m)
+}
+
+func decodeRecord(seq uint64, raw []byte) *Record {
+	var m metapb.LogRecord
+	unmarshal(raw, &m)
+	r := &Record{
+		Seq: seq, Mount: m.Mount, Kind: RecordKind(m.Kind), Name: m.Name, Over: Stored{m.OverFile, m.OverVersion},
+		From: m.From, Source: Stored{m.SourceFile, m.SourceVersion}, File: m.File, Dir: m.Dir,
+		Length: m.Length, BlockSize: m.BlockSize, Mode: m.Mode, HasMode: m.HasMode, ModTime: m.ModTime, Link: m.Link,
+		Client: m.Client, Time: m.Time, Copies: m.Copies, Copied: m.Copied, Unchecked: m.Unchecked,
+		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
+		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed,
+	}
+	copy(r.OpID[:], m.OpId)
+	return r
+}

@@ -1,0 +1,39 @@
+package roles
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"goosefs/client"
+	"goosefs/conf"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+)
+
+// localFailingFor is how long changes may fail before the stop of `goosefs local` no longer waits for them.
+const localFailingFor = 10 * time.Second
+
+func localClient(cfg *conf.Conf) (*client.FS, error) {
+	login, err := auth.LoginOf(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(client.Config{Masters: cfg.MasterAddresses(), Network: wire.TCP{Hosts: cfg.HostTable()}, Login: login})
+}
+
+// drainLocal waits until the under file systems have all pending changes, or says what stays. A second signal ends the process.
+func drainLocal(cfg *conf.Conf, w io.Writer) {
+	say := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	masters, err := localClient(cfg)
+	if err == nil {
+		defer masters.Close()
+		err = masters.Drain(context.Background(), "/", localFailingFor, client.ProgressLines(func(format string, args ...any) {
+			say(format+"; press Ctrl-C again to stop now and go on at the next start", args...)
+		}))
+	}
+	if err != nil {
+		say("warning: %v; keep %s: the next `goosefs local` goes on with what is pending", err, cfg.String("goosefs.work.dir"))
+	}
+}

@@ -1,0 +1,168 @@
+// Package claims lets one client be the only one that adds names in a tree, for as long as it fills that tree.
+//
+// Such a client can answer an exclusive create by itself, and tell the masters of the file when it is closed. A change by any other
+// client recalls the claim and waits, before it is applied, until the holder has told of all its files and has released the claim. A
+// holder that is silent for [Lifetime] loses it. Claims are saved, so the next leader makes others wait, too.
+package claims
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// Lifetime is how long a claim outlives the last call of its holder, and the leader that gave it.
+	Lifetime = 10 * time.Second
+	// UsableFor is how long after it sent a call that succeeded the holder may make files. The rest of Lifetime is for telling of them.
+	UsableFor = 2 * time.Second
+
+	holdFor = 500 * time.Millisecond // the longest wait of Hold
+	most    = 64                     // claims at a time
+)
+
+// Claim is of one client on one tree.
+type Claim struct {
+	ID     string // chosen by the client, and never used again
+	Client string
+	Path   string // clean
+}
+
+// Table has the claims of one leadership.
+type Table struct {
+	save   func([]Claim) error
+	saving sync.Mutex // held before mu, so that what is saved last is the newest
+
+	mu      sync.Mutex
+	held    map[string]*held // by id
+	changes map[*Change]bool // admitted or waiting
+}
+
+type held struct {
+	Claim
+	expiry   *time.Timer
+	recall   func()
+	recalled chan struct{}
+	ended    chan struct{}
+}
+
+// New makes the table of a leadership that began at a time. earlier is what was saved last. save replaces that, durably.
+func New(earlier []Claim, began time.Time, save func([]Claim) error) *Table {
+	t := &Table{save: save, held: make(map[string]*held), changes: make(map[*Change]bool)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range earlier {
+		t.addLocked(c, Lifetime-time.Since(began)).recall()
+	}
+	return t
+}
+
+func (t *Table) addLocked(c Claim, lifetime time.Duration) *held {
+	h := &held{Claim: c, recalled: make(chan struct{}), ended: make(chan struct{})}
+	h.recall = sync.OnceFunc(func() { close(h.recalled) })
+	h.expiry = time.AfterFunc(lifetime, func() { t.Release(c.ID) })
+	t.held[c.ID] = h
+	return h
+}
+
+// Take gives a claim, unless another claim or a change that is under way concerns its tree.
+func (t *Table) Take(c Claim) (taken bool, err error) {
+	if !t.add(c) {
+		return false, nil
+	}
+	if err := t.saveAll(); err != nil {
+		t.Release(c.ID)
+		return false, err
+	}
+	return true, nil
+}
+
+func (t *Table) add(c Claim) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.held {
+		if h.ID == c.ID || within(h.Path, c.Path) || within(c.Path, h.Path) {
+			return false
+		}
+	}
+	for change := range t.changes {
+		if change.conflicts(c) {
+			return false
+		}
+	}
+	if len(t.held) >= most {
+		return false
+	}
+	t.addLocked(c, Lifetime)
+	return true
+}
+
+// Hold renews a claim, and waits a short while for its recall. It says whether the holder may go on.
+func (t *Table) Hold(ctx context.Context, id string) bool {
+	h := t.renew(id)
+	if h == nil {
+		return false
+	}
+	select {
+	case <-time.After(holdFor):
+		return true
+	case <-h.recalled:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+func (t *Table) renew(id string) *held {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.held[id]
+	if h == nil {
+		return nil
+	}
+	select {
+	case <-h.recalled:
+		return nil
+	default:
+	}
+	if !h.expiry.Stop() {
+		return nil
+	}
+	h.expiry.Reset(Lifetime)
+	return h
+}
+
+// Release ends a claim, if there is one with this id.
+func (t *Table) Release(id string) {
+	t.mu.Lock()
+	h := t.held[id]
+	delete(t.held, id)
+	t.mu.Unlock()
+	if h == nil {
+		return
+	}
+	h.expiry.Stop()
+	h.recall()
+	close(h.ended)
+	_ = t.saveAll() // or the next leader has others wait for it
+}
+
+func (t *Table) saveAll() error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	t.mu.Lock()
+	var all []Claim
+	for _, id := range slices.Sorted(maps.Keys(t.held)) {
+		all = append(all, t.held[id].Claim)
+	}
+	t.mu.Unlock()
+	return t.save(all)
+}
+
+// within says whether a path is a directory or below it.
+func within(path, dir string) bool {
+	rest, ok := strings.CutPrefix(path, dir)
+	return ok && (rest == "" || rest[0] == '/' || dir == "/")
+}

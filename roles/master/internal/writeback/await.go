@@ -1,0 +1,197 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"time"
+
+	"goosefs/metastore"
+)
+
+// ErrNotLeading ends a call that waited when the leadership ended. The next leader goes on with its records.
+var ErrNotLeading = errors.New("the leadership has ended")
+
+// refusal is why a held record was dropped.
+type refusal struct {
+	err error
+	at  time.Time
+}
+
+const refusalKept = time.Minute
+
+// until returns when done says so. It asks, with the lock held, whenever a record has come further.
+func (l *Log) until(ctx context.Context, done func(since uint64) (bool, error)) error {
+	l.mu.Lock()
+	since := l.mu.now()
+	l.mu.Unlock()
+	look := time.NewTicker(l.Every)
+	defer look.Stop()
+	for {
+		l.mu.Lock()
+		over, err := done(since)
+		changed := l.mu.changed
+		l.mu.Unlock()
+		switch {
+		case l.ctx.Err() != nil:
+			return ErrNotLeading
+		case over || err != nil:
+			return err
+		}
+		select {
+		case <-changed:
+		case <-look.C:
+		case <-l.ctx.Done():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// urgeLocked has a record start now, or what it waits for. It returns why that does not go on: it needs a decision, or has failed
+// since a time of the clock.
+func (l *Log) urgeLocked(seq, since uint64) error {
+	r, blocker := l.Store.Record(seq)
+	if r == nil {
+		return nil
+	}
+	if err := stopped(l.mountOf(r.Mount)); err != nil {
+		return err
+	}
+	if blocker != 0 {
+		l.hurryLocked(r.Mount, seq)
+	}
+	first := r
+	for blocker != 0 {
+		if first, blocker = l.Store.Record(blocker); first == nil {
+			return nil
+		}
+	}
+	var err error
+	switch e := l.mu.entry(first); {
+	case first.Park != metastore.NotParked && first.Destructive():
+		err = errorf(l.pathOf(first), syscall.EBUSY, "it is parked: %s; to decide it, run goosefs fs resolve %s", first.Reason, l.pathOf(first))
+	case e.failedAt > since:
+		err = e.failure
+	case e.try == nil && !e.urgent && !e.putOff:
+		e.urgent, e.next = true, time.Time{}
+		l.mu.again = append(l.mu.again, first.Seq)
+		l.wake()
+	}
+	if err == nil || first == r {
+		return err
+	}
+	errno := syscall.EBUSY
+	if first.Park == metastore.NotParked {
+		errno = syscall.EIO
+	}
+	return errorf(l.pathOf(r), errno, "%s waits for an earlier change of %s, which the under file system has not followed: %v", l.pathOf(r), l.pathOf(first), err)
+}
+
+// hurryLocked ends the wait of a mount's records for more to come, up to one.
+func (l *Log) hurryLocked(mount int64, upTo uint64) {
+	q := l.mu.queue(mount)
+	if upTo <= q.hurried {
+		return
+	}
+	q.hurried = upTo
+	l.mu.rouse()
+	l.wake()
+}
+
+func (l *Log) pathOf(r *metastore.Record) string { return l.Store.PathsOf(r)[0] }
+
+// await returns when a record is over, or has failed.
+func (l *Log) await(ctx context.Context, seq uint64) error {
+	return l.until(ctx, func(since uint64) (bool, error) {
+		r, _ := l.Store.Record(seq)
+		return r == nil, l.urgeLocked(seq, since)
+	})
+}
+
+// AwaitHeld returns when a record no longer holds a command.
+func (l *Log) AwaitHeld(ctx context.Context, seq uint64) error {
+	return l.until(ctx, func(uint64) (bool, error) {
+		r, _ := l.Store.Record(seq)
+		return r == nil || r.Held == "", nil
+	})
+}
+
+// AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does; the put
+// stays in the log.
+func (l *Log) AwaitFile(ctx context.Context, file int64) error {
+	if open, _ := l.Store.LogState(); !open {
+		if err := l.persistOlder(ctx); err != nil {
+			return err
+		}
+	}
+	for {
+		r := l.Store.RecordOf(file, metastore.Put)
+		if r == nil {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return l.mu.olderFailed[file]
+		}
+		if err := l.await(ctx, r.Seq); err != nil {
+			return err
+		}
+	}
+}
+
+// A reader has a move whose outcome is not known tried again so often, and begins no try after so long.
+const (
+	placeTries = 5
+	placeWait  = 5 * time.Second
+)
+
+// AwaitPlace returns when it is known under which name and version the store has a path, or when a move of it has failed. It is at
+// once unless a move that takes one step is running.
+func (l *Log) AwaitPlace(ctx context.Context, path string) error {
+	if l.Store.Moving(path) == 0 {
+		return nil
+	}
+	tries, began := 0, time.Now()
+	return l.until(ctx, func(uint64) (bool, error) {
+		r, _ := l.Store.Record(l.Store.Moving(path))
+		if r == nil || r.Park != metastore.NotParked || stopped(l.mountOf(r.Mount)) != nil {
+			return true, nil
+		}
+		e := l.mu.entry(r)
+		if e.try != nil || e.failure == nil || e.urgent {
+			return false, nil
+		}
+		if !e.unsure || e.putOff || tries == placeTries || time.Since(began) > placeWait {
+			return true, nil
+		}
+		tries++ // it may have happened: the old name would then say that nothing is there
+		e.urgent, e.next = true, time.Time{}
+		l.mu.again = append(l.mu.again, r.Seq)
+		l.wake()
+		return false, nil
+	})
+}
+
+// admitLimit is how long a writer waits at the bound of a backlog that does not move.
+const admitLimit = 30 * time.Second
+
+// admit returns when the backlog of a mount has room for a change, which adds bytes or not.
+func (l *Log) admit(ctx context.Context, m metastore.Mount, adds bool) error {
+	full := func() bool {
+		changes, bytes := l.Store.Backlog(m.ID)
+		return changes >= l.MostChanges || adds && bytes >= l.MostBytes
+	}
+	if !full() {
+		return nil
+	}
+	began := time.Now()
+	return l.until(ctx, func(uint64) (bool, error) {
+		if !full() {
+			return true, nil
+		}
+		l.hurryLocked(m.ID, l.Store.LastRecord())
+		if q := l.mu.queue(m.ID); time.Since(began) >= admitLimit && (q.idle() || q.fails > 0) {
+			return false, errorf(m.Path, syscall.ENOSPC, "too many changes of %s wait for an under file system that does not take them; see goosefs fsadmin report ufs", m.Path)
+		}
+		return false, nil
+	})
+}

@@ -1,0 +1,144 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+
+	"goosefs/metastore"
+)
+
+// Change is a change of the namespace that a store may have to follow.
+type Change struct {
+	Path   string // that decides the mount
+	Header metastore.Header
+	// Command makes the command, with the header as the log wants it.
+	Command func(metastore.Header) Command
+	Touched []string // paths that mounts must hear of
+	Client  string
+
+	CacheOnly bool // no store has to follow
+	Wait      bool // for the store, as [metastore.Header] says
+	Adds      bool // it gives the store bytes to take
+}
+
+// Apply makes a change. If it was held, the result has nothing but [metastore.Result.Held].
+func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
+	m := l.Store.MountAt(c.Path)
+	stores := !c.CacheOnly && m.ID != 0 && !m.ReadOnly
+	for {
+		if open, _ := l.Store.LogState(); open {
+			break
+		}
+		if stores && l.Leader.KnowsLog(ctx) {
+			if err := l.open(ctx); err != nil {
+				return nil, err
+			}
+		} else if result, err := l.applyOlder(ctx, m, c, stores); !errors.Is(err, errOpened) {
+			return result, err
+		}
+	}
+	h := c.Header
+	if h.Client = c.Client; stores {
+		if err := l.admit(ctx, m, c.Adds); err != nil {
+			return nil, err
+		}
+		h.Wait, h.Store = c.Wait, l.abilities(m)
+	}
+	before := l.Store.LastRecord()
+	result, err := l.Leader.Propose(ctx, c.Command(h), c.Touched...)
+	switch {
+	case err != nil:
+		return nil, err
+	case result.Held != 0:
+		return result, l.awaitOutcome(ctx, m, result.Held)
+	case h.Wait && l.Store.LastRecord() > before:
+		return result, l.awaitLogged(ctx, m, c.Touched)
+	}
+	return result, nil
+}
+
+// awaitOutcome returns why the command of a held record was not applied, if it was not.
+func (l *Log) awaitOutcome(ctx context.Context, m metastore.Mount, seq uint64) error {
+	if err := l.AwaitHeld(ctx, seq); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	dropped, found := l.mu.refusals[seq]
+	l.mu.Unlock()
+	if found {
+		return dropped.err
+	}
+	if now := l.mountOf(m.ID); now.ID == 0 {
+		return stopped(now)
+	}
+	return l.awaitRest(ctx, seq)
+}
+
+// awaitLogged waits for the store to follow a change that could not be held. A directory that is copied is not waited for. The
+// change is found by its names: it may have merged with an earlier record.
+func (l *Log) awaitLogged(ctx context.Context, m metastore.Mount, paths []string) error {
+	for _, path := range paths {
+		if r, _ := l.Store.Record(l.Store.LastTouching(m.ID, nameIn(m, path))); r != nil && !r.Copies {
+			if err := l.awaitRest(ctx, r.Seq); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// awaitRest waits for a record whose change the namespace has made. The call has succeeded, so a failure is left to the log.
+func (l *Log) awaitRest(ctx context.Context, seq uint64) error {
+	if err := l.await(ctx, seq); errors.Is(err, ErrNotLeading) || ctx.Err() != nil {
+		return err
+	}
+	return nil
+}
+
+// openBatch is how many files one command gives their records.
+const openBatch = 1000
+
+// open opens the log. Meanwhile nothing changes the namespace that a store would have to follow.
+func (l *Log) open(ctx context.Context) error {
+	if err := l.olderPuts.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer l.olderPuts.Release(1)
+	if err := l.gate.Acquire(ctx, whole); err != nil {
+		return err
+	}
+	defer l.gate.Release(whole)
+	if err := l.Leader.Confirm(ctx); err != nil {
+		return err
+	}
+	open, restored := l.Store.LogState()
+	if open {
+		return nil
+	}
+	files, err := l.Store.Unfinished(l.ctx)
+	for last := false; err == nil && !last; {
+		n := min(len(files), openBatch)
+		last = n == len(files)
+		// Not the caller's context: a log that is half open must not be left to the commands of a closed one.
+		_, err = l.Leader.Propose(l.ctx, metastore.OpenLog{Header: l.Leader.Header(), Files: files[:n], Last: last, Restored: restored})
+		files = files[n:]
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.olderFailed = nil
+	return err
+}
+
+// nameIn is a clean path within its mount.
+func nameIn(m metastore.Mount, path string) string {
+	name := path[min(len(m.Path), len(path)):]
+	if name != "" && name[0] == '/' {
+		return name[1:]
+	}
+	return name
+}
+
+// within says whether a path or name is dir or below it.
+func within(p, dir string) bool {
+	return dir == "/" || p == dir || len(p) > len(dir) && p[len(dir)] == '/' && p[:len(dir)] == dir
+}

@@ -1,0 +1,190 @@
+// Package writeback has under file systems follow the namespace. It is the only code of the master that changes one.
+//
+// What there is to do is in the metastore: its records ([metastore.Record]), their order and their merging. A [Log] carries them out
+// for one leadership:
+//
+//	schedule.go   which record starts when
+//	try.go        one try: claim, perform, and say what came of it
+//	put.go, move.go, remove.go, perform.go   the requests to the store
+//	send.go       the bytes of files, which workers send
+//
+// Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
+// former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
+//
+// While a master of an older version is in the cluster, the log is closed, and older.go makes the same requests directly.
+package writeback
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+	"goosefs/wire/clusterpb"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// Command is a command of the metastore.
+type Command interface{ Encode() []byte }
+
+// Leader is what a Log needs of its master.
+type Leader interface {
+	// Header begins a command.
+	Header() metastore.Header
+	// Propose has all masters apply a command, also on a disk that is nearly full, and tells mounts that the paths have changed.
+	Propose(ctx context.Context, c Command, paths ...string) (*metastore.Result, error)
+	// Confirm returns nil if a quorum says that this master still leads.
+	Confirm(ctx context.Context) error
+	// KnowsLog says whether all masters know [metastore.LogFormat].
+	KnowsLog(ctx context.Context) bool
+	// Use calls do with the under file system of a mount.
+	Use(m metastore.Mount, do func(ufs.UFS) error) error
+	// Describe tells a worker how to reach the mount of a put, and where the blocks of its file are.
+	Describe(m metastore.Mount, r *metastore.Record) (*clusterpb.UploadOrder, error)
+	// Lost says whether a block of the file of a put is on no worker any more.
+	Lost(r *metastore.Record) bool
+}
+
+// Workers is what a Log needs of the workers.
+type Workers interface {
+	// Uploaders are the workers that live, and whether each obeys an UploadOrder.
+	Uploaders() map[int64]bool
+	CachedBytes(file int64) map[int64]int64
+	FilesBeingWritten() map[int64]bool
+	// OrderOn gives a worker an order, and says whether it could.
+	OrderOn(worker int64, o *clusterpb.WorkerOrders) bool
+	// CacheOn has the worker that would be asked for a small file keep its bytes.
+	CacheOn(file *clusterpb.FileSource)
+	MarkPersisted(files []int64)
+}
+
+// Options are what a Log is made of.
+type Options struct {
+	Store   *metastore.Store
+	Leader  Leader
+	Workers Workers
+	Logger  *slog.Logger
+	Cluster string // makes tokens unique
+
+	Every time.Duration // between two looks at what no event tells
+	Retry time.Duration // after a first failure; doubled for each next
+
+	// The bounds of one mount's backlog, at which writers wait.
+	MostChanges, MostBytes int64
+	SmallBytes             int64 // above which small files do not wait for the end of their burst
+}
+
+// Log carries out the records during one leadership. Its methods may be called from many goroutines.
+type Log struct {
+	Options
+	ctx     context.Context // of the leadership
+	running sync.WaitGroup
+	waking  chan struct{}
+	steps   chan *steps
+	senders senders
+
+	// Locks are taken in this order: olderPuts, gate, mu, that of the metastore.
+
+	// olderPuts is held while the files of a closed log are persisted.
+	olderPuts *semaphore.Weighted
+	// gate is held whole while the namespace learns of a change in a store, and in part by what must not overlap with that.
+	gate *semaphore.Weighted
+	mu   struct {
+		sync.Mutex
+		schedule
+		looks       map[*Look]bool
+		refusals    map[uint64]refusal // of held records, for their callers
+		olderFailed map[int64]error    // by file, while the log is closed
+		changed     chan struct{}      // closed and replaced when a record has come further
+	}
+}
+
+// whole is the weight of all of the gate.
+const whole = 1 << 30
+
+// New makes the Log of a leadership, which ends with ctx.
+func New(ctx context.Context, o Options) *Log {
+	l := &Log{
+		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps),
+		olderPuts: semaphore.NewWeighted(1), gate: semaphore.NewWeighted(whole),
+	}
+	l.senders.mu.orders = map[uint64]*order{}
+	l.mu.schedule = newSchedule()
+	l.mu.inherited = o.Store.LastRecord()
+	l.mu.looks, l.mu.refusals, l.mu.changed = map[*Look]bool{}, map[uint64]refusal{}, make(chan struct{})
+	return l
+}
+
+// Run works until the leadership ends.
+func (l *Log) Run() {
+	defer l.running.Wait()
+	l.running.Go(l.proposeSteps)
+	l.running.Go(l.runOlder)
+	watch := l.Store.WatchLog()
+	defer watch.End()
+	timer := time.NewTimer(l.Every)
+	defer timer.Stop()
+	for {
+		timer.Reset(l.turn(watch.Take()))
+		select {
+		case <-watch.Wake:
+		case <-l.waking:
+		case <-timer.C:
+		case <-l.ctx.Done():
+			return
+		}
+	}
+}
+
+func (l *Log) wake() {
+	select {
+	case l.waking <- struct{}{}:
+	default:
+	}
+}
+
+func (l *Log) changedLocked() {
+	close(l.mu.changed)
+	l.mu.changed = make(chan struct{})
+}
+
+// mountOf finds a mount as it is now; its ID is 0 if it is gone.
+func (l *Log) mountOf(id int64) metastore.Mount {
+	for _, m := range l.Store.Mounts() {
+		if m.ID == id {
+			return m
+		}
+	}
+	return metastore.Mount{}
+}
+
+// use calls do with the store of a mount.
+func (l *Log) use(m metastore.Mount, do func(store) error) error {
+	return l.Leader.Use(m, func(u ufs.UFS) error { return do(store{ufs.ChangerOf(u), u}) })
+}
+
+// store is an under file system that can be changed.
+type store struct {
+	ufs.Changer
+	plain ufs.UFS
+}
+
+// abilities says what the store of a mount can do; nothing if it cannot be opened.
+func (l *Log) abilities(m metastore.Mount) (a metastore.Abilities) {
+	_ = l.use(m, func(s store) error { // the record will fail, and say why
+		if s.Copies() {
+			a |= metastore.CopiesToMove
+		}
+		if _, able := s.plain.(ufs.Attributer); able {
+			a |= metastore.KeepsAttributes
+		}
+		if _, able := s.plain.(ufs.Linker); able {
+			a |= metastore.KeepsLinks
+		}
+		return nil
+	})
+	return a
+}

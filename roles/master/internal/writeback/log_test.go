@@ -1,0 +1,197 @@
+package writeback
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+	"goosefs/ufs/mem"
+	"goosefs/wire/clusterpb"
+)
+
+// stand is a Log whose leader applies commands to its metastore directly. It has no workers, so its files are small.
+type stand struct {
+	*Log
+	Workers
+	tb      testing.TB
+	store   *metastore.Store
+	ufs     ufs.UFS
+	deposed atomic.Bool
+
+	mu         sync.Mutex
+	index      uint64
+	next, left int64 // reserved ids
+}
+
+func newStand(tb testing.TB, u ufs.UFS) *stand {
+	store, err := metastore.Open(tb.TempDir(), metastore.Options{})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	s := &stand{tb: tb, store: store, ufs: u}
+	s.must(s.Propose(tb.Context(), metastore.AddMount{Path: "/", UFS: "mem://root"}))
+	ctx, cancel := context.WithCancel(context.Background())
+	s.Log = New(ctx, Options{
+		Store: store, Leader: s, Workers: s, Logger: slog.New(slog.DiscardHandler), Cluster: "c", Every: time.Second, Retry: time.Second,
+		MostChanges: 1 << 30, MostBytes: 1 << 40, SmallBytes: 1 << 30,
+	})
+	var running sync.WaitGroup
+	running.Go(s.Run)
+	tb.Cleanup(func() {
+		cancel()
+		running.Wait()
+		s.must(nil, store.Close())
+	})
+	return s
+}
+
+func (s *stand) must(r *metastore.Result, err error) *metastore.Result {
+	s.tb.Helper()
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+	return r
+}
+
+func (s *stand) Header() metastore.Header { return metastore.Header{Time: time.Now().UnixMilli()} }
+
+func (s *stand) Propose(_ context.Context, c Command, _ ...string) (*metastore.Result, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index++
+	v := s.store.Apply(s.index, [][]byte{c.Encode()})[0]
+	if err, failed := v.(error); failed {
+		return nil, err
+	}
+	return v.(*metastore.Result), nil
+}
+
+func (s *stand) Confirm(context.Context) error {
+	if s.deposed.Load() {
+		return syscall.EAGAIN
+	}
+	return nil
+}
+
+func (s *stand) KnowsLog(context.Context) bool                       { return true }
+func (s *stand) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
+func (s *stand) Lost(*metastore.Record) bool                         { return true }
+func (s *stand) Uploaders() map[int64]bool                           { return nil }
+func (s *stand) CacheOn(*clusterpb.FileSource)                       {}
+
+func (s *stand) Describe(metastore.Mount, *metastore.Record) (*clusterpb.UploadOrder, error) {
+	return nil, syscall.ENOSYS
+}
+
+// publish writes a version of a file.
+func (s *stand) publish(path, content string, open bool) {
+	s.tb.Helper()
+	if s.left == 0 {
+		s.next, s.left = s.must(s.Propose(s.ctx, metastore.ReserveIDs{Header: s.Header()})).Reserved, metastore.ReservedIDs
+	}
+	c := metastore.PublishFile{Path: path, ID: s.next, Length: int64(len(content)), Content: []byte(content), Persist: true}
+	s.next, s.left = metastore.NextReserved(s.next), s.left-1
+	if r, _ := s.store.Resolve(path); r.Inode != nil {
+		c.Replaces = r.Inode.ID
+	}
+	if open {
+		s.Open(c.ID)
+	}
+	s.must(s.Apply(s.ctx, Change{Path: path, Header: s.Header(), Command: func(h metastore.Header) Command { c.Header = h; return c }}))
+}
+
+func (s *stand) has(name string) bool {
+	_, err := s.ufs.Stat(s.ctx, name)
+	return err == nil
+}
+
+// A file waits for the end of its burst. One that changes all the time arrives all the same, within the stated time.
+func TestWhenFilesArrive(t *testing.T) {
+	for _, open := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStand(t, mem.New())
+			s.publish("/once", "x", false)
+			if time.Sleep(burstEnd / 2); s.has("once") {
+				t.Error("it did not wait for more")
+			}
+			if time.Sleep(burstEnd); !s.has("once") {
+				t.Error("it has not arrived after its burst")
+			}
+			for began := time.Now(); !s.has("busy"); time.Sleep(burstEnd / 3) {
+				if s.publish("/busy", time.Now().String(), open); time.Since(began) > burstMost+burstEnd {
+					t.Fatal("a busy file does not arrive")
+				}
+			}
+		})
+	}
+}
+
+// A master that no quorum confirms changes nothing, whatever it has claimed.
+func TestDeposedLeaderCommitsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStand(t, mem.New())
+		s.publish("/f", "x", false)
+		s.deposed.Store(true)
+		if time.Sleep(time.Minute); s.has("f") {
+			t.Error("it was written")
+		}
+		s.deposed.Store(false)
+		if time.Sleep(time.Minute); !s.has("f") {
+			t.Error("it is not written afterwards either")
+		}
+	})
+}
+
+// gated is a store that takes files without keeping them, once it is open.
+type gated struct {
+	*mem.UFS
+	open chan struct{}
+}
+
+func (g gated) PutFile(ctx context.Context, _ ufs.Draft, _ []byte) (ufs.Info, error) {
+	select {
+	case <-g.open:
+		return ufs.Info{Version: "v"}, nil
+	case <-ctx.Done():
+		return ufs.Info{}, ctx.Err()
+	}
+}
+
+// BenchmarkBacklog logs files while the store is paused, and then has it catch up. All sizes do the same work, in more or fewer rounds.
+func BenchmarkBacklog(b *testing.B) {
+	const all, perDir = 100_000, 100
+	for _, waiting := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint(waiting), func(b *testing.B) {
+			for b.Loop() {
+				store := &gated{UFS: mem.New()}
+				s := newStand(b, store)
+				for n := 0; n < all; {
+					store.open = make(chan struct{})
+					for end := n + waiting; n < end; n++ {
+						dir := fmt.Sprint("/d", n/perDir)
+						if n%perDir == 0 {
+							s.must(s.Propose(s.ctx, metastore.CreateDirectory{Header: s.Header(), Path: dir}))
+						}
+						s.publish(fmt.Sprint(dir, "/f", n), "x", false)
+					}
+					close(store.open)
+					err := s.until(s.ctx, func(uint64) (bool, error) {
+						s.hurryLocked(1, s.store.LastRecord())
+						changes, _ := s.store.Backlog(1)
+						return changes == 0, nil
+					})
+					s.must(nil, err)
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*all), "µs/record")
+		})
+	}
+}

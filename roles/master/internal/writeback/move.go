@@ -1,0 +1,87 @@
+package writeback
+
+import (
+	"context"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+)
+
+func (t *try) move(s store, k *task) error {
+	switch {
+	case k.Copied:
+		kept, err := s.RemoveMoved(t.ctx, k.From, k.Name, t.progress(k))
+		k.settled.Stale = kept > 0 // others have put them there
+		return err
+	case k.Dir:
+		return t.moveDir(s, k)
+	case k.Source.Version == "": // the put before it was dropped
+		k.settled.Kind = metastore.Drop
+		return nil
+	}
+	if err := t.confirm(k); err != nil {
+		return err
+	}
+	info, err := s.MoveFile(t.ctx, object(k.From, k.Source), object(k.Name, k.Over))
+	k.settled.Version, k.settled.Copied = string(info.Version), s.Copies()
+	return err
+}
+
+func (t *try) moveDir(s store, k *task) error {
+	if k.Restored {
+		if err := t.verify(s, k); err != nil {
+			return err
+		}
+	}
+	if s.Copies() && k.first && !k.Unchecked { // later, what is there may be this move's own work
+		if err := wantEmpty(t.ctx, s.plain, k.Name); err != nil {
+			return err
+		}
+	}
+	if err := t.confirm(k); err != nil {
+		return err
+	}
+	k.settled.Copied = s.Copies()
+	return s.MoveDir(t.ctx, k.From, k.Name, t.progress(k))
+}
+
+// wantEmpty is EEXIST if the store has anything in a directory.
+func wantEmpty(ctx context.Context, u ufs.UFS, dir string) error {
+	for _, err := range u.List(ctx, dir) {
+		switch ufs.Errno(err) {
+		case 0, syscall.ENOTDIR:
+			return syscall.EEXIST
+		case syscall.ENOENT:
+			return nil
+		}
+		return err
+	}
+	return nil
+}
+
+// verify is nil if a directory that a backup of an older format was about to move has nothing but the versions that the backup knows.
+// Such a move has always gone on after a restore.
+func (t *try) verify(s store, k *task) error {
+	changed := judged{errorf(k.From, syscall.ESTALE, "it comes from a backup, and the under file system has changed since"), unverified}
+	var files int64
+	for info, err := range below(t.ctx, s.plain, k.From, nil) {
+		if err != nil {
+			return err
+		}
+		if info.Dir {
+			continue
+		}
+		_, version, err := t.Store.StoredBelow(k.File, info.Name)
+		if err != nil {
+			return err
+		}
+		if files++; ufs.Version(version) != info.Version || info.Omitted != nil {
+			return changed
+		}
+	}
+	if files == 0 {
+		return changed
+	}
+	return nil
+}

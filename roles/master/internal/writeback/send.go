@@ -1,0 +1,169 @@
+package writeback
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/wire/clusterpb"
+)
+
+const (
+	silenceLimit = 10 * time.Second // without a word of it, a worker is taken not to work on an order
+	cancelLimit  = 5 * time.Second
+)
+
+// senders are the orders that workers have not answered yet.
+type senders struct {
+	mu struct {
+		sync.Mutex
+		orders map[uint64]*order // by ticket
+	}
+}
+
+type order struct {
+	worker, file int64
+	current      bool // the worker knows tickets
+	answer       chan *clusterpb.PersistedRequest
+}
+
+// chooseSender chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
+func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
+	if t.Leader.Lost(r) {
+		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", t.pathOf(r)), lost}
+	}
+	live, held, busy := t.Workers.Uploaders(), t.Workers.CachedBytes(r.File), map[int64]int{}
+	if len(live) == 0 {
+		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker is running"), later}
+	}
+	t.senders.mu.Lock()
+	for _, o := range t.senders.mu.orders {
+		busy[o.worker]++
+	}
+	t.senders.mu.Unlock()
+	age := map[bool]int{false: 1}
+	worker = slices.MinFunc(slices.Collect(maps.Keys(live)), func(a, b int64) int {
+		return cmp.Or(cmp.Compare(age[live[a]], age[live[b]]), cmp.Compare(held[b], held[a]), cmp.Compare(busy[a], busy[b]), cmp.Compare(a, b))
+	})
+	return worker, live[worker], nil
+}
+
+// send has a worker fill the upload of a task, or answer with the bytes if it has none.
+func (t *try) send(k *task, worker int64, current bool) (*clusterpb.PersistedRequest, error) {
+	o := &order{worker: worker, file: k.File, current: current, answer: make(chan *clusterpb.PersistedRequest, 1)}
+	ticket := t.senders.add(o)
+	defer t.senders.remove(ticket)
+	orders := &clusterpb.WorkerOrders{Persist: []int64{k.File}}
+	if current {
+		upload, err := t.Leader.Describe(t.mount, k.Record)
+		if err != nil {
+			return nil, err
+		}
+		upload.Ticket, upload.Source.Upload = ticket, k.upload
+		orders = &clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{upload}}
+	}
+	if !t.Workers.OrderOn(worker, orders) {
+		return nil, judged{errorf(k.Name, syscall.EIO, "the worker takes no orders"), later}
+	}
+	answer, err := t.awaitAnswer(o)
+	switch {
+	case err != nil:
+		t.Workers.OrderOn(worker, &clusterpb.WorkerOrders{StopUploads: []uint64{ticket}})
+		return nil, err
+	case answer.GetFailure() != "":
+		return nil, failureOf(t.pathOf(k.Record), answer)
+	case answer.GetLength() != k.Length || current && k.upload == "" && int64(len(answer.GetContent())) != k.Length:
+		return nil, errShort(t.pathOf(k.Record), answer.GetLength(), k.Length)
+	}
+	return answer, nil
+}
+
+// failureOf is the error that a worker reports. Only a refusal says something about the store: what looks like a conflict is about
+// the worker's reading.
+func failureOf(path string, answer *clusterpb.PersistedRequest) error {
+	err := errorf(path, cmp.Or(syscall.Errno(answer.GetErrno()), syscall.EIO), "%s", answer.GetFailure())
+	if judge(&metastore.Record{}, err) == refused {
+		return err
+	}
+	return judged{err, passing}
+}
+
+func (t *try) awaitAnswer(o *order) (*clusterpb.PersistedRequest, error) {
+	look := time.NewTicker(t.Every)
+	defer look.Stop()
+	for heard := time.Now(); ; {
+		select {
+		case answer := <-o.answer:
+			return answer, nil
+		case <-t.ctx.Done():
+			return nil, context.Cause(t.ctx)
+		case <-look.C:
+		}
+		if t.Workers.FilesBeingWritten()[o.file] {
+			heard = time.Now()
+		}
+		if _, lives := t.Workers.Uploaders()[o.worker]; !lives || time.Since(heard) > silenceLimit {
+			return nil, judged{errorf("", syscall.EIO, "the worker that was to send the file is gone"), later}
+		}
+	}
+}
+
+// add gives an order a ticket, which no order of another leader has.
+func (s *senders) add(o *order) (ticket uint64) {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	ticket = binary.BigEndian.Uint64(b[:]) | 1
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.orders[ticket] = o
+	return ticket
+}
+
+func (s *senders) remove(ticket uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.mu.orders, ticket)
+}
+
+// deliver hands an answer to its order, and says whether there is one.
+func (s *senders) deliver(answer *clusterpb.PersistedRequest) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.mu.orders[answer.GetTicket()]
+	if answer.GetTicket() == 0 {
+		for _, other := range s.mu.orders {
+			if !other.current && other.file == answer.GetFileId() {
+				o = other
+			}
+		}
+	}
+	if o == nil || o.file != answer.GetFileId() {
+		return false
+	}
+	select {
+	case o.answer <- answer:
+	default: // it was told twice
+	}
+	return true
+}
+
+// Sent hears what came of an order to a worker, or of a file that a client wrote through it.
+func (l *Log) Sent(ctx context.Context, answer *clusterpb.PersistedRequest) error {
+	if answer.GetTicket() == 0 && answer.GetReceipt() != "" {
+		_, err := l.Leader.Propose(ctx, metastore.BeginUpload{
+			Header: l.Leader.Header(), File: answer.GetFileId(), Upload: answer.GetUpload(), Receipt: answer.GetReceipt(), Length: answer.GetLength(),
+		})
+		return err
+	}
+	if !l.senders.deliver(answer) && answer.GetStaged() != "" {
+		l.dropStaged(ctx, l.mountOf(answer.GetMountId()), answer.GetStaged())
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package writeback
+
+import (
+	"context"
+	"crypto/rand"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+)
+
+// A file that is written through has its upload from the start, and a worker fills it while the client writes. CompleteFile is then
+// held by a put that has nothing left to do but to complete the upload.
+
+// BeginUpload begins the upload of an incomplete file, and returns its name in the store and its handle. The handle is empty while
+// the log is closed.
+func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, upload string, err error) {
+	if open, _ := l.Store.LogState(); !open {
+		return "", "", nil
+	}
+	draft := &metastore.Record{Name: nameIn(r.Mount, r.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1, Mode: r.Inode.UFSMode()}
+	if err := l.AwaitName(ctx, r.Mount, r.Path); err != nil {
+		return "", "", err
+	}
+	// The log has the token first: by that the upload is canceled if the store's answer never arrives.
+	begin := metastore.BeginUpload{Header: l.Leader.Header(), File: r.Inode.ID, Name: draft.Name, Token: draft.Token}
+	if _, err := l.Leader.Propose(ctx, begin); err != nil {
+		return "", "", err
+	}
+	err = l.use(r.Mount, func(s store) (err error) {
+		upload, err = s.Begin(ctx, draftOf(draft))
+		return err
+	})
+	if err != nil {
+		return "", "", errorf(r.Path, ufs.Errno(forCallers(draft, r.Path, err)), "cannot write %s to the under file system: %v", r.Path, err)
+	}
+	begin.Header, begin.Upload = l.Leader.Header(), upload
+	if _, err := l.Leader.Propose(l.ctx, begin); err != nil {
+		_ = l.cancelUpload(r.Mount, draft, upload) // it has no byte
+		return "", "", err
+	}
+	return draft.Name, upload, nil
+}
+
+// AwaitName returns when the directory of a path has its name in a store that keeps unfinished files beside their targets.
+func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) error {
+	if l.abilities(m)&metastore.CopiesToMove != 0 {
+		return nil
+	}
+	return l.await(ctx, l.Store.LastTouching(m.ID, nameIn(m, path)))
+}
+
+// CheckUpload is nil unless the store has another length of an incomplete file.
+func (l *Log) CheckUpload(r metastore.Resolution, length int64) error {
+	u := l.Store.RecordOf(r.Inode.ID, metastore.Upload)
+	switch {
+	case u == nil || u.Length == length && u.Name == nameIn(r.Mount, r.Path):
+		return nil
+	case u.Length == length:
+		return errorf(r.Path, syscall.ESTALE, "%s was renamed while it was written to the under file system: write it again", r.Path)
+	}
+	return errShort(r.Path, u.Length, length)
+}
+
+// Abandon removes from the store what is left of an incomplete file that has been removed. begun says that the log had its upload.
+func (l *Log) Abandon(ctx context.Context, was metastore.Resolution, begun bool) {
+	if !begun {
+		l.dropStaged(ctx, was.Mount, ufs.Staged(was.Rel, was.Inode.ID))
+	} else if r := l.Store.RecordOf(was.Inode.ID, metastore.Upload); r != nil {
+		_ = l.await(ctx, r.Seq) // the log goes on with it
+	}
+}
+
+// dropStaged removes what a worker of an older version has staged, and nobody wants.
+func (l *Log) dropStaged(ctx context.Context, m metastore.Mount, staged string) {
+	if stopped(m) != nil {
+		return
+	}
+	if err := l.Leader.Use(m, func(u ufs.UFS) error { return ufs.Discard(ctx, u, staged) }); err != nil {
+		l.Logger.Warn("cannot remove the temporary object of an incomplete file", "mount", m.Path, "name", staged, "err", err)
+	}
+}

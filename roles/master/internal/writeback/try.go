@@ -1,0 +1,268 @@
+package writeback
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"goosefs/metastore"
+)
+
+// try is one attempt at a record, or at several removals.
+type try struct {
+	*Log
+	mount  metastore.Mount
+	tasks  []*task
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	over   chan struct{}
+
+	// older is set while the log is closed: nothing is noted, and it is called right before the store is changed.
+	older func() error
+}
+
+// task is one record in a try.
+type task struct {
+	*metastore.Record
+	repeated bool // it was claimed before this try
+	unsure   bool // an earlier try may have had its effect
+	failures int  // so far
+	first    bool // the store has not been asked about it before
+
+	upload  string // that is to be canceled if the task fails
+	asked   bool   // the store was asked to change
+	skipped bool   // it was not its turn after all
+	settled metastore.Step
+	err     error
+	verdict verdict
+}
+
+// steps are those of one try on their way to the log.
+type steps struct {
+	list []metastore.Step
+	done chan error
+}
+
+func (t *try) run() {
+	tasks := t.claim()
+	if len(tasks) > 0 {
+		if err := t.use(t.mount, func(s store) error { t.perform(s, tasks); return nil }); err != nil {
+			for _, k := range tasks {
+				k.err = judged{err, passing}
+			}
+		}
+	}
+	var list []metastore.Step
+	for _, k := range t.tasks {
+		if step := t.conclude(k); step.Kind != 0 {
+			step.Seq, step.Token = k.Seq, k.Token
+			list = append(list, step)
+		}
+	}
+	if err := t.advance(list...); err != nil {
+		for _, k := range t.tasks {
+			k.err, k.verdict = err, later
+		}
+	}
+}
+
+// claim returns the tasks that may be performed, each with its record as it is now.
+func (t *try) claim() (claimed []*task) {
+	var list []metastore.Step
+	for _, k := range t.tasks {
+		if k.err == nil && !k.repeated {
+			list = append(list, metastore.Step{Seq: k.Seq, Kind: metastore.Claim, Token: fmt.Sprintf("%s-%x", t.Cluster, k.Seq)})
+		}
+	}
+	err := t.advance(list...)
+	for _, k := range t.tasks {
+		switch r, _ := t.Store.Record(k.Seq); {
+		case err != nil:
+			k.err = judged{err, later}
+		case r == nil || k.err == nil && (!r.Claimed() || !r.Tried):
+			k.skipped = true
+		case k.err == nil:
+			k.Record, k.upload = r, r.Upload
+			claimed = append(claimed, k)
+		default:
+			k.Record, k.upload = r, r.Upload
+		}
+	}
+	return claimed
+}
+
+// confirm is called right before a request that changes the store. The log cannot undo that.
+func (t *try) confirm(tasks ...*task) error {
+	err := context.Cause(t.ctx)
+	if err == nil && t.older != nil {
+		err = t.older()
+	}
+	if err == nil {
+		err = t.Leader.Confirm(t.ctx)
+	}
+	if err == nil {
+		err = stopped(t.mountOf(t.mount.ID))
+	}
+	if err != nil {
+		return judged{err, later}
+	}
+	for _, k := range tasks {
+		k.asked = true
+	}
+	return nil
+}
+
+// refusalsToPark is how often in a row a store has to refuse a record. Credentials that are just being renewed look the same.
+const refusalsToPark = 2
+
+// conclude decides what the log is told of a task.
+func (t *try) conclude(k *task) metastore.Step {
+	switch {
+	case k.skipped:
+		return metastore.Step{}
+	case k.err == nil && k.settled.Kind == 0:
+		k.settled.Kind = metastore.Settle
+		fallthrough
+	case k.err == nil:
+		if k.Copies && !k.Copied || k.Kind == metastore.RemoveTree || k.Copied {
+			t.Logger.Info("an under file system has followed a change of a directory", "mount", t.mount.Path, "name", k.Name, "from", k.From)
+		}
+		return k.settled
+	}
+	path := t.pathOf(k.Record)
+	if k.verdict = judge(k.Record, k.err); t.ctx.Err() != nil {
+		k.err, k.verdict = context.Cause(t.ctx), later
+	}
+	k.err = forCallers(k.Record, path, k.err)
+	if k.Held != "" {
+		return t.refuse(k)
+	}
+	step := parking(k)
+	switch {
+	case k.verdict == later:
+	case step.Kind == 0:
+		t.Logger.Warn("cannot persist a change; will retry", "kind", kindName(k.Record), "path", path, "tries", k.failures+1, "reason", k.err)
+	case step.Park != k.Park:
+		t.Logger.Warn("cannot persist a change; it is parked", "kind", kindName(k.Record), "path", path, "parked", step.Park.String(), "reason", k.err)
+	}
+	if step.Kind != 0 && !t.cancelUpload(k) {
+		step.Unsure = true
+	}
+	return step
+}
+
+// parking decides whether a task that failed is parked.
+func parking(k *task) metastore.Step {
+	step := metastore.Step{Kind: metastore.Stall, Reason: k.err.Error(), Copied: !k.first || k.asked}
+	switch {
+	case !k.IsChange():
+		return metastore.Step{}
+	case k.verdict == conflict:
+		step.Park = metastore.Conflict
+	case k.verdict == lost:
+		step.Park = metastore.BytesLost
+	case k.verdict == unverified:
+		step.Park = metastore.Restored
+	case k.verdict == refused && (k.failures+1 >= refusalsToPark || k.Park != metastore.NotParked):
+		step.Park, step.Unsure = metastore.Refused, k.unsure && !k.Copies
+	default:
+		return metastore.Step{}
+	}
+	return step
+}
+
+// refuse drops a held record that failed, and keeps the reason for its caller.
+func (t *try) refuse(k *task) metastore.Step {
+	if t.Log.ctx.Err() != nil {
+		return metastore.Step{} // the next leader goes on with it
+	}
+	t.mu.Lock()
+	t.mu.refusals[k.Seq] = refusal{err: k.err, at: time.Now()}
+	t.mu.Unlock()
+	partly := k.Kind == metastore.RemoveTree && (k.asked || k.unsure)
+	unknown := k.verdict != conflict && k.unsure || k.asked && (k.verdict == passing || k.verdict == later && !partly)
+	return metastore.Step{Kind: metastore.Drop, Stale: k.verdict == conflict || partly, Unsure: unknown}
+}
+
+// advance tells the log of steps, together with those of other tries.
+func (t *try) advance(list ...metastore.Step) error {
+	if len(list) == 0 || t.older != nil {
+		return nil
+	}
+	return t.Log.advance(list...)
+}
+
+func (l *Log) advance(list ...metastore.Step) error {
+	s := &steps{list: list, done: make(chan error, 1)}
+	select {
+	case l.steps <- s:
+		return <-s.done
+	case <-l.ctx.Done():
+		return ErrNotLeading
+	}
+}
+
+// mostSteps is how many steps wait for one command before no more are taken.
+const mostSteps = 1000
+
+// proposeSteps makes one command of all steps that wait.
+func (l *Log) proposeSteps() {
+	for {
+		var batch []*steps
+		select {
+		case s := <-l.steps:
+			batch = append(batch, s)
+		case <-l.ctx.Done():
+			return
+		}
+		list := slices.Clone(batch[0].list)
+		for more := true; more && len(list) < mostSteps; {
+			select {
+			case s := <-l.steps:
+				batch, list = append(batch, s), append(list, s.list...)
+			default:
+				more = false
+			}
+		}
+		err := l.propose(list)
+		for _, s := range batch {
+			s.done <- err
+		}
+	}
+}
+
+// propose logs steps. Looks at the store hear of those that end a record before they can tell the namespace anything again.
+func (l *Log) propose(list []metastore.Step) error {
+	var ended []outcome
+	var sent []int64
+	for _, s := range list {
+		r, _ := l.Store.Record(s.Seq)
+		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Note {
+			continue
+		}
+		ended = append(ended, outcome{paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall, rereads: s.Stale || s.Kind != metastore.Settle})
+		if s.Kind == metastore.Settle && r.Bytes() > 0 && l.Store.Content(r.File) == nil {
+			sent = append(sent, r.File)
+		}
+	}
+	if len(ended) > 0 {
+		if err := l.gate.Acquire(l.ctx, whole); err != nil {
+			return ErrNotLeading
+		}
+		defer l.gate.Release(whole)
+		defer l.tellLooks(ended...)
+	}
+	result, err := l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list})
+	if err != nil {
+		return err
+	}
+	for i := range ended { // a record that only stalled has changed nothing
+		o := &ended[i]
+		o.rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(result.Touched, p) })
+	}
+	if len(sent) > 0 {
+		l.Workers.MarkPersisted(sent)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package workers
+
+import (
+	"slices"
+	"testing"
+
+	"goosefs/wire/clusterpb"
+)
+
+func TestChooseTakers(t *testing.T) {
+	a, a2, b := &worker{id: 1, host: "a", takes: true}, &worker{id: 2, host: "a", takes: true}, &worker{id: 3, host: "b", takes: true}
+	old, leaves := &worker{id: 4, host: "c"}, &worker{id: 5, host: "d", takes: true, departure: &clusterpb.Departure{}}
+	all := []*worker{a, a2, b, old, leaves}
+	if got := chooseTakers(1, []*worker{a}, all, 5, 0); !slices.Equal(got, []*worker{b}) {
+		t.Errorf("only one on another host can take it: %v", got)
+	}
+	if got := chooseTakers(1, []*worker{leaves}, all, 2, 0); len(got) != 2 || !slices.Contains(got, b) {
+		t.Errorf("a worker that leaves does not count: %v", got)
+	}
+	first, second := chooseTakers(1, []*worker{b}, all, 2, 0), chooseTakers(1, []*worker{b}, all, 2, 1)
+	if len(first) != 1 || len(second) != 1 || first[0] == second[0] {
+		t.Errorf("the next round should ask the other: %v, %v", first, second)
+	}
+}
+
+func TestRestoreCopies(t *testing.T) {
+	c := newCrew(t)
+	c.says(1, true, block(0), 10, block(1), 10, block(2), 4)
+	c.says(2, true, block(0), 10, block(1), 9)
+	c.mu.workers[1].takes, c.mu.workers[2].takes = true, true
+	files := []Unpersisted{{ID: testFile, Length: 25, BlockSize: 10}}
+	if n := c.RestoreCopies(files, 1, 0); n != 0 {
+		t.Errorf("%d orders for one copy", n)
+	}
+	if n := c.RestoreCopies(files, 2, 0); n != 1 {
+		t.Fatalf("%d orders; one block has two copies, and one has none that is whole", n)
+	}
+	if take := (<-c.sessions[2].Commands).GetTake()[0]; take.GetBlockId() != block(1) || take.GetLength() != 10 {
+		t.Error(take)
+	}
+}

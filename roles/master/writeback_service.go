@@ -1,0 +1,64 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire/clusterpb"
+)
+
+// writebackService tells of the write-back log, and takes decisions about it.
+type writebackService struct {
+	clusterpb.UnimplementedWritebackServer
+	master interface {
+		linearize(context.Context) error
+		withLog(func(*writeback.Log) error) error
+		unmount(ctx context.Context, c metastore.RemoveMount, discard bool) (*clusterpb.DiscardMountReply, error)
+	}
+	header func() metastore.Header
+}
+
+// Backlog tells what is pending at and below a path.
+func (s *writebackService) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (report *clusterpb.BacklogReport, err error) {
+	if req.Path, err = metastore.CleanPath("backlog", cmp.Or(req.GetPath(), "/")); err != nil {
+		return nil, err
+	}
+	if err := s.master.linearize(ctx); err != nil {
+		return nil, err
+	}
+	err = s.master.withLog(func(l *writeback.Log) (err error) {
+		report, err = l.Backlog(ctx, req)
+		return err
+	})
+	return report, err
+}
+
+// Resolve decides the parked changes at and below a path.
+func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRequest) (reply *clusterpb.ResolveReply, err error) {
+	p, err := metastore.CleanPath("resolve", req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	if keep := req.GetKeep(); keep != clusterpb.ResolveRequest_GOOSEFS && keep != clusterpb.ResolveRequest_STORE {
+		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: pathErr("resolve", p, syscall.EINVAL)}
+	}
+	if err := s.master.linearize(ctx); err != nil {
+		return nil, err
+	}
+	err = s.master.withLog(func(l *writeback.Log) (err error) {
+		reply, err = l.Resolve(ctx, p, req.GetKeep())
+		return err
+	})
+	return reply, err
+}
+
+// DiscardMount removes a mount together with its pending changes.
+func (s *writebackService) DiscardMount(ctx context.Context, req *clusterpb.DiscardMountRequest) (*clusterpb.DiscardMountReply, error) {
+	if err := s.master.linearize(ctx); err != nil {
+		return nil, err
+	}
+	return s.master.unmount(ctx, metastore.RemoveMount{Header: s.header(), Path: req.GetPath()}, true)
+}

@@ -1,0 +1,150 @@
+package worker
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"sync"
+	"syscall"
+
+	"goosefs/client"
+	"goosefs/ufs"
+	"goosefs/wire/clusterpb"
+)
+
+// uploads are the orders to send a file that are being obeyed.
+type uploads struct {
+	mu struct {
+		sync.Mutex
+		running map[uint64]context.CancelFunc // by ticket
+	}
+}
+
+func (u *uploads) start(ctx context.Context, ticket uint64) context.Context {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.mu.running == nil {
+		u.mu.running = make(map[uint64]context.CancelFunc)
+	}
+	ctx, u.mu.running[ticket] = context.WithCancel(ctx)
+	return ctx
+}
+
+func (u *uploads) stop(tickets []uint64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, ticket := range tickets {
+		if cancel := u.mu.running[ticket]; cancel != nil {
+			cancel()
+			delete(u.mu.running, ticket)
+		}
+	}
+}
+
+// startUpload obeys an order to send a file, and tells the masters what came of it. Only the leader makes the bytes visible.
+func (w *Worker) startUpload(order *clusterpb.UploadOrder) {
+	file := order.GetSource().GetFileId()
+	if order.GetTicket() == 0 {
+		w.cacheContent(&source{FileSource: order.GetSource()})
+		return
+	}
+	ctx, done := w.uploads.start(w.ctx, order.GetTicket()), w.openWrites.add(file)
+	w.wg.Go(func() {
+		defer done()
+		defer w.uploads.stop([]uint64{order.GetTicket()})
+		told := &clusterpb.PersistedRequest{FileId: file, Ticket: order.GetTicket()}
+		if err := w.upload(ctx, order, told); err != nil {
+			told.Failure, told.Errno = err.Error(), int32(errnoOf(err))
+		}
+		if err := w.masters.Persisted(ctx, told); err != nil && ctx.Err() == nil {
+			w.log.Warn("cannot tell the masters that a file was sent", "file", file, "err", err)
+		}
+	})
+}
+
+func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told *clusterpb.PersistedRequest) error {
+	info, err := client.InfoOfOrder(order)
+	if err != nil {
+		return err
+	}
+	send := func(to io.Writer) error {
+		from := w.masters.OpenChecked(info)
+		defer from.Close()
+		return copyAll(ctx, to, from)
+	}
+	if order.GetSource().GetUpload() == "" {
+		var content bytes.Buffer
+		if err := send(&content); err != nil {
+			return err
+		}
+		told.Content, told.Length = content.Bytes(), int64(content.Len())
+		return nil
+	}
+	src := &source{FileSource: order.GetSource()}
+	if src.mounted, err = w.sources.mount(src.FileSource); err != nil {
+		return fileFailed(src, err)
+	}
+	if !src.Acquire() {
+		return fileFailed(src, errRetired)
+	}
+	defer src.Release()
+	to, err := fill(ctx, src)
+	if err != nil {
+		return err
+	}
+	defer to.abort()
+	if err := send(to); err != nil {
+		return err
+	}
+	err = to.commit(ctx)
+	told.Receipt, told.Length = to.receipt, to.length
+	return err
+}
+
+// uploadSink fills an upload.
+type uploadSink struct {
+	to      ufs.Filler
+	src     *source
+	length  int64
+	receipt string
+	ended   bool
+}
+
+func fill(ctx context.Context, src *source) (*uploadSink, error) {
+	to, err := ufs.ChangerOf(src.UFS()).Fill(ctx, src.GetName(), src.GetUpload())
+	if err != nil {
+		return nil, fillFailed(src, err)
+	}
+	return &uploadSink{to: to, src: src}, nil
+}
+
+// fillFailed words an error of an upload. The masters cancel that of a file which is gone.
+func fillFailed(src *source, err error) error {
+	if errnoOf(err) == syscall.ENOENT {
+		return errReplaced(src)
+	}
+	return fileFailed(src, err)
+}
+
+func (f *uploadSink) Write(p []byte) (int, error) {
+	n, err := f.to.Write(p)
+	if f.length += int64(n); err != nil {
+		err = fillFailed(f.src, err)
+	}
+	return n, err
+}
+
+func (f *uploadSink) commit(ctx context.Context) (err error) {
+	f.ended = true
+	if f.receipt, err = f.to.Finish(ctx); err != nil {
+		return fillFailed(f.src, err)
+	}
+	return nil
+}
+
+func (f *uploadSink) abort() {
+	if !f.ended {
+		f.ended = true
+		f.to.Abort()
+	}
+}

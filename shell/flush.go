@@ -1,0 +1,123 @@
+package shell
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+	"goosefs/conf"
+
+	"github.com/urfave/cli/v2"
+)
+
+func flushVerb() verb {
+	return verb{
+		name: "flush", args: "[--timeout <time>] [<path>]",
+		summary: "wait until the under file systems have the changes that are pending at and below a path",
+		about: "The default path is /. The changes start at once; later ones are not waited for. The exit code is 0 when all are stored, and 1 " +
+			"if some are parked, if their mount is not writable, or if the time is over. Files written with MUST_CACHE are not pending: " +
+			"goosefs fs persist stores them.",
+		examples: []string{"goosefs fs flush", "goosefs fs flush --timeout 10min /data/checkpoints"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{&cli.StringFlag{Name: "timeout", Usage: "give up after this `time`, such as 30s or 10min; the default is never"}}
+		},
+		max: 1, fails: exitProblems,
+		run: runFlush,
+	}
+}
+
+func runFlush(ctx context.Context, s *session) error {
+	path, err := cleanPath(cmp.Or(s.arg(0), "/"))
+	if err != nil {
+		return err
+	}
+	within := ctx
+	if s.flags.IsSet("timeout") {
+		limit, err := conf.ParseDuration(s.flags.String("timeout"))
+		if err != nil || limit <= 0 {
+			return usagef("--timeout: %q is no time such as 30s or 10min", s.flags.String("timeout"))
+		}
+		var cancel context.CancelFunc
+		within, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	left, err := s.drain(within, c, path, -1)
+	if err != nil && within.Err() != nil && ctx.Err() == nil {
+		return faultf("flush", path, syscall.ETIMEDOUT, "Timed out waiting for %s to be stored%s; it goes on in the background", path, whatIsLeft(left))
+	}
+	if err != nil {
+		return err
+	}
+	// That nothing is pending must not be taken for "it is stored" where the path is mistyped, or only the cache is to have it.
+	info, err := c.Stat(ctx, path, client.StatOptions{})
+	switch {
+	case isNotExist(err): // it may have been removed, but hardly with its directory
+		if _, err := c.Stat(ctx, path[:max(1, strings.LastIndexByte(path, '/'))], client.StatOptions{}); err != nil {
+			return err
+		}
+		return s.sayf("%s does not exist, and no change of it is pending\n", s.name(path))
+	case err != nil:
+		return err
+	case !info.Dir && !info.Completed:
+		return faultf("flush", path, syscall.EBUSY, "%s is not stored: it is still being written", path)
+	case !info.Dir && info.Symlink == "" && info.Persistence == "NOT_PERSISTED":
+		return faultf("flush", path, syscall.EINVAL, "%s is not stored: it was written for the cache only; to store it, run: goosefs fs persist %s", path, path)
+	}
+	return s.sayf("All changes of %s are stored\n", s.name(path))
+}
+
+func whatIsLeft(left client.MountBacklog) string {
+	switch {
+	case left.Changes == 0:
+		return ""
+	case left.Reason == "":
+		return ": " + amount(left.Changes, left.Bytes) + " left"
+	}
+	return ": " + amount(left.Changes, left.Bytes) + " left: " + left.Reason
+}
+
+// amount words a number of changes and their bytes.
+func amount(changes, bytes int64) string {
+	return fmt.Sprintf("%d change(s), %s", changes, humanSize(bytes))
+}
+
+// drain is [client.FS.Drain] that shows how far it is on standard error. It returns what was left when it last asked.
+func (s *session) drain(ctx context.Context, c cluster, path string, patience time.Duration) (left client.MountBacklog, err error) {
+	m := s.startMeter("Storing "+shown(path), 0, inBytes)
+	lines := client.ProgressLines(func(format string, args ...any) { fmt.Fprintln(s.errOut, oneLine(fmt.Sprintf(format, args...))) })
+	began := time.Now()
+	var total, done int64 // bytes
+	err = c.Drain(ctx, path, patience, func(b client.Backlog) {
+		left = b.Total()
+		total = max(total, done+left.Bytes)
+		m.update(fmt.Sprintf("Storing %s: %d change(s) left", shown(path), left.Changes), total, total-left.Bytes-done)
+		done = total - left.Bytes
+		if m == nil && time.Since(began) >= s.env.linesAfter {
+			lines(b)
+		}
+	})
+	m.stop(err == nil)
+	return left, err
+}
+
+// backlog is [client.FS.Backlog] for reports. Only superusers get names. Masters without the write-back log have none.
+func backlog(ctx context.Context, c cluster, path string, most int) (client.Backlog, error) {
+	b, err := c.Backlog(ctx, path, most)
+	if most > 0 && errors.Is(err, fs.ErrPermission) {
+		b, err = c.Backlog(ctx, path, 0)
+	}
+	if isUnknownCall(err) {
+		return client.Backlog{}, nil
+	}
+	return b, err
+}

@@ -1,0 +1,164 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"goosefs/client"
+	"goosefs/ufs/s3/s3test"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+
+	"golang.org/x/sys/unix"
+)
+
+// site is three masters, two workers and a writable mount of a folder and a bucket, on addresses of the loopback device. Masters,
+// workers and the folder have disks whose power can be cut. The mount is on the host of the first worker.
+type site struct {
+	masters, workers []*master
+	mount            *master
+	point            string
+	folder           *disk
+	s3               *s3test.Gateway
+	bucket           string
+	stores           map[string]string // folders with what each store has, by the name of its mount
+	fs               *client.FS
+}
+
+func newSite(t *testing.T) *site {
+	p := program(t)
+	_, err := exec.LookPath("mkfs.ext4")
+	need(t, err)
+	dir, err := os.MkdirTemp("", "goosefs-chaos-writes-")
+	must(t, err)
+	s := &site{point: filepath.Join(dir, "mnt")}
+	t.Cleanup(func() { s.close(t, dir) })
+	names := map[string]string{}
+	for i, name := range []string{"m0", "m1", "m2", "w0", "w1", "s3"} {
+		names[name] = fmt.Sprintf("127.214.%d.%d", os.Getpid()%250+1, i+11)
+	}
+	masters := []string{"m0:" + clientPort, "m1:" + clientPort, "m2:" + clientPort}
+	common := []string{"-Dgoosefs.network.hosts=" + wire.FormatHosts(names), "-Dgoosefs.master.rpc.addresses=" + strings.Join(masters, ","),
+		"-Dgoosefs.master.embedded.journal.addresses=" + strings.ReplaceAll(strings.Join(masters, ","), clientPort, raftPort)}
+	add := func(role, name string, kind diskKind, args ...string) *master {
+		d, err := newDisk(kind, filepath.Join(dir, name))
+		must(t, err)
+		if role != "fuse" {
+			args = append(args, "-Dgoosefs."+role+".hostname="+name, "-Dgoosefs."+role+".bind.host="+names[name])
+		}
+		args = slices.Concat([]string{role, "-Dgoosefs.work.dir=" + d.dir}, common, args)
+		return &master{host: &host{name: name}, disk: d, program: p, logPath: d.dir + ".log", args: args}
+	}
+	for _, name := range []string{"m0", "m1", "m2"} {
+		s.masters = append(s.masters, add("master", name, device, "-Dgoosefs.master.journal.checkpoint.period.entries=2000", "-Dgoosefs.master.journal.space.reserved=1MB"))
+	}
+	for _, name := range []string{"w0", "w1"} {
+		const tier = "-Dgoosefs.worker.tieredstore.level0."
+		s.workers = append(s.workers, add("worker", name, device, tier+"alias=SSD", tier+"dirs.quota=200MB", tier+"dirs.path="+filepath.Join(dir, name, "cache"),
+			"-Dgoosefs.worker.data.server.domain.socket.address="+filepath.Join(dir, name+".socket"), "-Dgoosefs.locality.node="+name))
+	}
+	s.mount = add("fuse", "fuse", folder, "-Dgoosefs.locality.node=w0", "-o", "rw", s.point)
+	s.folder, err = newDisk(device, filepath.Join(dir, "folder"))
+	must(t, err)
+	s.stores = map[string]string{"folder": filepath.Join(s.folder.dir, "data")}
+	must(t, errors.Join(os.Mkdir(s.point, 0o755), os.Mkdir(s.stores["folder"], 0o755), os.Mkdir(filepath.Join(dir, "s3"), 0o755)))
+	unix.Sync()
+	s.s3 = s3test.StartOn(t, filepath.Join(dir, "s3"), names["s3"]+":19000", "owner", "owners-secret")
+	s.bucket = s.s3.Bucket(t)
+	s.stores["bucket"] = filepath.Join(dir, "s3", s.bucket)
+	s.fs, err = client.New(client.Config{Masters: masters, Network: wire.TCP{Hosts: names}, Login: auth.Self()})
+	must(t, err)
+	must(t, s.heal())
+	options := map[string]string{"fs.s3a.endpoint": "http://" + s.s3.Endpoint, "aws.accessKeyId": s.s3.Key, "aws.secretKey": s.s3.Secret}
+	must(t, s.fs.Mount(t.Context(), "/bucket", "s3://"+s.bucket, client.MountOptions{Options: options}))
+	must(t, s.fs.Mount(t.Context(), "/folder", s.stores["folder"], client.MountOptions{}))
+	return s
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// heal starts what does not run, and waits until the mount is there. A process that has ended by itself is an error.
+func (s *site) heal() error {
+	for _, m := range slices.Concat(s.masters, s.workers, []*master{s.mount}) {
+		if m.endedAlone() {
+			return fmt.Errorf("%s has ended by itself", m.host.name)
+		}
+		if err := m.start(); err != nil {
+			return err
+		}
+	}
+	for until := time.Now().Add(2 * time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+		if mounts, _ := os.ReadFile("/proc/self/mounts"); strings.Contains(string(mounts), " "+s.point+" ") {
+			return nil
+		}
+	}
+	return errors.New("the mount does not come up")
+}
+
+// leader is the master that leads, or any.
+func (s *site) leader() *master {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	address, _ := s.fs.Leader(ctx)
+	return s.masters[max(0, slices.IndexFunc(s.masters, func(m *master) bool { return strings.HasPrefix(address, m.host.name+":") }))]
+}
+
+// killMount kills all processes of the mount, and frees the mount point.
+func (s *site) killMount() error {
+	if p := s.mount.running(); p != nil {
+		s.mount.expect()
+		s.mount.pause()
+		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.pid()))
+		for _, list := range lists {
+			text, _ := os.ReadFile(list)
+			for child := range strings.FieldsSeq(string(text)) {
+				var pid int
+				if _, err := fmt.Sscan(child, &pid); err == nil {
+					syscall.Kill(pid, syscall.SIGKILL)
+				}
+			}
+		}
+		s.mount.kill()
+	}
+	if err := unix.Unmount(s.point, unix.MNT_DETACH|unix.MNT_FORCE); err != nil && err != unix.EINVAL {
+		return err
+	}
+	return nil
+}
+
+// close ends all. The logs of a test that has failed stay.
+func (s *site) close(t *testing.T, dir string) {
+	var errs []error
+	if s.fs != nil {
+		s.fs.Close()
+	}
+	if s.mount != nil {
+		errs = append(errs, s.killMount(), s.mount.disk.remove())
+	}
+	for _, m := range slices.Concat(s.masters, s.workers) {
+		m.kill()
+		errs = append(errs, m.disk.remove())
+	}
+	if s.folder != nil {
+		errs = append(errs, s.folder.remove())
+	}
+	if err := errors.Join(errs...); err != nil || t.Failed() {
+		t.Errorf("the logs are in %s; %v", dir, err)
+		return
+	}
+	os.RemoveAll(dir)
+}

@@ -1,0 +1,47 @@
+// Package writeback shows, by a model, that goosefs never loses what a store holds and never leaves it in an unusable state.
+//
+// # One run
+//
+// A run is a cluster in one process, in the simulated time of testing/synctest, over a folder or a bucket in memory. The seed decides
+// the plan (plan_test.go): one master or three, the write type of each client, and which troubles there are. Clients call the masters as
+// a mount does. They work at the same time, in directories of three kinds:
+//
+//	a, b, jobs  one client at a time. A tree predicts each answer
+//	x           one client at a time, and an outsider that writes to the store
+//	y           all clients at once, and the outsider
+//
+// The store is slow, fails, refuses and loses answers. Leaders die or are cut off.
+//
+// # What is checked
+//
+// After each request that changes the store (promises_test.go):
+//
+//   - An outsider's version is gone only if goosefs had shown it to a client that then replaced or removed it, or if a conflict was resolved.
+//   - Each name of the store goes through the states that it had in the namespace, in their order. It may skip some. So a replaced name
+//     is never absent, no old version comes back, and a call that failed has changed nothing.
+//   - A version goes only after its replacement has arrived, under whatever name.
+//   - A store that had a whole checkpoint always has one. _SUCCESS is never there without the files that were closed before it.
+//
+// After each call of a client: the answer is the tree's; a call that writes through has reached the store; a call that does not has not
+// failed. At the end (end_test.go): only conflicts, refusals and dropped files have parked anything; when that is resolved either way, every client
+// sees what the store has, which is what the trees say; and no upload is left.
+//
+// # What is excused
+//
+// The summary of a test counts each excuse.
+//
+//   - A file that was written through and refused may stay in the namespace: its close fails, and its record waits.
+//   - After a call that failed while an answer of the store was lost, or a recursive removal that failed, nothing is predicted in that
+//     directory any more. The same holds after a refused change was dropped. The checks at the end still apply.
+//   - What such a call has left in the store may be taken for an outsider's by the next change of the name, which is then parked.
+//   - A call that writes through, and has changed the namespace already, returns when the store hinders it. The log does the rest.
+//
+// # Running it
+//
+//	go test ./test/writeback                  a share
+//	make writeback SEEDS=5000                 so many seeds, on all processors
+//	go test ./test/writeback -seed S -v       one seed, with all that happened; -log adds what the processes log
+//	make mutants                              shows that the mistakes in testdata/mutants are noticed
+//
+// The order in which goroutines run at one instant does not follow from the seed. So a seed may need -count to fail again.
+package writeback

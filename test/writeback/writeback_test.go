@@ -1,0 +1,107 @@
+package writeback
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/raftlog"
+)
+
+var (
+	seed  = flag.Uint64("seed", 0, "run this seed only, and tell all about it")
+	seeds = flag.Uint64("seeds", 0, "how many seeds to run; 0: a share")
+	first = flag.Uint64("first", 1, "the first of them")
+	logs  = flag.Bool("log", false, "show what masters, workers and clients log")
+	hangs = flag.Duration("hangs", 3*time.Minute, "how long a run may take, in real time")
+	brief = flag.Bool("brief", false, "show no history of a seed that fails")
+)
+
+// A share is so many seeds, of which none begins after so long.
+const (
+	share    = 100
+	shareFor = 15 * time.Second
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	raftlog.SetSegmentBytes(256 << 10)
+	debug.SetGCPercent(800)
+	dir, err := os.MkdirTemp("/dev/shm", "goosefs-writeback-")
+	if err == nil { // syncs cost nothing there
+		os.Setenv("GOTMPDIR", dir)
+	}
+	code := m.Run()
+	os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+// TestSeeds runs seeds on all processors.
+func TestSeeds(t *testing.T) {
+	from, n, began := *first, cmp.Or(*seeds, share), time.Now()
+	if *seed != 0 {
+		from, n = *seed, 1
+	} else if testing.Short() {
+		n /= 10
+	}
+	var (
+		next    atomic.Uint64
+		runners sync.WaitGroup
+		mu      sync.Mutex
+		counts  = map[string]int{}
+	)
+	for range runtime.GOMAXPROCS(0) {
+		runners.Go(func() {
+			for i := next.Add(1) - 1; i < n && (*seeds != 0 || time.Since(began) < shareFor); i = next.Add(1) - 1 {
+				t.Run(fmt.Sprint(from+i), func(t *testing.T) {
+					w := newWorld(planOf(from + i))
+					defer func() {
+						mu.Lock()
+						defer mu.Unlock()
+						for what, count := range w.counts {
+							counts[what] += count
+						}
+						if counts["seeds"]++; t.Failed() {
+							counts["seeds that fail"]++
+						}
+					}()
+					simulate(t, w)
+				})
+			}
+		})
+	}
+	runners.Wait()
+	var summary strings.Builder
+	for _, what := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(&summary, "\n%8d %s", counts[what], what)
+	}
+	t.Logf("from seed %d, in %s:%s", from, time.Since(began).Round(time.Second), &summary)
+}
+
+func simulate(t *testing.T, w *world) {
+	dog := time.AfterFunc(*hangs, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d hangs\n%s", w.plan.Seed, w.story()))
+	})
+	defer dog.Stop()
+	defer func() {
+		if len(w.complaints) > 0 {
+			t.Errorf("%s\nrun it with: go test ./test/writeback -seed %d", w.complaints[0], w.plan.Seed)
+		}
+		if (t.Failed() || *seed != 0) && !*brief {
+			t.Log(w.story())
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) { w.run(t, *logs) })
+}

@@ -1,0 +1,137 @@
+package ufs
+
+import (
+	"context"
+	"io"
+	"io/fs"
+	"time"
+)
+
+// Object is one version of a file under a name.
+type Object struct {
+	Name    string
+	Version Version // "": the name is free
+}
+
+// Draft describes a file that is to be written.
+type Draft struct {
+	Name string
+	Over Version // the only version that the file may replace; "": none
+	// Token is the same for all tries of this write, and no other write of any cluster has it. It consists of up to 64 letters, digits
+	// and hyphens.
+	Token   string
+	Size    int64       // -1: not known yet
+	Mode    fs.FileMode // permission bits
+	ModTime time.Time   // zero: now
+}
+
+// Changer is the ability of a UFS to change while other programs change it too. The write-back log uses nothing else.
+//
+// # Rules
+//
+//  1. Only a version that the caller names is replaced or removed. An object has a version also if it only got another token by a
+//     call of this interface (a move of it or of its directory, a change of its mode; after a change of its time only the version that
+//     SetAttributes has returned counts). The store checks that in the same step where it can. Otherwise the kind compares first.
+//  2. EEXIST says that something else has the target's name, ESTALE that something else has the source's name. Nothing has changed
+//     then. A target that is gone is no conflict.
+//  3. A replacement is one step. Writing needs no right to delete.
+//  4. Every call can be repeated after a lost answer, also by another process. It then finds its own work, and succeeds.
+//  5. Directories above a target are made if they are missing. A directory stays when its last entry goes.
+//  6. No request begins after the context has ended.
+type Changer interface {
+	// PutFile writes a small file. A file with the same bytes under that name counts as the result of an earlier try.
+	PutFile(ctx context.Context, d Draft, content []byte) (Info, error)
+
+	// Begin starts the upload of a file, of which nothing is visible until Complete. Any process can use the handle that it returns.
+	Begin(ctx context.Context, d Draft) (upload string, err error)
+
+	// Fill sends the bytes of an upload, once. Writing fails with ENOENT, at the latest in Finish, if the upload was canceled.
+	Fill(ctx context.Context, name, upload string) (Filler, error)
+
+	// Complete gives a filled upload its name. ENOENT says that the upload is gone and has not become the file, or was begun for
+	// another name. After EEXIST the upload is still there.
+	Complete(ctx context.Context, d Draft, upload, receipt string) (Info, error)
+
+	// Landed describes the file that an earlier PutFile or Complete of the draft has made. ENOENT says that the name has no such file, or
+	// that the kind cannot tell. receipt is empty for a PutFile.
+	Landed(ctx context.Context, d Draft, receipt string) (Info, error)
+
+	// Cancel forgets an upload. That it is gone or complete is fine. Without a handle it forgets what the token leads to, if anything.
+	Cancel(ctx context.Context, d Draft, upload string) error
+
+	// Adopt makes a filled upload of what a worker of journal format 7 has left under a name of [Staged]. ENOENT if nothing is there.
+	Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error)
+
+	// PutDir makes a directory. That it is there is fine.
+	PutDir(ctx context.Context, name string, mode fs.FileMode) error
+
+	// MoveFile gives a file another name, in place of the version that to names. If [Changer.Copies], the file keeps its old name too,
+	// until RemoveFiles. ENOENT says that the file is under neither name.
+	MoveFile(ctx context.Context, from, to Object) (Info, error)
+
+	// Moved describes what a file of version v has become that was moved to a name. ESTALE says that something else is there.
+	Moved(ctx context.Context, to string, v Version) (Info, error)
+
+	// MoveDir gives a directory a name that is free, or is that of an empty directory. If [Changer.Copies], it copies all that is in the
+	// directory, files called [Marker] last, and replaces nothing; the old names stay until RemoveMoved. ENOENT says that there is no
+	// directory under either name.
+	MoveDir(ctx context.Context, from, to string, step Step) error
+
+	// RemoveMoved removes each object below from whose copy is below to, or which is a copy of that, and the directories that are
+	// empty then. It returns how many objects stay. It does nothing unless [Changer.Copies].
+	RemoveMoved(ctx context.Context, from, to string, step Step) (kept int, err error)
+
+	// RemoveFiles removes up to [MostRemoved] files, with as few requests as it can, and returns an error for each. A file that is
+	// gone is fine.
+	RemoveFiles(ctx context.Context, files []Object) []error
+
+	// RemoveDirs removes up to [MostRemoved] empty directories, in the order given, and returns an error for each: ENOTEMPTY if it holds
+	// anything, also what no listing shows. A directory that is gone is fine.
+	RemoveDirs(ctx context.Context, names []string) []error
+
+	// Copies says that a move is a copy and a later removal, object by object.
+	Copies() bool
+}
+
+// MostRemoved is how many names one call of a [Changer] removes.
+const MostRemoved = 1000
+
+// Marker is the name of the file by which a job says that its output is complete.
+const Marker = "_SUCCESS"
+
+// Step is called before work on a directory begins, and then about every thousand objects, with the number of those that are done.
+// Its error ends the work.
+type Step func(done int) error
+
+// Report calls the step, unless it is nil.
+func (s Step) Report(done int) error {
+	if s == nil {
+		return nil
+	}
+	return s(done)
+}
+
+// Filler receives the bytes of an upload, in order. Exactly one of Finish and Abort ends it.
+type Filler interface {
+	io.Writer
+
+	// Finish makes the bytes durable, and returns what [Changer.Complete] needs to know of them.
+	Finish(ctx context.Context) (receipt string, err error)
+
+	// Abort stops sending. The upload stays until [Changer.Cancel].
+	Abort()
+}
+
+// Attributer is an ability of a [Changer] that keeps permissions and times.
+type Attributer interface {
+	// SetAttributes changes a file of that version, or a directory if the version is empty, and says what it is then. A nil mode and a
+	// zero time stay as they are. ESTALE says that something else has the name.
+	SetAttributes(ctx context.Context, o Object, mode *fs.FileMode, modified time.Time) (Info, error)
+}
+
+// Linker is an ability of a [Changer] that has symbolic links.
+type Linker interface {
+	// PutLink makes a symbolic link as [Changer.PutFile] makes a file. Its version names the link itself, not what it leads to: with it
+	// the link can be moved, replaced and removed.
+	PutLink(ctx context.Context, d Draft, target string) (Version, error)
+}

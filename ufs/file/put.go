@@ -1,0 +1,173 @@
+package file
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"golang.org/x/sys/unix"
+)
+
+// PutFile implements [ufs.Changer].
+func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	same := func(root *os.Root, name string, found fs.FileInfo) bool { return holds(root, name, found, content) }
+	return u.put(ctx, d, same, func(root *os.Root, hidden string) error {
+		f, err := root.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if _, err := f.Write(content); err != nil {
+			return err
+		}
+		if err := dress(root, hidden, d); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+		if !hasName(f) {
+			return &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this write took its place", Temporary: true}
+		}
+		return f.Close()
+	})
+}
+
+// PutLink implements [ufs.Linker].
+func (u *UFS) PutLink(ctx context.Context, d ufs.Draft, target string) (ufs.Version, error) {
+	same := func(root *os.Root, name string, _ fs.FileInfo) bool {
+		now, err := root.Readlink(name)
+		return err == nil && now == target
+	}
+	info, err := u.put(ctx, d, same, func(root *os.Root, hidden string) error {
+		if err := root.Symlink(target, hidden); err != nil {
+			return err
+		}
+		return touch(root, hidden, d.ModTime)
+	})
+	return info.Version, err
+}
+
+// put has write make a hidden file, and gives that the draft's name. same tells the result of an earlier try.
+func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*os.Root, string, fs.FileInfo) bool, write func(*os.Root, string) error) (info ufs.Info, err error) {
+	err = u.change(ctx, "put", d.Name, func(root *os.Root, name string) (err error) {
+		d.Name = name
+		hidden, err := ufs.StagedFor(d)
+		if err != nil {
+			return err
+		}
+		found, err := look(root, name)
+		switch {
+		case err != nil:
+			return err
+		case found == nil || u.is(root, name, found, d.Over):
+		case same(root, name, found):
+			info = u.describeEntry(name, found)
+			_ = root.Remove(hidden) // what an earlier try has replaced, if it died then
+			return syncParent(root, name)
+		default:
+			return syscall.EEXIST
+		}
+		if err = makeRoom(root, hidden); err != nil {
+			return err
+		}
+		if err = write(root, hidden); err == nil {
+			info, err = u.place(ctx, root, hidden, d)
+		}
+		if err != nil && ufs.Errno(err) != syscall.EAGAIN { // EAGAIN: the name is another try's
+			_ = root.Remove(hidden) // or Cancel does
+		}
+		return err
+	})
+	return info, err
+}
+
+// holds says whether a file has exactly these bytes.
+func holds(root *os.Root, name string, found fs.FileInfo, content []byte) bool {
+	if !found.Mode().IsRegular() || found.Size() != int64(len(content)) {
+		return false
+	}
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, found.Size()+1))
+	return err == nil && bytes.Equal(data, content)
+}
+
+// makeRoom makes the folders above a hidden name, and removes what an earlier try left under it.
+func makeRoom(root *os.Root, hidden string) error {
+	if err := makeDirs(root, ufs.Parent(hidden), 0o755); err != nil {
+		return err
+	}
+	if err := root.Remove(hidden); ufs.Errno(err) != syscall.ENOENT {
+		return err
+	}
+	return nil
+}
+
+// dress gives a file the permissions and the time of a draft.
+func dress(root *os.Root, name string, d ufs.Draft) error {
+	if err := root.Chmod(name, d.Mode.Perm()); err != nil {
+		return err
+	}
+	return touch(root, name, d.ModTime)
+}
+
+// hasName says whether an open file still has a name.
+func hasName(f *os.File) bool {
+	info, err := f.Stat()
+	return err == nil && info.Sys().(*syscall.Stat_t).Nlink > 0
+}
+
+// place gives a hidden file the name of a draft, in one step.
+func (u *UFS) place(ctx context.Context, root *os.Root, hidden string, d ufs.Draft) (ufs.Info, error) {
+	before, err := root.Lstat(hidden)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	found, err := look(root, d.Name)
+	switch {
+	case err != nil:
+	case ctx.Err() != nil:
+		err = &fs.PathError{Op: "rename", Path: u.path(d.Name), Err: &ufs.Reason{Errno: syscall.ECANCELED, Cause: ctx.Err()}}
+	case found == nil:
+		err = renameIn(root, hidden, d.Name, unix.RENAME_NOREPLACE)
+	case u.is(root, d.Name, found, d.Over):
+		err = u.exchange(root, hidden, d.Name, found)
+	default:
+		err = syscall.EEXIST
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return u.describeMoved(root, d.Name, before), nil
+}
+
+// exchange puts a hidden file in the place of the one that was found. Where the file system can swap two names, it looks at what it
+// has taken away, and puts that back if another program was quicker.
+func (u *UFS) exchange(root *os.Root, hidden, name string, found fs.FileInfo) error {
+	switch err := renameIn(root, hidden, name, unix.RENAME_EXCHANGE); err {
+	case nil:
+	case unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP:
+		return renameIn(root, hidden, name, 0)
+	case unix.ENOENT:
+		return renameIn(root, hidden, name, unix.RENAME_NOREPLACE)
+	default:
+		return err
+	}
+	if taken, err := root.Lstat(hidden); err != nil || u.equal(versionOf(taken), versionOf(found)) {
+		_ = root.Remove(hidden) // or Sweep does
+		return nil
+	}
+	if err := renameIn(root, hidden, name, unix.RENAME_EXCHANGE); err != nil {
+		return err
+	}
+	return syscall.EEXIST
+}

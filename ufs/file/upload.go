@@ -1,0 +1,300 @@
+package file
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+)
+
+// upload is a handle, taken apart. An upload is a hidden file beside its target. Until it is filled it holds the proof: the numbers
+// of inodes come back too soon to tell it from the upload of a later try.
+type upload struct {
+	proof  string
+	inode  uint64
+	hidden string // its name when it was begun
+}
+
+func (up upload) handle() string { return fmt.Sprintf("%s:%d:%s", up.proof, up.inode, up.hidden) }
+
+func parseUpload(handle string) (up upload, err error) {
+	if parts := strings.SplitN(handle, ":", 3); len(parts) == 3 && ufs.IsStaged(ufs.Base(parts[2])) {
+		up.proof, up.hidden = parts[0], parts[2]
+		if up.inode, err = strconv.ParseUint(parts[1], 10, 64); err == nil {
+			return up, nil
+		}
+	}
+	return up, &ufs.Reason{Errno: syscall.ENOENT, Text: "not an upload of a folder"}
+}
+
+func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+
+// locate finds the hidden file of an upload: beside its target, which it follows when a folder above is renamed, or where it was begun.
+func (u *UFS) locate(root *os.Root, name string, up upload) (string, fs.FileInfo, error) {
+	for _, hidden := range []string{path.Join(ufs.Parent(name), ufs.Base(up.hidden)), up.hidden} {
+		found, err := look(root, hidden)
+		if err != nil {
+			return "", nil, err
+		}
+		if found != nil && found.Mode().IsRegular() && (u.inventsInodes || inode(found) == up.inode) {
+			return hidden, found, nil
+		}
+	}
+	return "", nil, syscall.ENOENT
+}
+
+// Begin implements [ufs.Changer].
+func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (handle string, err error) {
+	err = u.change(ctx, "begin", d.Name, func(root *os.Root, name string) (err error) {
+		d.Name = name
+		up := upload{proof: rand.Text()}
+		if up.hidden, err = ufs.StagedFor(d); err != nil {
+			return err
+		}
+		if err := makeRoom(root, up.hidden); err != nil {
+			return err
+		}
+		f, err := root.OpenFile(up.hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		info, err := f.Stat()
+		if err == nil {
+			_, err = f.WriteString(up.proof)
+		}
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil {
+			_ = root.Remove(up.hidden) // or Cancel does
+			return err
+		}
+		up.inode = inode(info)
+		handle = up.handle()
+		return nil
+	})
+	return handle, err
+}
+
+// Fill implements [ufs.Changer].
+func (u *UFS) Fill(ctx context.Context, name, handle string) (filling ufs.Filler, err error) {
+	err = u.change(ctx, "fill", name, func(root *os.Root, name string) error {
+		up, err := parseUpload(handle)
+		if err != nil {
+			return err
+		}
+		// Not looked for first: opening makes NFS ask its server.
+		f, err := root.OpenFile(path.Join(ufs.Parent(name), ufs.Base(up.hidden)), os.O_RDWR, 0)
+		if ufs.Errno(err) == syscall.ENOENT {
+			f, err = root.OpenFile(up.hidden, os.O_RDWR, 0)
+		}
+		if err != nil {
+			return err
+		}
+		if err := claim(f, up.proof); err != nil {
+			f.Close()
+			return err
+		}
+		filling = &filler{u: u, name: name, file: f}
+		return nil
+	})
+	return filling, err
+}
+
+// claim empties a hidden file that holds a proof. ENOENT says that it is another upload.
+func claim(f *os.File, proof string) error {
+	found := make([]byte, len(proof)+1)
+	n, err := f.ReadAt(found, 0)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if proof == "" || string(found[:n]) != proof {
+		return syscall.ENOENT
+	}
+	return f.Truncate(0)
+}
+
+// filler is an upload being filled, for one goroutine.
+type filler struct {
+	u    *UFS
+	name string
+	file *os.File
+}
+
+// Write implements io.Writer.
+func (f *filler) Write(p []byte) (int, error) {
+	n, err := f.file.Write(p)
+	return n, f.explain("write", err)
+}
+
+// Finish implements [ufs.Filler]. The receipt is the version of the hidden file.
+func (f *filler) Finish(ctx context.Context) (string, error) {
+	const op = "finish"
+	defer f.Abort()
+	if err := ctx.Err(); err != nil {
+		return "", ufs.Ended(op, f.u.path(f.name), err)
+	}
+	if err := f.file.Sync(); err != nil {
+		return "", f.explain(op, err)
+	}
+	info, err := f.file.Stat()
+	if err == nil && !hasName(f.file) {
+		err = syscall.ENOENT
+	}
+	if err != nil {
+		return "", f.explain(op, err)
+	}
+	return string(versionOf(info)), nil
+}
+
+// Abort implements [ufs.Filler].
+func (f *filler) Abort() { f.file.Close() }
+
+func (f *filler) explain(op string, err error) error {
+	if ufs.Errno(err) == syscall.ESTALE { // NFS: another host has removed the file
+		err = syscall.ENOENT
+	}
+	return f.u.explain(op, f.name, err)
+}
+
+// Complete implements [ufs.Changer].
+func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string) (info ufs.Info, err error) {
+	err = u.change(ctx, "complete", d.Name, func(root *os.Root, name string) error {
+		d.Name = name
+		up, err := parseUpload(handle)
+		if err != nil {
+			return err
+		}
+		hidden, found, err := u.locate(root, name, up)
+		if err == nil {
+			found, err = reopen(root, hidden, found)
+		}
+		if err != nil && ufs.Errno(err) != syscall.ENOENT {
+			return err
+		}
+		if err != nil || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) {
+			if info, err = u.landed(root, d, receipt); err != nil {
+				return err
+			}
+			u.removeReplaced(root, path.Join(ufs.Parent(name), ufs.Base(up.hidden)), d.Over)
+			return syncParent(root, name)
+		}
+		if err := makeDirs(root, ufs.Parent(name), 0o755); err != nil {
+			return err
+		}
+		if there, err := look(root, name); err == nil && there != nil && !u.is(root, name, there, d.Over) {
+			return syscall.EEXIST // before its time is set back, which would make it look abandoned
+		}
+		if err := dress(root, hidden, d); err != nil {
+			return err
+		}
+		info, err = u.place(ctx, root, hidden, d)
+		return err
+	})
+	return info, err
+}
+
+// reopen describes a file that another host may have written: opening it makes NFS ask its server.
+func reopen(root *os.Root, name string, found fs.FileInfo) (fs.FileInfo, error) {
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if ufs.Errno(err) == syscall.EACCES {
+		return found, nil // an earlier try has set its permissions
+	} else if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.Stat()
+}
+
+// removeReplaced removes the version that an exchange has put under a hidden name, if its process died then.
+func (u *UFS) removeReplaced(root *os.Root, hidden string, over ufs.Version) {
+	if found, _ := look(root, hidden); found != nil && u.is(root, hidden, found, over) {
+		_ = root.Remove(hidden) // or Sweep does
+	}
+}
+
+// Landed implements [ufs.Changer]. It cannot tell the file of a PutFile.
+func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs.Info, err error) {
+	err = u.change(ctx, "stat", d.Name, func(root *os.Root, name string) (err error) {
+		d.Name = name
+		info, err = u.landed(root, d, receipt)
+		return err
+	})
+	return info, err
+}
+
+func (u *UFS) landed(root *os.Root, d ufs.Draft, receipt string) (ufs.Info, error) {
+	found, err := look(root, d.Name)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if found == nil || !found.Mode().IsRegular() || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) {
+		return ufs.Info{}, syscall.ENOENT
+	}
+	if u.equal(versionOf(found), d.Over) { // without inodes, the old file may look like the new one
+		return ufs.Info{}, syscall.ENOENT
+	}
+	return u.describeEntry(d.Name, found), nil
+}
+
+// retimed says whether a version is an earlier one, as it was or with its time set to modified.
+func (u *UFS) retimed(now, earlier ufs.Version, modified time.Time) bool {
+	a, _ := parseVersion(now)
+	b, ok := parseVersion(earlier)
+	if ok && !modified.IsZero() {
+		for _, tick := range []time.Duration{1, 100, time.Microsecond, time.Millisecond, time.Second} { // of the file system's times
+			if a.modified == modified.Truncate(tick).UnixNano() {
+				b.modified = a.modified
+			}
+		}
+	}
+	return ok && u.alike(a, b)
+}
+
+// Cancel implements [ufs.Changer].
+func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
+	return u.change(ctx, "cancel", d.Name, func(root *os.Root, name string) error {
+		d.Name = name
+		hidden, err := ufs.StagedFor(d)
+		if handle != "" {
+			var up upload
+			if up, err = parseUpload(handle); err == nil {
+				u.removeReplaced(root, path.Join(ufs.Parent(name), ufs.Base(up.hidden)), d.Over)
+				hidden, _, err = u.locate(root, name, up)
+			}
+		}
+		if err == nil {
+			err = root.Remove(hidden)
+		}
+		if missing(err) {
+			return nil
+		}
+		return err
+	})
+}
+
+// Adopt implements [ufs.Changer].
+func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
+	err = u.change(ctx, "adopt", staged, func(root *os.Root, name string) error {
+		found, err := look(root, name)
+		if err != nil {
+			return err
+		}
+		if found == nil || !found.Mode().IsRegular() || !ufs.IsStaged(ufs.Base(name)) {
+			return syscall.ENOENT
+		}
+		handle, receipt, size = upload{inode: inode(found), hidden: name}.handle(), string(versionOf(found)), found.Size()
+		return nil
+	})
+	return handle, receipt, size, err
+}

@@ -1,0 +1,351 @@
+package hdfs
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/colinmarc/hdfs/v2"
+)
+
+// upload is a handle, taken apart. An upload is a hidden file beside its target. HDFS never gives its id to another file.
+type upload struct {
+	id     uint64
+	hidden string // its name when it was begun
+}
+
+func (up upload) handle() string { return fmt.Sprintf("%d:%s", up.id, up.hidden) }
+
+// path leads to the file wherever it is.
+func (up upload) path() string { return fmt.Sprintf("/.reserved/.inodes/%d", up.id) }
+
+func uploadOf(hidden string, info ufs.Info) upload {
+	id, _, _ := parseVersion(info.Version)
+	return upload{id: id, hidden: hidden}
+}
+
+// locate finds the hidden file of a handle: beside its target, which it follows when a folder above is renamed, or where it was
+// begun. found is nil if it is gone.
+func (s store) locate(name, handle string) (up upload, found *ufs.Info, err error) {
+	digits, begun, _ := strings.Cut(handle, ":")
+	id, err := strconv.ParseUint(digits, 10, 64)
+	if _, bad := ufs.CleanName(begun); err != nil || bad != nil || !ufs.IsStaged(ufs.Base(begun)) {
+		return up, nil, nil
+	}
+	for _, hidden := range []string{join(ufs.Parent(name), ufs.Base(begun)), begun} {
+		if found, err = s.find(hidden); err != nil {
+			return up, nil, err
+		}
+		if found != nil && uploadOf(hidden, *found).id == id {
+			return upload{id: id, hidden: hidden}, found, nil
+		}
+	}
+	return up, nil, nil
+}
+
+// write makes the hidden file of a draft anew.
+func (s store) write(ctx context.Context, hidden string, content []byte) (ufs.Info, error) {
+	copies, size, err := s.u.shape(s.c)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	create := func() (*hdfs.FileWriter, error) { return s.c.CreateFile(s.u.path(hidden), copies, size, 0o600) }
+	file, err := create()
+	if errno := s.errno(err); errno == syscall.ENOENT || errno == syscall.EEXIST || errno == syscall.EBUSY {
+		if err = s.parents(hidden); err == nil {
+			err = s.remove(hidden)
+		}
+		if err == nil {
+			file, err = create()
+		}
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if len(content) > 0 {
+		if _, err := file.Write(content); err != nil {
+			file.Close() // only that ends what the library does in the background
+			return ufs.Info{}, err
+		}
+	}
+	if err := finish(ctx, file); err != nil {
+		return ufs.Info{}, err
+	}
+	info, err := s.u.look(s.c, hidden)
+	if err == nil && info.Size != int64(len(content)) {
+		err = errLength()
+	}
+	return info, err
+}
+
+// place gives a hidden file the attributes and the name of a draft.
+func (s store) place(up upload, d ufs.Draft) (ufs.Info, error) {
+	if err := s.set(up.hidden, &d.Mode, d.ModTime); err != nil {
+		return ufs.Info{}, err
+	}
+	info, err := s.u.look(s.c, up.hidden)
+	if err == nil && uploadOf(up.hidden, info) != up {
+		err = &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this write took its place", Temporary: true}
+	}
+	if err == nil {
+		err = s.renameOver(up.hidden, ufs.Object{Name: d.Name, Version: d.Over})
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	info.Name = ufs.Base(d.Name)
+	return info, nil
+}
+
+// holds says whether a file has exactly these bytes.
+func (s store) holds(name string, found *ufs.Info, content []byte) (bool, error) {
+	if found.Dir || found.Size != int64(len(content)) {
+		return false, nil
+	}
+	file, err := s.c.Open(s.u.path(name))
+	if s.errno(err) == syscall.EACCES {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, found.Size+1))
+	return bytes.Equal(data, content) && versionOf(file.Stat().Sys().(*hdfs.FileStatus)) == found.Version, err
+}
+
+// PutFile implements [ufs.Changer].
+func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info ufs.Info, err error) {
+	wrote := false
+	err = u.repeat(ctx, "put", d.Name, func(s store, name string) error {
+		d.Name = name
+		hidden, err := ufs.StagedFor(d)
+		if err != nil {
+			return err
+		}
+		found, err := s.find(name)
+		if err != nil {
+			return err
+		}
+		if found != nil && !is(found, d.Over) {
+			same, err := s.holds(name, found, content)
+			if err == nil && !same {
+				err = refusal(syscall.EEXIST)
+			}
+			if err != nil {
+				return err
+			}
+			info = *found
+			return s.remove(hidden)
+		}
+		wrote = true
+		if info, err = s.write(ctx, hidden, content); err == nil {
+			info, err = s.place(uploadOf(hidden, info), d)
+		}
+		return err
+	})
+	if err != nil {
+		if wrote {
+			_ = u.Cancel(ctx, d, "") // or the caller does
+		}
+		return ufs.Info{}, err
+	}
+	return info, nil
+}
+
+// Begin implements [ufs.Changer].
+func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (handle string, err error) {
+	err = u.repeat(ctx, "begin", d.Name, func(s store, name string) error {
+		d.Name = name
+		hidden, err := ufs.StagedFor(d)
+		if err != nil {
+			return err
+		}
+		info, err := s.write(ctx, hidden, nil)
+		if err == nil {
+			handle = uploadOf(hidden, info).handle()
+		}
+		return err
+	})
+	return handle, err
+}
+
+// Fill implements [ufs.Changer].
+func (u *UFS) Fill(ctx context.Context, name, handle string) (ufs.Filler, error) {
+	const op = "fill"
+	name, err := u.cleanTarget(op, name)
+	if err != nil {
+		return nil, err
+	}
+	f := &filler{w: writer{u: u, name: name}}
+	f.w.session, err = u.hold(ctx, op, name, func(c *hdfs.Client) error {
+		up, found, err := store{u, c}.locate(name, handle)
+		if err != nil {
+			return err
+		}
+		if found == nil || found.Size > 0 {
+			return refusal(syscall.ENOENT)
+		}
+		f.path = up.path()
+		f.w.file, err = c.Append(f.path)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// filler is an upload being filled, for one goroutine.
+type filler struct {
+	w    writer
+	path string
+}
+
+// Write implements io.Writer.
+func (f *filler) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil // the library would begin a block
+	}
+	n, err := f.w.Write(p)
+	return n, f.canceled(context.Background(), err)
+}
+
+// canceled turns an error into ENOENT if the file is gone: data nodes have other words for that.
+func (f *filler) canceled(ctx context.Context, err error) error {
+	if err == nil || ufs.Errno(err) == syscall.EBADF {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.w.u.config.silence)
+	defer cancel()
+	gone := f.w.u.change(ctx, "write", f.w.name, func(c *hdfs.Client) error {
+		_, err := c.Stat(f.path)
+		return err
+	})
+	if ufs.Errno(gone) == syscall.ENOENT {
+		return gone
+	}
+	return err
+}
+
+// Finish implements [ufs.Filler]. The receipt is the version of the hidden file.
+func (f *filler) Finish(ctx context.Context) (receipt string, err error) {
+	const op = "finish"
+	w := &f.w
+	if w.session == nil {
+		return "", w.ended(op)
+	}
+	if err = ctx.Err(); err == nil {
+		err = w.session.do(ctx, func(c *hdfs.Client) error {
+			if err := finish(ctx, w.file); err != nil {
+				return err
+			}
+			found, err := c.Stat(f.path)
+			if err != nil {
+				return err
+			}
+			if found.Size() != w.size {
+				return errLength()
+			}
+			receipt = string(versionOf(found.Sys().(*hdfs.FileStatus)))
+			return nil
+		})
+	}
+	if err != nil {
+		f.Abort()
+		return "", f.canceled(ctx, w.u.explain(ctx, op, w.name, err))
+	}
+	w.release()
+	return receipt, nil
+}
+
+// Abort implements [ufs.Filler].
+func (f *filler) Abort() {
+	if f.w.session == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), f.w.u.config.silence)
+	defer cancel()
+	f.w.session.do(ctx, func(*hdfs.Client) error { return f.w.file.Close() })
+	f.w.release()
+}
+
+// Complete implements [ufs.Changer].
+func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string) (info ufs.Info, err error) {
+	err = u.repeat(ctx, "complete", d.Name, func(s store, name string) error {
+		d.Name = name
+		up, hidden, err := s.locate(name, handle)
+		if err != nil {
+			return err
+		}
+		target, err := s.find(name)
+		switch {
+		case err != nil:
+		case retimed(target, ufs.Version(receipt), d.ModTime):
+			info = *target
+		case !retimed(hidden, ufs.Version(receipt), d.ModTime):
+			err = refusal(syscall.ENOENT)
+		case target != nil && !is(target, d.Over): // before its time is set back, which would make it look abandoned
+			err = refusal(syscall.EEXIST)
+		default:
+			info, err = s.place(up, d)
+		}
+		return err
+	})
+	return info, err
+}
+
+// Landed implements [ufs.Changer]. It cannot tell the file of a PutFile.
+func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs.Info, err error) {
+	err = u.repeat(ctx, "stat", d.Name, func(s store, name string) error {
+		found, err := s.find(name)
+		if err != nil {
+			return err
+		}
+		if !retimed(found, ufs.Version(receipt), d.ModTime) {
+			return refusal(syscall.ENOENT)
+		}
+		info = *found
+		return nil
+	})
+	return info, err
+}
+
+// Cancel implements [ufs.Changer].
+func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
+	return u.repeat(ctx, "cancel", d.Name, func(s store, name string) (err error) {
+		d.Name = name
+		var up upload
+		var found *ufs.Info
+		if handle != "" {
+			up, found, err = s.locate(name, handle)
+		} else if up.hidden, err = ufs.StagedFor(d); err == nil {
+			found, err = s.find(up.hidden)
+		}
+		if found == nil {
+			return err
+		}
+		return s.remove(up.hidden)
+	})
+}
+
+// Adopt implements [ufs.Changer].
+func (u *UFS) Adopt(ctx context.Context, staged string) (handle, receipt string, size int64, err error) {
+	err = u.repeat(ctx, "adopt", staged, func(s store, name string) error {
+		found, err := s.find(name)
+		if err != nil {
+			return err
+		}
+		if found == nil || found.Dir || !ufs.IsStaged(ufs.Base(name)) {
+			return refusal(syscall.ENOENT)
+		}
+		handle, receipt, size = uploadOf(name, *found).handle(), string(found.Version), found.Size
+		return nil
+	})
+	return handle, receipt, size, err
+}

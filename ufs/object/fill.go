@@ -1,0 +1,220 @@
+package object
+
+import (
+	"context"
+	"encoding/json"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// handle is what any process needs to know of an upload in parts. Its receipt is a [note].
+type handle struct {
+	Name   string `json:"name,omitempty"` // that the upload will get
+	Upload string `json:"upload,omitempty"`
+	Token  string `json:"token,omitempty"`
+	CRC    bool   `json:"crc,omitempty"`  // its parts are checked by CRC32C
+	Part   int64  `json:"part,omitempty"` // bytes of its first parts
+
+	// Of what a worker of journal format 7 has left:
+	Staged  string      `json:"staged,omitempty"`  // the name of its note or, without Upload, of the object itself
+	Version ufs.Version `json:"version,omitempty"` // of that object
+}
+
+func encode(v any) string {
+	text, _ := json.Marshal(v) // strings and numbers
+	return string(text)
+}
+
+func (u *UFS) decode(op, name, text string, into any) error {
+	if err := json.Unmarshal([]byte(text), into); err != nil {
+		return u.failed(op, name, syscall.ENOENT, "not an upload of a bucket")
+	}
+	return nil
+}
+
+// partsInAll is how many times the length of its first part an upload can hold, as its parts grow.
+const partsInAll = 1000 * (1<<10 - 1)
+
+// Begin implements [ufs.Changer].
+func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
+	name, err := u.enterTarget(ctx, "begin", d.Name)
+	if err != nil {
+		return "", err
+	}
+	h := handle{Name: name, Token: d.Token, Part: max(u.opt.PartSize, d.Size/partsInAll+1)}
+	if h.Upload, h.CRC, err = u.beginUpload(ctx, name, d.Token); err != nil {
+		return "", err
+	}
+	return encode(h), nil
+}
+
+// Fill implements [ufs.Changer].
+func (u *UFS) Fill(ctx context.Context, name, upload string) (ufs.Filler, error) {
+	const op = "fill"
+	name, err := u.enterTarget(ctx, op, name)
+	if err != nil {
+		return nil, err
+	}
+	var h handle
+	if err := u.decode(op, name, upload, &h); err != nil {
+		return nil, err
+	}
+	if h.Upload == "" || h.Part <= 0 {
+		return nil, u.failed(op, name, syscall.ENOENT, "not an upload that can be filled")
+	}
+	w := u.newUpload(ctx, h.Name)
+	w.id, w.crc, w.token, w.least = h.Upload, h.CRC, h.Token, h.Part
+	return filler{w}, nil
+}
+
+// filler is an upload being filled, for one goroutine.
+type filler struct{ w *upload }
+
+// Write implements io.Writer.
+func (f filler) Write(p []byte) (int, error) { return f.w.write(p) }
+
+// Finish implements [ufs.Filler].
+func (f filler) Finish(ctx context.Context) (string, error) {
+	defer f.Abort()
+	if _, err := f.w.u.enter(ctx, "finish", f.w.name); err != nil {
+		return "", err
+	}
+	if err := f.w.settle(ctx); err != nil {
+		return "", err
+	}
+	return encode(f.w.note()), nil
+}
+
+// Abort implements [ufs.Filler].
+func (f filler) Abort() {
+	f.w.cancel(f.w.u.failed("write", f.w.name, syscall.EBADF, ""))
+	f.w.wait.Wait()
+	f.w.part = nil
+}
+
+// Complete implements [ufs.Changer].
+func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string) (ufs.Info, error) {
+	const op = "complete"
+	name, err := u.enterTarget(ctx, op, d.Name)
+	var h handle
+	var n note
+	if err == nil {
+		err = u.decode(op, name, upload, &h)
+	}
+	if err == nil {
+		err = u.decode(op, name, receipt, &n)
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	var info ufs.Info
+	switch {
+	case h.Upload == "":
+		if info, err = u.MoveFile(ctx, ufs.Object{Name: h.Staged, Version: h.Version}, ufs.Object{Name: name, Version: d.Over}); ufs.Errno(err) == syscall.ESTALE {
+			err = u.failed(op, h.Staged, syscall.ENOENT, "something else waits there")
+		}
+	case h.Name != name || h.Upload != n.Upload:
+		info, err = u.Landed(ctx, d, receipt)
+	default:
+		var o minio.ObjectInfo
+		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o minio.ObjectInfo) bool { return made(o, d, n) })
+		info = u.info(name, o)
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if h.Staged != "" {
+		_ = u.remove(ctx, op, h.Staged) // writing needs no right to delete
+	}
+	return info, nil
+}
+
+// completeOver makes an object of the parts of an upload, in place of a version.
+func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []minio.CompletePart, size int64, ours func(minio.ObjectInfo) bool) (o minio.ObjectInfo, err error) {
+	used := false
+	o, err = u.apply(ctx, change{
+		op: op, name: to.Name, over: to.Version, request: completing,
+		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
+			made, err := u.store.CompleteMultipartUpload(ctx, u.opt.Bucket, u.key(to.Name), id, parts, minio.PutObjectOptions{ServerSideEncryption: u.ownKey()})
+			used = err == nil
+			return c.made(made.ETag, size), err
+		},
+		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
+	})
+	if err == nil && !used { // another upload of the same write may have made the object
+		_ = u.forget(ctx, to.Name, id)
+	}
+	return o, err
+}
+
+// made says whether an object is the file of a draft. The note's length is negative if it is not known.
+func made(o minio.ObjectInfo, d ufs.Draft, n note) bool {
+	return (hasToken(o, d.Token) || hasToken(o, n.Token)) && (n.Length < 0 || o.Size == n.Length)
+}
+
+// Landed implements [ufs.Changer].
+func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
+	const op = "stat"
+	name, err := u.enterTarget(ctx, op, d.Name)
+	n := note{Length: -1}
+	if err == nil && receipt != "" {
+		err = u.decode(op, name, receipt, &n)
+	}
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	o, err := u.head(ctx, op, name)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	if !made(o, d, n) {
+		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "the object is of another write")
+	}
+	return u.info(name, o), nil
+}
+
+// Cancel implements [ufs.Changer]. A token leads to no upload: a store does not show their metadata.
+func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, upload string) error {
+	const op = "cancel"
+	name, err := u.enterTarget(ctx, op, d.Name)
+	var h handle
+	if err != nil || upload == "" || u.decode(op, name, upload, &h) != nil {
+		return err
+	}
+	if h.Upload != "" {
+		err = u.forget(ctx, h.Name, h.Upload)
+	}
+	if err == nil && h.Staged != "" {
+		err = u.remove(ctx, op, h.Staged)
+	}
+	return err
+}
+
+// Adopt implements [ufs.Changer].
+func (u *UFS) Adopt(ctx context.Context, staged string) (upload, receipt string, size int64, err error) {
+	const op = "adopt"
+	if staged, err = u.enterTarget(ctx, op, staged); err != nil {
+		return "", "", 0, err
+	}
+	if !ufs.IsStaged(ufs.Base(staged)) {
+		return "", "", 0, u.failed(op, staged, syscall.ENOENT, "")
+	}
+	o, err := u.head(ctx, op, staged)
+	if err != nil {
+		return "", "", 0, err
+	}
+	if o.UserMetadata[lengthKey] == "" {
+		return encode(handle{Staged: staged, Version: u.pinOf(o).version()}), encode(note{Token: o.UserMetadata[tokenKey], Length: o.Size}), o.Size, nil
+	}
+	n, err := u.readNote(ctx, op, staged)
+	if err == nil && n == nil {
+		err = u.failed(op, staged, syscall.ENOENT, "something else waits there")
+	}
+	if err != nil {
+		return "", "", 0, err
+	}
+	return encode(handle{Name: n.Name, Upload: n.Upload, Staged: staged}), encode(n), n.Length, nil
+}

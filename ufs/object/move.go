@@ -1,0 +1,102 @@
+package object
+
+import (
+	"context"
+	"strings"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// mostTested is the length of the longest object that is copied twice to test a condition.
+const mostTested = 1 << 20
+
+// Copies implements [ufs.Changer].
+func (u *UFS) Copies() bool { return true }
+
+// enterBoth is enterTarget for a move.
+func (u *UFS) enterBoth(ctx context.Context, op, from, to string) (_, _ string, err error) {
+	if from, err = u.enterTarget(ctx, op, from); err == nil {
+		to, err = u.enterTarget(ctx, op, to)
+	}
+	if err == nil && (strings.HasPrefix(to+"/", from+"/")) {
+		err = u.failed(op, to, syscall.EINVAL, "nothing can be moved into itself")
+	}
+	return from, to, err
+}
+
+// MoveFile implements [ufs.Changer].
+func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
+	const op = "rename"
+	if from.Name, to.Name, err = u.enterBoth(ctx, op, from.Name, to.Name); err != nil {
+		return info, err
+	}
+	source, err := u.head(ctx, op, from.Name)
+	if err == nil && !u.is(source, from.Version) {
+		err = u.failed(op, from.Name, syscall.ESTALE, "the object changed")
+	}
+	var o minio.ObjectInfo
+	if err == nil {
+		o, err = u.copyOver(ctx, op, from.Name, to, source, true)
+	}
+	if errno := ufs.Errno(err); errno == syscall.ENOENT || errno == syscall.ESTALE { // an earlier try may have got further
+		var other error
+		if o, other = u.head(ctx, op, to.Name); other == nil && u.is(o, from.Version) {
+			err = nil
+		} else if other != nil && ufs.Errno(other) != syscall.ENOENT {
+			err = other
+		}
+	}
+	if err != nil {
+		return info, err
+	}
+	return u.info(to.Name, o), nil
+}
+
+// copyOver copies an object in place of a version. noted keeps in the copy's metadata which version it was: source must then be the
+// answer to a HEAD, as for a large object. ESTALE and ENOENT are about the source.
+func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo, noted bool) (o minio.ObjectInfo, err error) {
+	ours := func(o minio.ObjectInfo) bool { return u.twins(source, o) }
+	var options *minio.PutObjectOptions
+	if noted {
+		options = new(u.sameDescription(source))
+	}
+	ch := change{
+		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested,
+		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
+			return u.copyWhole(ctx, c, from, to.Name, source, options)
+		},
+		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
+		possible: func(ctx context.Context) error {
+			now, err := u.head(ctx, op, from)
+			if err == nil && now.ETag != source.ETag {
+				err = u.failed(op, from, syscall.ESTALE, "the object changed")
+			}
+			return err
+		},
+	}
+	if source.Size <= u.opt.MostCopy {
+		return u.apply(ctx, ch)
+	}
+	a, done := &attempts{}, false
+	if err := u.retry(ctx, func() (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
+		return a.made, err
+	}
+	err = u.copyParts(ctx, op, from, to.Name, source, u.sameDescription(source), func(id string, parts []minio.CompletePart) (err error) {
+		if o, err = u.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
+			err = u.unsettled(ch) // the upload is gone, not the source
+		}
+		return err
+	})
+	return o, err
+}
+
+// twins says whether two objects have the same bytes, as far as what is known of them proves it.
+func (u *UFS) twins(a, b minio.ObjectInfo) bool {
+	if a.ETag == "" && b.ETag == "" { // a length and a time prove nothing of two objects
+		return a.Size == b.Size && (was(a, u.pinOf(b).version()) || was(b, u.pinOf(a).version()))
+	}
+	return u.is(a, u.pinOf(b).version()) || u.is(b, u.pinOf(a).version())
+}

@@ -1,0 +1,256 @@
+package object
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+	"golang.org/x/sync/errgroup"
+)
+
+// pair is a key of a directory that is moved, and what is under the same key in the other one.
+type pair struct {
+	rest           string // the key below the directories
+	source, target minio.ObjectInfo
+	taken          bool // there is a target
+}
+
+func (p pair) marker() bool { return p.source.Size == 0 && strings.HasSuffix(p.source.Key, "/") }
+
+// eachPair calls f for each key below from, for several at a time. After each thousand it waits for them, and calls page with the
+// number of keys so far.
+func (u *UFS) eachPair(ctx context.Context, op, from, to string, f func(context.Context, pair) error, page func(done int) error) (count int, err error) {
+	old, fresh := u.folder(from), u.folder(to)
+	targets, stop := iter.Pull2(u.keys(ctx, op, to, fresh))
+	defer stop()
+	target, err, more := targets()
+	var pairs []pair
+	flush := func() error {
+		if err := inParallel(ctx, u, pairs, f); err != nil {
+			return err
+		}
+		count, pairs = count+len(pairs), pairs[:0]
+		return page(count)
+	}
+	for o, listErr := range u.keys(ctx, op, from, old) {
+		if listErr != nil {
+			return count, listErr
+		}
+		p := pair{rest: strings.TrimPrefix(o.Key, old), source: o}
+		for err == nil && more && target.Key < fresh+p.rest {
+			target, err, more = targets()
+		}
+		if err != nil {
+			return count, err
+		}
+		if p.taken = more && target.Key == fresh+p.rest; p.taken {
+			p.target = target
+		}
+		if pairs = append(pairs, p); len(pairs) == mostKeys {
+			if err := flush(); err != nil {
+				return count, err
+			}
+		}
+	}
+	if err == nil {
+		err = flush()
+	}
+	return count, err
+}
+
+// inParallel calls f for all items, for several at a time, until the first error.
+func inParallel[T any](ctx context.Context, u *UFS, items []T, f func(context.Context, T) error) error {
+	group, inner := errgroup.WithContext(ctx)
+	group.SetLimit(max(u.opt.Parallel, copiesAtOnce))
+	for _, item := range items {
+		group.Go(func() error { return f(inner, item) })
+	}
+	return group.Wait()
+}
+
+// proveTwins says whether the source of a pair, as it was listed, and its target have the same bytes. ENOENT says that one is gone.
+func (u *UFS) proveTwins(ctx context.Context, op, from, to string, p pair) (bool, error) {
+	if !p.taken || p.source.Size != p.target.Size {
+		return false, nil
+	}
+	if u.twins(p.source, p.target) {
+		return true, nil
+	}
+	target, err := u.head(ctx, op, to+"/"+p.rest)
+	if err != nil || u.twins(p.source, target) {
+		return err == nil, err
+	}
+	source, err := u.head(ctx, op, from+"/"+p.rest)
+	return err == nil && source.ETag == p.source.ETag && u.twins(source, target), err
+}
+
+// MoveDir implements [ufs.Changer]. It looks at all objects before it copies one, so that a move that cannot end does not begin.
+func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error {
+	const op = "rename"
+	from, to, err := u.enterBoth(ctx, op, from, to)
+	if err == nil {
+		err = step.Report(0)
+	}
+	if err != nil {
+		return err
+	}
+	there, taken, err := u.find(ctx, op, to)
+	if err != nil {
+		return err
+	}
+	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
+	count, err := u.eachPair(ctx, op, from, to, check, func(int) error { return step.Report(0) })
+	switch {
+	case err != nil || count == 0 && there.Dir:
+		return err
+	case count == 0:
+		return u.failed(op, from, syscall.ENOENT, "")
+	case taken && !there.Dir:
+		return u.failed(op, to, syscall.EEXIST, "")
+	}
+	var mu sync.Mutex
+	last := map[int][]pair{} // the files called ufs.Marker, by their depth
+	_, err = u.eachPair(ctx, op, from, to, func(ctx context.Context, p pair) error {
+		if ufs.Base(p.rest) != ufs.Marker {
+			return u.copyPair(ctx, op, from, to, p)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		depth := strings.Count(p.rest, "/")
+		last[depth] = append(last[depth], p)
+		return nil
+	}, step.Report)
+	for _, depth := range slices.Backward(slices.Sorted(maps.Keys(last))) {
+		if err == nil {
+			err = step.Report(count)
+		}
+		if err == nil {
+			err = inParallel(ctx, u, last[depth], func(ctx context.Context, p pair) error { return u.copyPair(ctx, op, from, to, p) })
+		}
+	}
+	return err
+}
+
+// checkPair is nil if the source of a pair can be copied, or has been.
+func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error {
+	switch {
+	case p.marker() || ufs.IsStaged(ufs.Base(p.rest)):
+	case p.taken:
+		twins, err := u.proveTwins(ctx, op, from, to, p)
+		if err == nil && !twins {
+			return u.failed(op, to+"/"+p.rest, syscall.EEXIST, "another program has written the object")
+		} else if ufs.Errno(err) != syscall.ENOENT {
+			return err
+		}
+	case archived(p.source):
+		o, err := u.head(ctx, op, from+"/"+p.rest)
+		if err == nil && (o.Restore == nil || o.Restore.OngoingRestore) && !strings.Contains(o.Headers.Get("X-Cos-Restore"), `"false"`) {
+			return u.failed(op, from+"/"+p.rest, syscall.EACCES, "the object is archived: restore it first")
+		} else if ufs.Errno(err) != syscall.ENOENT {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyPair copies the source of a pair, as it is now, unless that has been done.
+func (u *UFS) copyPair(ctx context.Context, op, from, to string, p pair) error {
+	switch {
+	case p.taken:
+		return u.checkPair(ctx, op, from, to, p)
+	case p.marker():
+		return u.mark(ctx, strings.TrimSuffix(to+"/"+p.rest, "/"))
+	case ufs.IsStaged(ufs.Base(p.rest)):
+		return nil
+	}
+	from, to = from+"/"+p.rest, to+"/"+p.rest
+	// A note costs a HEAD. It is left out where the store has shown that a copy keeps its ETag.
+	single := func(o minio.ObjectInfo) bool { return o.ETag != "" && !strings.Contains(o.ETag, "-") }
+	if u.keeping.Load() && !u.renaming.Load() && !u.opt.Versioned && single(p.source) && p.source.Size <= u.opt.MostCopy {
+		o, err := u.copyOver(ctx, op, from, ufs.Object{Name: to}, p.source, false)
+		if errno := ufs.Errno(err); err == nil && !u.twins(p.source, o) {
+			u.renaming.Store(true)
+			return u.copyWithNote(ctx, op, from, ufs.Object{Name: to, Version: u.pinOf(o).version()})
+		} else if errno != syscall.ESTALE && errno != syscall.ENOENT {
+			return err
+		}
+	}
+	return u.copyWithNote(ctx, op, from, ufs.Object{Name: to})
+}
+
+// copyWithNote copies an object of whatever version, if it is there, and notes which it was.
+func (u *UFS) copyWithNote(ctx context.Context, op, from string, to ufs.Object) error {
+	for range 3 {
+		source, err := u.head(ctx, op, from)
+		var o minio.ObjectInfo
+		if err == nil {
+			o, err = u.copyOver(ctx, op, from, to, source, true)
+		}
+		if err == nil && o.ETag == source.ETag {
+			u.keeping.Store(true)
+		}
+		if errno := ufs.Errno(err); errno == syscall.ENOENT {
+			return nil
+		} else if errno != syscall.ESTALE {
+			return err
+		}
+	}
+	return u.unsettled(change{op: op, name: from})
+}
+
+// RemoveMoved implements [ufs.Changer].
+func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (kept int, err error) {
+	const op = "remove"
+	if from, to, err = u.enterBoth(ctx, op, from, to); err == nil {
+		err = step.Report(0)
+	}
+	if err != nil {
+		return 0, err
+	}
+	var mu sync.Mutex
+	var proved []minio.ObjectInfo
+	shared, leave := u.removing.enter(ufs.Parent(from))
+	defer leave()
+	keepParent := sync.OnceValue(func() error { return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from)}, shared) })
+	count, err := u.eachPair(ctx, op, from, to, func(ctx context.Context, p pair) error {
+		if p.marker() {
+			return nil
+		}
+		twins, err := u.proveTwins(ctx, op, from, to, p)
+		if twins {
+			mu.Lock()
+			defer mu.Unlock()
+			proved = append(proved, p.source)
+		}
+		if ufs.Errno(err) == syscall.ENOENT {
+			return nil
+		}
+		return err
+	}, func(done int) error {
+		if done == 0 {
+			return nil
+		}
+		if err := keepParent(); err != nil {
+			return err
+		}
+		for _, err := range u.removeBatch(ctx, op, proved) {
+			if err != nil && ufs.Errno(err) != syscall.ESTALE {
+				return err
+			}
+		}
+		proved = proved[:0]
+		return step.Report(done)
+	})
+	if err != nil || count == 0 {
+		return 0, err
+	}
+	r := &removals{u: u, ctx: ctx, op: op, next: func(int) error { return step.Report(count) }}
+	return u.removeMarkers(ctx, op, from, r, false)
+}

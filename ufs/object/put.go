@@ -1,0 +1,74 @@
+package object
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"encoding/hex"
+	"io"
+	"io/fs"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+var _ ufs.Changer = (*UFS)(nil)
+
+// PutFile implements [ufs.Changer].
+func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	const op = "put"
+	name, err := u.enterTarget(ctx, op, d.Name)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	size, sum := int64(len(content)), contentMD5(content)
+	o, err := u.apply(ctx, change{
+		op: op, name: name, over: d.Over, request: putting, testable: true,
+		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
+			made, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(content), size, sum, "", u.put(d.Token))
+			return c.made(made.ETag, size), err
+		},
+		ours: func(ctx context.Context, o minio.ObjectInfo) (bool, error) {
+			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) {
+				return own && o.Size == size, nil
+			}
+			return u.holds(ctx, name, o, content)
+		},
+	})
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return u.info(name, o), nil
+}
+
+func hasToken(o minio.ObjectInfo, token string) bool {
+	return token != "" && o.UserMetadata[tokenKey] == token
+}
+
+// holds says whether an object of the right length has exactly these bytes.
+func (u *UFS) holds(ctx context.Context, name string, o minio.ObjectInfo, content []byte) (bool, error) {
+	if sum := md5.Sum(content); o.Size == 0 || o.ETag == hex.EncodeToString(sum[:]) {
+		return true, nil
+	}
+	body, err := u.Open(ctx, name, u.pinOf(o).version(), 0, o.Size) // not every ETag is an MD5
+	var data []byte
+	if err == nil {
+		defer body.Close()
+		data, err = io.ReadAll(body)
+	}
+	if ufs.Retryable(err) || ufs.Errno(err) == syscall.ECANCELED {
+		return false, err
+	}
+	return err == nil && bytes.Equal(data, content), nil
+}
+
+// PutDir implements [ufs.Changer]. It does not look whether an object has the name.
+func (u *UFS) PutDir(ctx context.Context, name string, _ fs.FileMode) error {
+	name, err := u.enterTarget(ctx, "mkdir", name)
+	if err != nil {
+		return err
+	}
+	return u.mark(ctx, name)
+}

@@ -1,0 +1,272 @@
+package object
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// worthListing is for how many names a page of a listing is cheaper than a HEAD for each.
+const worthListing = 8
+
+// removing counts the calls that remove something in each directory. Each of two would take the other's objects for some that stay.
+type removing struct {
+	mu struct {
+		sync.Mutex
+		calls map[string]int
+	}
+}
+
+// enter counts a call until leave. shared says that there is another one.
+func (r *removing) enter(dir string) (shared bool, leave func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.calls == nil {
+		r.mu.calls = map[string]int{}
+	}
+	r.mu.calls[dir]++
+	return r.mu.calls[dir] > 1, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.mu.calls[dir]--; r.mu.calls[dir] == 0 {
+			delete(r.mu.calls, dir)
+		}
+	}
+}
+
+// survey is what listings have shown of a directory from which some keys are to go.
+type survey struct {
+	found  map[string]minio.ObjectInfo // those of the keys that were seen
+	whole  bool                        // all were seen that are there
+	marked bool                        // the directory has a marker
+	others bool                        // it has other keys, too
+}
+
+// survey lists a directory for as long as that is the cheapest way to learn about some of its keys, which are in order.
+func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s survey, err error) {
+	s.found = map[string]minio.ObjectInfo{}
+	q := query{prefix: u.folder(dir)}
+	if len(keys) < worthListing {
+		q.most = 4 * worthListing
+	}
+	for {
+		page, next, more, err := u.page(ctx, op, dir, q)
+		if err != nil {
+			return s, err
+		}
+		before := len(s.found)
+		for _, o := range page {
+			if _, wanted := slices.BinarySearch(keys, o.Key); wanted {
+				s.found[o.Key] = o
+			} else {
+				s.marked, s.others = s.marked || o.Key == q.prefix, true
+			}
+		}
+		s.whole = !more && q.after == ""
+		at, _ := slices.BinarySearch(keys, next.after+"\x00")
+		if !more || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
+			return s, nil
+		}
+		q.after = max(next.after, strings.ToValidUTF8(keys[at][:len(keys[at])-1], ""))
+	}
+}
+
+// keep sees to it that a directory outlives the keys of a survey.
+func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error {
+	if dir == "" || s.marked || s.others && !shared {
+		return nil
+	}
+	if err := u.mark(ctx, dir); ufs.Errno(err) != syscall.EACCES { // removing needs no right to write
+		return err
+	}
+	return nil
+}
+
+// keepDir is keep for keys that need not be compared.
+func (u *UFS) keepDir(ctx context.Context, op, dir string, keys []string, shared bool) error {
+	if dir == "" {
+		return nil
+	}
+	s, err := u.survey(ctx, op, dir, slices.Sorted(slices.Values(keys)))
+	if err != nil {
+		return err
+	}
+	return u.keep(ctx, dir, s, shared)
+}
+
+// removal is one name of a call that removes many.
+type removal struct {
+	name string
+	key  minio.ObjectInfo // that is to go; no Key: none
+	err  error
+}
+
+// byDirectory calls f for the removals in each directory that have no error yet, for several directories at a time. Its error is that
+// of them all. The directories count as being removed from until leave.
+func (u *UFS) byDirectory(ctx context.Context, all []removal, f func(dir string, at []int, shared bool) error) (leave func()) {
+	groups := map[string][]int{}
+	for i, r := range all {
+		if r.err == nil {
+			groups[ufs.Parent(r.name)] = append(groups[ufs.Parent(r.name)], i)
+		}
+	}
+	shared := map[string]bool{}
+	var leaves []func()
+	for dir := range groups {
+		shared[dir], leave = u.removing.enter(dir)
+		leaves = append(leaves, leave)
+	}
+	_ = inParallel(ctx, u, slices.Collect(maps.Keys(groups)), func(_ context.Context, dir string) error {
+		if err := f(dir, groups[dir], shared[dir]); err != nil {
+			for _, i := range groups[dir] {
+				all[i].err = cmp.Or(all[i].err, err)
+			}
+		}
+		return nil
+	})
+	return func() {
+		for _, leave := range leaves {
+			leave()
+		}
+	}
+}
+
+// removeAll removes the keys of the removals without an error, in their order, and returns the errors of all.
+func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
+	errs := make([]error, len(all))
+	var keys []minio.ObjectInfo
+	var at []int
+	for i, r := range all {
+		if errs[i] = r.err; r.err == nil && r.key.Key != "" {
+			keys, at = append(keys, r.key), append(at, i)
+		}
+	}
+	for j, err := range u.removeBatch(ctx, op, keys) {
+		errs[at[j]] = err
+	}
+	return errs
+}
+
+// RemoveFiles implements [ufs.Changer].
+func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
+	const op = "remove"
+	all := make([]removal, len(files))
+	for i, f := range files {
+		all[i].name, all[i].err = u.enterTarget(ctx, op, f.Name)
+	}
+	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
+		var keys []string
+		for _, i := range at {
+			keys = append(keys, u.key(all[i].name))
+		}
+		slices.Sort(keys)
+		s, err := u.survey(ctx, op, dir, keys)
+		if err != nil {
+			return err
+		}
+		_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
+			all[i].key, all[i].err = u.doomed(ctx, op, ufs.Object{Name: all[i].name, Version: files[i].Version}, s)
+			return nil
+		})
+		if !slices.ContainsFunc(at, func(i int) bool { return all[i].key.Key != "" }) {
+			return nil
+		}
+		return u.keep(ctx, dir, s, shared)
+	})
+	defer leave()
+	return u.removeAll(ctx, op, all)
+}
+
+// doomed is the key of a file, if that is there and has its version.
+func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key minio.ObjectInfo, err error) {
+	o, listed := s.found[u.key(file.Name)]
+	if !listed && s.whole {
+		return key, nil
+	}
+	if !listed || !u.is(o, file.Version) { // only a HEAD shows what a copy was
+		if o, err = u.head(ctx, op, file.Name); ufs.Errno(err) == syscall.ENOENT {
+			return key, nil
+		} else if err != nil {
+			return key, err
+		}
+	}
+	if !u.is(o, file.Version) {
+		return key, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
+	}
+	return minio.ObjectInfo{Key: u.key(file.Name), ETag: o.ETag}, nil
+}
+
+// RemoveDirs implements [ufs.Changer].
+func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
+	const op = "remove"
+	all := make([]removal, len(names))
+	named := map[string]int{} // by the directory's marker
+	var at []int
+	for i, name := range names {
+		if all[i].name, all[i].err = u.enterTarget(ctx, op, name); all[i].err == nil {
+			named[u.folder(all[i].name)], at = i, append(at, i)
+		}
+	}
+	inside := make([][]int, len(names)) // the directories of this call that each one holds
+	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
+		all[i].key, inside[i], all[i].err = u.emptied(ctx, op, all[i].name, named)
+		return nil
+	})
+	failing := make([]bool, len(names))
+	for i := range all {
+		if all[i].err == nil && slices.ContainsFunc(inside[i], func(j int) bool { return j > i || all[j].err != nil }) {
+			all[i].err = u.failed(op, all[i].name, syscall.ENOTEMPTY, "")
+		}
+		failing[i] = all[i].err != nil
+	}
+	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
+		var keys []string
+		for _, i := range at {
+			if all[i].key.Key != "" || len(inside[i]) > 0 {
+				keys = append(keys, u.folder(all[i].name))
+			}
+		}
+		if j, goes := named[u.folder(dir)]; len(keys) == 0 || goes && !failing[j] {
+			return nil
+		}
+		return u.keepDir(ctx, op, dir, keys, shared)
+	})
+	defer leave()
+	errs := u.removeAll(ctx, op, all)
+	for i := range errs {
+		for _, j := range inside[i] {
+			errs[i] = cmp.Or(errs[i], errs[j])
+		}
+	}
+	return errs
+}
+
+// emptied lists a directory that should hold nothing but its marker, if it has one, and directories that are named.
+func (u *UFS) emptied(ctx context.Context, op, name string, named map[string]int) (marker minio.ObjectInfo, inside []int, err error) {
+	folder := u.folder(name)
+	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys)}), true; more; {
+		var keys []minio.ObjectInfo
+		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
+			return marker, nil, err
+		}
+		for _, o := range keys {
+			switch j, goes := named[o.Key]; {
+			case o.Key == folder:
+				marker.Key = folder
+			case goes:
+				inside = append(inside, j)
+			default:
+				return marker, nil, u.failed(op, name, syscall.ENOTEMPTY, "")
+			}
+		}
+	}
+	return marker, inside, nil
+}

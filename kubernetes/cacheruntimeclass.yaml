@@ -33,6 +33,8 @@ topology:
             image: goosefs:0.1.0
             command: [goosefs-operator, cache-runtime, start]
             env: *pod
+            volumeMounts: [{name: state, mountPath: /var/lib/goosefs}]
+        volumes: [{name: state, emptyDir: {}}]
   client:
     template:
       spec:

@@ -94,5 +94,5 @@ func (v volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 			return ctrl.Result{RequeueAfter: later}, nil
 		}
 	}
-	return ctrl.Result{}, client.IgnoreNotFound(v.Delete(ctx, &volume))
+	return ctrl.Result{}, v.deleteExactly(ctx, &volume)
 }

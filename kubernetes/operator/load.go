@@ -91,7 +91,7 @@ func (l loads) wait(ctx context.Context, load *unstructured.Unstructured, when p
 		if until = time.Until(timeIn(load, "endTime").Add(time.Duration(*when.TTL) * time.Second)); until > 0 {
 			return until, false, nil
 		}
-		return 0, true, k8s.IgnoreNotFound(l.Delete(ctx, load))
+		return 0, true, l.deleteExactly(ctx, load)
 	case ended:
 		return 0, true, nil
 	case when.After != nil && phaseOf(load) != "Executing":

@@ -10,7 +10,6 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -25,15 +24,18 @@ const (
 	courtesy = 15 * time.Second
 )
 
-// remove takes a cluster away: the volume, the processes, what they cached on the nodes' disks, and then the object itself.
+// remove takes a cluster away: the volume, the processes once their pending changes are stored, what they cached on the nodes' disks,
+// and then the object itself.
 func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructured) (ctrl.Result, error) {
 	if !controllerutil.ContainsFinalizer(runtime, finalizer) && !controllerutil.ContainsFinalizer(runtime, fluidFinalizer) {
 		return ctrl.Result{}, nil
 	}
+	left, err := o.removeNext(ctx, runtime, time.Since(runtime.GetDeletionTimestamp().Time) > courtesy)
+	if errors.Is(err, errUnstored) {
+		return ctrl.Result{RequeueAfter: soon}, nil
+	}
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
-	since := time.Since(runtime.GetDeletionTimestamp().Time)
-	left, err := o.removeNext(ctx, runtime, since > courtesy)
-	late := since > patience
+	late := time.Since(removalBegan(runtime)) > patience
 	if !late && (left != "" || err != nil) {
 		return ctrl.Result{RequeueAfter: soon / 2}, err
 	}
@@ -60,11 +62,12 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 		&corev1.PersistentVolumeClaim{ObjectMeta: at},
 		&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: plan.VolumeName(namespace, name)}},
 	} {
-		switch err := o.Delete(ctx, object); {
-		case err == nil:
-			left = "the claim " + name
-		case !apierrors.IsNotFound(err):
+		found, err := o.deleteOwn(ctx, runtime, object)
+		if err != nil {
 			return "", err
+		}
+		if found {
+			left = "the claim " + name
 		}
 	}
 	if left != "" {
@@ -73,12 +76,15 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 			return left, nil
 		}
 	}
+	if err := o.awaitStored(ctx, runtime); err != nil {
+		return "", err
+	}
 	for _, object := range []client.Object{
 		&appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-fuse", Namespace: namespace}},
 		&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-worker", Namespace: namespace}},
 		&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-master", Namespace: namespace}},
 	} {
-		if err := o.Delete(ctx, object, client.PropagationPolicy(metav1.DeletePropagationBackground)); client.IgnoreNotFound(err) != nil {
+		if _, err := o.deleteOwn(ctx, runtime, object, client.PropagationPolicy(metav1.DeletePropagationBackground)); err != nil {
 			return "", err
 		}
 	}
@@ -101,19 +107,19 @@ func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured
 		return "", nil // such a runtime never ran
 	}
 	cleaner := cluster.Cleaner()
-	key := client.ObjectKeyFromObject(cleaner)
-	var running appsv1.DaemonSet
-	switch err := o.Fresh.Get(ctx, key, &running); {
-	case apierrors.IsNotFound(err):
-		return "the cache on the nodes", o.Patch(ctx, cleaner, client.Apply, client.FieldOwner(owner), client.ForceOwnership)
-	case err != nil:
+	running, err := o.findOwn(ctx, runtime, cleaner)
+	if err != nil {
 		return "", err
 	}
-	s := running.Status
+	if running == nil {
+		_, err := o.put(ctx, runtime, cleaner)
+		return "the cache on the nodes", err
+	}
+	s := running.(*appsv1.DaemonSet).Status
 	if s.ObservedGeneration == 0 || s.NumberReady < s.DesiredNumberScheduled {
 		return "the cache on some nodes", nil
 	}
-	return "", client.IgnoreNotFound(o.Delete(ctx, &running, client.PropagationPolicy(metav1.DeletePropagationBackground)))
+	return "", o.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }
 
 // standIn is a dataset for a runtime whose own may be gone already: only its name matters then.

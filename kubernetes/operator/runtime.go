@@ -134,11 +134,15 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 		o.warn(runtime, "Refused", "%s", err.Error())
 		return ctrl.Result{}, o.tell(ctx, runtime, dataset, cluster.Dataset, plan.Seen{Problem: err.Error()})
 	}
+	volume, claim := cluster.Volume()
+	if err := o.namesAreFree(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...); err != nil {
+		return o.stopAt(ctx, runtime, dataset, cluster, err)
+	}
 	replaced := false
 	for _, object := range objects {
 		anew, err := o.put(ctx, runtime, object)
 		if err != nil {
-			return ctrl.Result{}, err
+			return o.stopAt(ctx, runtime, dataset, cluster, err)
 		}
 		replaced = replaced || anew
 	}
@@ -157,7 +161,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if seen.Bound() {
 		anew, err := o.show(ctx, runtime, cluster)
 		if err != nil {
-			return ctrl.Result{}, err
+			return o.stopAt(ctx, runtime, dataset, cluster, err)
 		}
 		replaced = replaced || anew
 	}
@@ -169,14 +173,31 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	return ctrl.Result{RequeueAfter: next}, o.tell(ctx, runtime, dataset, cluster.Dataset, seen)
 }
 
-// show gives pods a volume and a claim. A volume that is replaced takes its claim along: it stays while the claim is bound to it.
+// stopAt ends a round with an error. A refusal goes into an event and the status of both objects; what runs goes on running.
+func (o *Operator) stopAt(ctx context.Context, runtime, dataset *unstructured.Unstructured, c plan.Cluster, err error) (ctrl.Result, error) {
+	refused, ok := errors.AsType[refusal](err)
+	if !ok {
+		return ctrl.Result{}, err
+	}
+	o.warn(runtime, "Refused", "%s", refused)
+	seen, err := o.look(ctx, runtime)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	seen.Problem = string(refused)
+	return ctrl.Result{RequeueAfter: later}, o.tell(ctx, runtime, dataset, c.Dataset, seen)
+}
+
+// show gives pods a volume and a claim. Fluid's volume takes Fluid's claim along, because it stays while that is bound to it. Neither
+// holds data: they only lead to the mount.
 func (o *Operator) show(ctx context.Context, runtime *unstructured.Unstructured, c plan.Cluster) (replaced bool, err error) {
 	volume, claim := c.Volume()
 	if replaced, err = o.put(ctx, runtime, volume); err != nil {
 		return false, err
 	}
 	if replaced {
-		return true, client.IgnoreNotFound(o.Delete(ctx, claim))
+		_, err := o.deleteOwn(ctx, runtime, claim)
+		return true, err
 	}
 	return o.put(ctx, runtime, claim)
 }
@@ -245,36 +266,6 @@ func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructur
 		docs = append(docs, manifest.Document{Secret: &manifest.Secret{Name: name, Namespace: dataset.GetNamespace(), Data: data}})
 	}
 	return docs, nil
-}
-
-// put makes an object as it is to be. What Fluid has made is made anew: its containers would stay beside the new ones, and some fields
-// cannot be changed.
-func (o *Operator) put(ctx context.Context, runtime *unstructured.Unstructured, object plan.Object) (replaced bool, err error) {
-	foreign, err := o.foreign(ctx, object)
-	if err != nil {
-		return false, err
-	}
-	if !foreign {
-		err = o.Patch(ctx, object.DeepCopyObject().(client.Object), client.Apply, client.FieldOwner(owner), client.ForceOwnership)
-		if !apierrors.IsInvalid(err) {
-			return false, err
-		}
-	}
-	o.note(runtime, "Replaced", "%s %s is not this operator's, and is made anew; restart pods that use it", object.GetObjectKind().GroupVersionKind().Kind, object.GetName())
-	// The next round makes it.
-	return true, client.IgnoreNotFound(o.Delete(ctx, object.(client.Object), client.PropagationPolicy(metav1.DeletePropagationForeground)))
-}
-
-// foreign says whether somebody else has made a set of pods.
-func (o *Operator) foreign(ctx context.Context, object plan.Object) (bool, error) {
-	if object.GetObjectKind().GroupVersionKind().Group != appsv1.GroupName {
-		return false, nil
-	}
-	there := object.DeepCopyObject().(client.Object)
-	if err := o.Get(ctx, client.ObjectKeyFromObject(there), there); err != nil {
-		return false, client.IgnoreNotFound(err)
-	}
-	return there.GetLabels()[plan.ManagedBy] != object.GetLabels()[plan.ManagedBy], nil
 }
 
 // look counts the pods that do their job.

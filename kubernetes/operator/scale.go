@@ -165,9 +165,9 @@ func readySince(p corev1.Pod) time.Time {
 func (o *Operator) dropServices(ctx context.Context, c plan.Cluster, runtime *unstructured.Unstructured) error {
 	for i := max(c.Now.Masters, c.Runtime.Master.Replicas); ; i++ {
 		name := plan.MasterName(runtime.GetName(), i)
-		err := o.Delete(ctx, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
-		if err != nil {
-			return client.IgnoreNotFound(err)
+		found, err := o.deleteOwn(ctx, runtime, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
+		if err != nil || !found {
+			return err
 		}
 	}
 }

@@ -28,6 +28,9 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 			add(folder, "rm -rf "+own+"; rmdir "+namespace)
 		}
 	}
+	if c.needsSpool() {
+		add(spoolOnNodes, "rm -rf "+own+"; rmdir "+namespace)
+	}
 	// If the driver does not answer, the dataset is still mounted. So only sockets and what is empty go.
 	add(c.NodeFolder, fmt.Sprintf("goosefs csi end --mounts . %s; rm -f %s/*; rmdir %s %s %s %s",
 		own, path.Join(own, socketFolder), path.Join(own, socketFolder), path.Join(own, mountFolder), own, namespace))

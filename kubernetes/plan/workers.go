@@ -24,6 +24,7 @@ func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 	state := mounts[len(mounts)-1]
 	state.MountPath, state.SubPathExpr = workFolder, "$(POD)/state"
 	container.VolumeMounts = append(append(container.VolumeMounts, mounts...), state)
+	volumes = c.addSpool(&container, volumes)
 	volumes = c.Native.add(&container, c.addHadoop(&container, append([]corev1.Volume{folderOnNode(socketFolder, path.Join(c.nodeFolder(), socketFolder))}, volumes...)))
 
 	template := c.template(roleWorker, c.Pods.Worker, c.Runtime.Worker.Process, config, container, volumes...)

@@ -24,7 +24,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [configmaps, services, persistentvolumeclaims, persistentvolumes]
-    verbs: [create, patch, delete]
+    verbs: [get, create, patch, delete]
   # Folders for claims, and the nodes that pods prefer.
   - apiGroups: [""]
     resources: [persistentvolumeclaims, persistentvolumes]
@@ -41,7 +41,7 @@ rules:
     verbs: [get, patch]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [create, patch, delete]
+    verbs: [get, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list]

@@ -70,7 +70,7 @@ func (c *Cache) readSpan(e *entry, p []byte, off int64) (n int, ok bool) {
 	files, err := c.fds.get(s.body)
 	if err != nil {
 		c.openFailed(s.body, err)
-		return 0, false
+		return 0, e.hasOther(s.body) // it has moved out of the spool since it was pinned
 	}
 	defer c.fds.release(files)
 
@@ -87,6 +87,13 @@ func (c *Cache) readSpan(e *entry, p []byte, off int64) (n int, ok bool) {
 		return good, ok
 	}
 	return copy(p, buf[within:]), true
+}
+
+// hasOther says whether another body has taken the place of b.
+func (e *entry) hasOther(b *body) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.mu.body != nil && e.mu.body != b
 }
 
 // pin finds the present chunks from off on that a read of n bytes can take in

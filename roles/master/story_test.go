@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -586,12 +587,20 @@ func TestInvalidations(t *testing.T) {
 	stat(t, f, "/z")
 	stat(t, f, "/x/y")
 	must(t, f.Mkdir(ctx, "/n/e/w", client.MkdirOptions{Recursive: true}))
-	if others := h.take(t, "/d", "/z", "/x", "/x/y", "/n/e/w", "/n/e", "/n", "/"); len(others) > 0 {
+	// A change may be told twice. All of it is told before a later one, which marks its end.
+	ends := 0
+	takeAll := func(want ...string) (others []string) {
+		ends++
+		end := fmt.Sprintf("/end%d", ends)
+		must(t, f.Mkdir(ctx, end, client.MkdirOptions{}))
+		return slices.DeleteFunc(h.take(t, append(want, end, "/")...), func(p string) bool { return strings.HasPrefix(p, "/end") })
+	}
+	if others := takeAll("/d", "/z", "/x", "/x/y", "/n/e/w", "/n/e", "/n"); len(others) > 0 {
 		t.Errorf("heard of %v", others)
 	}
 	wantNames(t, f, "/d", false, "a", "b")
 	wantNames(t, f, "/z", false, "z")
-	for i, change := range []struct {
+	for _, change := range []struct {
 		do   func() error
 		want []string
 	}{
@@ -618,9 +627,7 @@ func TestInvalidations(t *testing.T) {
 		}, []string{"/d"}},
 	} {
 		must(t, change.do())
-		end := fmt.Sprintf("/end%d", i) // what comes after it was not of this change
-		must(t, f.Mkdir(ctx, end, client.MkdirOptions{}))
-		if others := h.take(t, append(change.want, end, "/")...); len(others) > 0 {
+		if others := takeAll(change.want...); len(others) > 0 {
 			t.Errorf("besides %v heard of %v", change.want, others)
 		}
 	}

@@ -201,6 +201,9 @@ func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, pro
 		// The changes that a parked one holds back look like any other, so a round without progress tells that only they are left.
 		held := total.Parked == total.Changes || still && (total.Parked > 0 || total.Stopped)
 		if held || still && total.Failing > 0 && patience >= 0 && time.Since(since) >= patience {
+			if named, err := f.Backlog(ctx, path, 1); err == nil { // only superusers get names
+				left.Changes = named.Changes
+			}
 			return &StuckError{Path: path, Left: left}
 		}
 		before = total.Changes

@@ -23,7 +23,7 @@ const (
 	Note                       // it has Upload and Receipt
 	Settle                     // the UFS has followed, and has Version now
 	Stall                      // it is parked; unless Unsure, the UFS has none of it and it is no longer claimed
-	Drop                       // it will not happen: the namespace is to show what the UFS has
+	Drop                       // it will not happen: the namespace is to show what the UFS has. If Unsure, a held one is doubted
 	Resume                     // it is no longer parked; Version and Source, if set, are what it may replace and move
 )
 
@@ -145,7 +145,10 @@ func (a *advancing) settle(r *Record, s Step) {
 	switch {
 	case r.Held != "":
 		a.touch(r)
-		s.Stale = a.applyHeld(r, s) != nil || s.Stale
+		if a.applyHeld(r, s) != nil {
+			s.Stale = true
+			a.showLanded(r, s)
+		}
 	case r.Kind == Mkdir:
 		if a.inode(r.File) != nil {
 			a.persistUp(r.File)
@@ -246,12 +249,11 @@ func (a *advancing) dropNeedless(seq uint64) {
 
 // drop takes a record out of the log, with the later ones about its file, and takes back what the namespace has of them.
 func (a *advancing) drop(r *Record, s Step) {
-	if r.Held != "" && (s.Unsure || r.Upload != "") {
-		a.setRecord(r.unheld())
-	} else {
-		a.endRecord(r)
+	if r.Held != "" {
+		a.dropHeld(r, s)
+		return
 	}
-	if r.Held != "" || !r.IsChange() {
+	if a.endRecord(r); !r.IsChange() {
 		if s.Stale {
 			a.reread(r)
 		}
@@ -307,15 +309,6 @@ func (a *advancing) forgetReloggedAbove(r *Record, name string) {
 			a.forgetUnstored(&Record{Mount: r.Mount, Kind: Mkdir, File: id})
 		}
 	}
-}
-
-// unheld is what is left of a held record that failed: the upload, which its writer may try to complete again, or a look at what has
-// happened.
-func (r *Record) unheld() *Record {
-	if r.Upload != "" {
-		return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Upload, Name: r.Name, File: r.File, Length: r.Length, ModTime: r.ModTime, Time: r.Time, Token: r.Token, Upload: r.Upload, Receipt: r.Receipt}
-	}
-	return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Look, Name: r.Name, From: r.From, Dir: r.Dir, Time: r.Time}
 }
 
 // forgetUnstored takes the inode of a dropped record out of the namespace. A directory stays for what only the cache has in it.

@@ -55,7 +55,7 @@ type Inode struct {
 	// ChildrenLoaded: all children of the UFS directory are known.
 	ChildrenLoaded bool
 	// SyncTime is when the file, or the directory's listing, was last compared
-	// with the UFS; 0 is never.
+	// with the UFS; 0 is never. See also [Unverified].
 	SyncTime int64
 	// Children counts the known children of a directory.
 	Children int64

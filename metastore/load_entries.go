@@ -180,6 +180,8 @@ func (l *loading) enter(e Entry) {
 		if l.drop(old) {
 			l.add(e)
 		}
+	case e.Dir && old.SyncTime == Unverified:
+		l.unload(old.ID)
 	case e.Dir: // its own listing is compared when it is loaded
 	case e.is(old):
 		seen := *old

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path"
 	"syscall"
@@ -18,7 +19,10 @@ type planner interface {
 }
 
 // HeldError says that a command was not applied, and can be proposed again when a record no longer holds another one.
-type HeldError struct{ Seq uint64 }
+type HeldError struct {
+	Seq  uint64
+	Wait bool // of the command, see [Header.Wait]
+}
 
 func (e *HeldError) Error() string {
 	return fmt.Sprintf("the path is being changed in the under file system (record %d)", e.Seq)
@@ -47,7 +51,7 @@ func (t *tree) hold(c command) (*Result, error) {
 			return &Result{Held: seq}, nil
 		}
 		if t.disturbs(c, r) {
-			return nil, &HeldError{Seq: seq}
+			return nil, &HeldError{Seq: seq, Wait: t.header.Wait}
 		}
 	}
 	p, ok := c.(planner)
@@ -92,6 +96,9 @@ func (t *tree) changedBefore(r *Record) bool {
 func (t *tree) disturbs(c command, r *Record) bool {
 	paths, trees := changedPaths(c)
 	root := t.s.mu.mounts.byID(r.Mount).Path
+	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == join(root, r.Name) {
+		return false // the writer takes its incomplete file away
+	}
 	for _, name := range r.Names() {
 		held := join(root, name)
 		for _, p := range paths {
@@ -151,4 +158,63 @@ func (t *tree) applyHeld(r *Record, s Step) error {
 	t.remember(c, result, err)
 	t.header, t.settling = outer, false
 	return err
+}
+
+// showLanded has the namespace show the file of a put that has arrived after its writer gave it up. A change that has waited for the
+// put would take the name for free.
+func (a *advancing) showLanded(r *Record, s Step) {
+	dir := a.walk(path.Dir(a.pathNow(r, r.Name)))
+	if r.Kind != Put || dir.inode == nil {
+		return
+	}
+	landed := Entry{Name: path.Base(r.Name), Length: r.Length, ModTime: r.ModTime, Mode: r.Mode, Version: s.Version, Weak: s.Weak}
+	load := LoadEntries{Dir: dir.path, DirID: dir.inode.ID, Entries: []Entry{landed}, BlockSize: r.BlockSize}
+	_, _ = load.apply(a.tree) // it fails if the directory has become a file
+}
+
+// dropHeld gives up the command of a held record, unless nobody knows whether the UFS has followed.
+func (a *advancing) dropHeld(r *Record, s Step) {
+	switch {
+	case s.Unsure:
+		doubted := *r
+		doubted.Doubted = true
+		a.setRecord(&doubted)
+		return
+	case r.Upload != "":
+		a.setRecord(r.unheld())
+	default:
+		a.endRecord(r)
+	}
+	if !s.Stale {
+		return
+	}
+	if a.reread(r); r.Kind == RemoveTree {
+		a.markUnverified(a.pathNow(r, r.Name))
+	}
+}
+
+// Unverified is the SyncTime of what a removal that failed may have taken from the UFS.
+const Unverified = -1
+
+// markUnverified has a directory, and all below it, looked up in the UFS before anybody relies on it again.
+func (t *tree) markUnverified(p string) {
+	mark := func(n *Inode) error {
+		if marked := *n; n.Persistence == Persisted {
+			marked.SyncTime = Unverified
+			t.update(&marked)
+		}
+		return nil
+	}
+	if dir := t.walk(p).inode; dir != nil && dir.Dir {
+		_ = errors.Join(t.eachBelow(dir, mark), mark(dir)) // which never fail
+	}
+}
+
+// unheld is what is left of a held record that does not go on: the upload, which its writer may try to complete again, or a look at what has
+// happened.
+func (r *Record) unheld() *Record {
+	if r.Upload != "" {
+		return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Upload, Name: r.Name, File: r.File, Length: r.Length, ModTime: r.ModTime, Time: r.Time, Token: r.Token, Upload: r.Upload, Receipt: r.Receipt}
+	}
+	return &Record{Seq: r.Seq, Mount: r.Mount, Kind: Look, Name: r.Name, From: r.From, Dir: r.Dir, Time: r.Time}
 }

@@ -37,6 +37,8 @@ const newest = math.MaxUint64
 
 func (r *Record) rank() rank {
 	switch {
+	case r.Doubted:
+		return unranked
 	case r.Kind == Remove || r.Kind == RemoveTree:
 		return removalRank
 	case r.Kind != Put && r.Kind != Move || r.Copied:

@@ -21,7 +21,7 @@ const (
 	RemoveTree                       // remove what the deleted directory File has, and the directories that are empty then
 	Attributes                       // set the mode or the time
 	Upload                           // none yet: File is being written through. The upload is canceled if that never ends
-	Look                             // none: a held change failed, and may have happened. The names are read again
+	Look                             // none: a backup had a held change, which may have happened. The names are read again
 )
 
 // Park says why a record does not go on.
@@ -92,6 +92,9 @@ type Record struct {
 
 	Held string // the encoded command that is applied when the UFS has followed, see [Header.Wait]
 	OpID OpID   // of that
+	// Doubted says that the request of a held record has failed, and may have had its effect. It is not repeated: the leader finds out
+	// what has happened, and settles or drops it. Until then its names stay closed.
+	Doubted bool
 
 	Park     Park
 	Reason   string
@@ -107,7 +110,7 @@ func (r *Record) Destructive() bool {
 }
 
 // IsChange says whether anything would be lost with the record.
-func (r *Record) IsChange() bool { return r.Kind != Upload && r.Kind != Look }
+func (r *Record) IsChange() bool { return r.Kind != Upload && r.Kind != Look && !r.Doubted }
 
 // Names are the names by which the record is ordered. An upload has none: nothing of it is visible.
 func (r *Record) Names() []string {
@@ -148,7 +151,7 @@ func encodeRecord(r *Record) []byte {
 		Length: r.Length, BlockSize: r.BlockSize, Mode: r.Mode, HasMode: r.HasMode, ModTime: r.ModTime, Link: r.Link,
 		Client: r.Client, Time: r.Time, Copies: r.Copies, Copied: r.Copied, Unchecked: r.Unchecked,
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
-		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed,
+		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -165,7 +168,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Length: m.Length, BlockSize: m.BlockSize, Mode: m.Mode, HasMode: m.HasMode, ModTime: m.ModTime, Link: m.Link,
 		Client: m.Client, Time: m.Time, Copies: m.Copies, Copied: m.Copied, Unchecked: m.Unchecked,
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
-		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed,
+		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

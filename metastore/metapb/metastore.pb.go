@@ -2428,6 +2428,7 @@ type LogRecord struct {
 	Reason        string                 `protobuf:"bytes,32,opt,name=reason" json:"reason,omitempty"`
 	Restored      bool                   `protobuf:"varint,33,opt,name=restored" json:"restored,omitempty"`
 	Renamed       bool                   `protobuf:"varint,34,opt,name=renamed" json:"renamed,omitempty"`
+	Doubted       bool                   `protobuf:"varint,35,opt,name=doubted" json:"doubted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2696,6 +2697,13 @@ func (x *LogRecord) GetRestored() bool {
 func (x *LogRecord) GetRenamed() bool {
 	if x != nil {
 		return x.Renamed
+	}
+	return false
+}
+
+func (x *LogRecord) GetDoubted() bool {
+	if x != nil {
+		return x.Doubted
 	}
 	return false
 }
@@ -5014,7 +5022,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
 	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x03R\x06length\"\xc9\x06\n" +
+	"\x06length\x18\x06 \x01(\x03R\x06length\"\xe3\x06\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -5052,7 +5060,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04park\x18\x1f \x01(\rR\x04park\x12\x16\n" +
 	"\x06reason\x18  \x01(\tR\x06reason\x12\x1a\n" +
 	"\brestored\x18! \x01(\bR\brestored\x12\x18\n" +
-	"\arenamed\x18\" \x01(\bR\arenamed\"\f\n" +
+	"\arenamed\x18\" \x01(\bR\arenamed\x12\x18\n" +
+	"\adoubted\x18# \x01(\bR\adoubted\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xe7\x01\n" +
 	"\vPublishFile\x12\x12\n" +

@@ -290,7 +290,7 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 		return nil, m.notLeading(err)
 	}
 	if held, busy := v.(*metastore.HeldError); busy {
-		if err := m.withLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held.Seq) }); err != nil {
+		if err := m.withLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held) }); err != nil {
 			return nil, err
 		}
 		return m.proposeDone(ctx, c, paths...)

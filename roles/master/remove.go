@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"syscall"
 
@@ -52,7 +53,7 @@ func (m *Master) delete(ctx context.Context, c metastore.Delete, wait bool) erro
 	if err != nil {
 		return err
 	}
-	begun := isWriteThrough(was) && m.store.RecordOf(was.Inode.ID, metastore.Upload) != nil
+	begun := isWriteThrough(was) && cmp.Or(m.store.RecordOf(was.Inode.ID, metastore.Upload), m.store.RecordOf(was.Inode.ID, metastore.Put)) != nil
 	result, err := m.change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, Wait: wait, CacheOnly: c.GoosefsOnly, Touched: []string{was.Path},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },

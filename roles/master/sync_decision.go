@@ -58,7 +58,7 @@ func decideStat(r metastore.Resolution, max maxAge, now time.Time) syncNeed {
 		return syncMissing
 	case r.Inode.MountID != 0 || r.Inode.Persistence != metastore.Persisted:
 		return upToDate
-	case r.Inode.Dir && max == 0, !r.Inode.Dir && max.stale(r.Inode.SyncTime, now):
+	case r.Inode.SyncTime == metastore.Unverified, r.Inode.Dir && max == 0, !r.Inode.Dir && max.stale(r.Inode.SyncTime, now):
 		return syncInode
 	}
 	return upToDate

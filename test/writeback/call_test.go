@@ -82,7 +82,6 @@ func (a *actor) call(in *area, c change, h *harm, how string, do func() error) b
 	defer w.mu.Unlock()
 	w.note("%s: %v: %s", a.name, c, outcome(err))
 	w.unsure = w.unsure || err != nil && w.troubles > 0
-	in.unsure = in.unsure || err != nil && (in.lost != lost || c.verb == removeAll && (w.troubles > 0 || w.refused))
 	a.endHarm(err == nil || stays || c.verb == removeAll || in.lost != lost)
 	switch {
 	case !in.exact:

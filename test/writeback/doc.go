@@ -33,7 +33,6 @@
 //   - A file that was written through and refused may stay in the namespace: its close fails, and its record waits.
 //   - After a call that failed while an answer of the store was lost, or a recursive removal that failed, nothing is predicted in that
 //     directory any more. The same holds after a refused change was dropped. The checks at the end still apply.
-//   - What such a call has left in the store may be taken for an outsider's by the next change of the name, which is then parked.
 //   - A call that writes through, and has changed the namespace already, returns when the store hinders it. The log does the rest.
 //
 // # Running it

@@ -105,8 +105,6 @@ func (a *actor) backlog(dir string) client.Backlog {
 			case c.Parked == "refused" && w.refused:
 			case c.Parked == "unreplaced" && slices.ContainsFunc(w.areas, func(in *area) bool { return in.dropped }):
 			case c.Parked == "conflict" && in != nil && (in.contested && (w.plan.Outsider || w.script != nil) || in.dropped):
-			case c.Parked == "conflict" && in != nil && in.unsure:
-				w.counts["excused: a conflict with what a failed call has left"]++
 			default:
 				w.complain("parked without a cause: %+v", c)
 			}

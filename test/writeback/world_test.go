@@ -51,7 +51,6 @@ type area struct {
 	turn      chan struct{} // full while a client works here; nil: all work at once
 	contested bool          // the outsider writes here
 	exact     bool          // tree is what the namespace has
-	unsure    bool          // a call has failed here, and an answer of the store was lost meanwhile, or it was a recursive removal
 	dropped   bool          // changes were dropped here
 	tree      tree          // else: what clients have made of it, as far as they know
 

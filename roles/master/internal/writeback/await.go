@@ -109,14 +109,6 @@ func (l *Log) await(ctx context.Context, seq uint64) error {
 	})
 }
 
-// AwaitHeld returns when a record no longer holds a command.
-func (l *Log) AwaitHeld(ctx context.Context, seq uint64) error {
-	return l.until(ctx, func(uint64) (bool, error) {
-		r, _ := l.Store.Record(seq)
-		return r == nil || r.Held == "", nil
-	})
-}
-
 // AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does; the put
 // stays in the log.
 func (l *Log) AwaitFile(ctx context.Context, file int64) error {

@@ -59,7 +59,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 
 // awaitOutcome returns why the command of a held record was not applied, if it was not.
 func (l *Log) awaitOutcome(ctx context.Context, m metastore.Mount, seq uint64) error {
-	if err := l.AwaitHeld(ctx, seq); err != nil {
+	if err := l.AwaitHeld(ctx, &metastore.HeldError{Seq: seq, Wait: true}); err != nil {
 		return err
 	}
 	l.mu.Lock()

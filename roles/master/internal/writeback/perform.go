@@ -12,7 +12,12 @@ import (
 
 // perform makes the requests for claimed tasks, which are of one lane, and leaves in each what came of it.
 func (t *try) perform(s store, tasks []*task) {
-	switch k := tasks[0]; k.Kind {
+	k := tasks[0]
+	if k.Doubted {
+		k.err = t.findOut(s, k)
+		return
+	}
+	switch k.Kind {
 	case metastore.Remove:
 		t.remove(s, tasks)
 	case metastore.Put:

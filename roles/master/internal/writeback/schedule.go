@@ -37,6 +37,8 @@ const (
 
 func laneOf(r *metastore.Record) lane {
 	switch {
+	case r.Doubted:
+		return smallLane
 	case r.Kind == metastore.Remove && r.Dir:
 		return dirLane
 	case r.Kind == metastore.Remove:
@@ -98,6 +100,7 @@ type entry struct {
 	putOff   bool      // the last try ended with the verdict later: nothing brings the next one forward
 	retrying bool      // somebody has asked for a try, which has not ended
 	withdraw error     // why a held record is to be dropped untried
+	askedAt  uint64    // by the clock: when the store last failed to tell what has become of a doubted record
 
 	began time.Time
 	done  int // objects of a directory
@@ -324,7 +327,7 @@ func (l *Log) dispatchLocked(mount int64, now time.Time, workers int) {
 		if r == nil {
 			continue
 		}
-		if e := l.mu.entries[seq]; halted != nil && r.Held == "" {
+		if e := l.mu.entries[seq]; halted != nil && (r.Held == "" || r.Doubted) {
 			e.queued, q.ready[laneOf(r)] = true, append(q.ready[laneOf(r)], seq)
 			continue
 		} else if halted != nil {
@@ -396,6 +399,9 @@ func (l *Log) endLocked(t *try, q *queue) {
 		e.try, e.urgent, e.retrying, e.withdraw = nil, false, false, nil
 		e.putOff = k.err != nil && k.verdict == later
 		l.mu.again = append(l.mu.again, k.Seq)
+		if k.Doubted {
+			e.askedAt = l.mu.now()
+		}
 		switch {
 		case k.skipped:
 		case k.err == nil:

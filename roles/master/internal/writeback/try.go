@@ -121,6 +121,8 @@ func (t *try) conclude(k *task) metastore.Step {
 	switch {
 	case k.skipped:
 		return metastore.Step{}
+	case k.Doubted:
+		return t.concludeDoubt(k)
 	case k.err == nil && k.settled.Kind == 0:
 		k.settled.Kind = metastore.Settle
 		fallthrough
@@ -172,7 +174,7 @@ func parking(k *task) metastore.Step {
 	return step
 }
 
-// refuse drops a held record that failed, and keeps the reason for its caller.
+// refuse drops a held record that failed, or has it doubted, and keeps the reason for its caller.
 func (t *try) refuse(k *task) metastore.Step {
 	if t.Log.ctx.Err() != nil {
 		return metastore.Step{} // the next leader goes on with it

@@ -1,0 +1,220 @@
+// Package apiservertest starts etcd and a real API server on loopback, for tests. It needs no root. There are no nodes and no
+// controllers: no pod runs, no claim is bound, and no garbage is collected.
+package apiservertest
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/util/keyutil"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// The versions of Kubernetes that Start takes.
+const (
+	Oldest = "1.18"
+	Middle = "1.25"
+	Newest = "1.34"
+)
+
+// Server is a running API server.
+type Server struct {
+	// Config and Client are an administrator's. The client has no cache.
+	Config *rest.Config
+	Client client.WithWatch
+	// Programs is the folder with the kubectl of this version. That of Newest has helm too, unless it was built from source.
+	Programs string
+	// Module is the folder of the module kubernetes, which has the chart and the kustomization.
+	Module string
+
+	folder string
+}
+
+// Start starts a server that has the project's CRDs and ends with the test. This takes some seconds, so subtests should share
+// one, each in its own namespace. It skips the test with -short, and where the version cannot be installed.
+func Start(t testing.TB, version string) *Server {
+	t.Helper()
+	s := StartEmpty(t, version)
+	s.Must(t, "apply", "-f", filepath.Join(s.Module, "chart/crds"))
+	s.AwaitCRDs(t)
+	return s
+}
+
+// StartEmpty is Start without the CRDs.
+func StartEmpty(t testing.TB, version string) *Server {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("-short starts no API server")
+	}
+	s := &Server{Module: module(t), folder: t.TempDir()}
+	s.Programs = Install(t, version)
+	host, ports := Addresses(t, 3)
+	etcd, peer := "http://"+host+":"+ports[0], "http://"+host+":"+ports[1]
+	key, err := keyutil.MakeEllipticPrivateKeyPEM()
+	check(t, err)
+	token := rand.Text()
+	kubeconfig := fmt.Sprintf(`{"apiVersion": "v1", "kind": "Config", "current-context": "test",
+"clusters": [{"name": "test", "cluster": {"server": "https://%s:%s", "certificate-authority": "apiserver.crt"}}],
+"users": [{"name": "admin", "user": {"token": %q}}],
+"contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}]}`, host, ports[2], token)
+	for name, text := range map[string]string{"accounts.key": string(key), "tokens": token + ",admin,admin,system:masters\n", "kubeconfig": kubeconfig} {
+		check(t, os.WriteFile(filepath.Join(s.folder, name), []byte(text), 0o600))
+	}
+
+	etcdEnded := s.run(t, "etcd", "--data-dir=etcd.data", "--unsafe-no-fsync", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd,
+		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
+	args := []string{
+		"--etcd-servers=" + etcd, "--bind-address=" + host, "--advertise-address=" + host, "--secure-port=" + ports[2], "--cert-dir=.",
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.2.0.0/16", "--allow-privileged",
+		"--token-auth-file=tokens", "--authorization-mode=RBAC", "--service-account-issuer=https://kubernetes.default.svc",
+		"--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
+		// These need controllers: one makes service accounts, the other removes the finalizers of claims and volumes.
+		"--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection",
+	}
+	if version == Oldest {
+		args = append(args, "--insecure-port=0")
+	}
+	ended := s.run(t, "kube-apiserver", args...)
+	Await(t, "the API server is ready", func() error {
+		select {
+		case <-etcdEnded:
+			t.Fatalf("etcd has ended:\n%s", s.log("etcd"))
+		case <-ended:
+			t.Fatalf("the API server has ended:\n%s", s.log("kube-apiserver"))
+		default:
+		}
+		if s.Config, err = clientcmd.BuildConfigFromFlags("", s.Kubeconfig()); err != nil {
+			return err // the server has not written its certificate yet
+		}
+		s.Config.QPS, s.Config.WarningHandler = -1, rest.NoWarnings{}
+		return ready(s.Config)
+	})
+	s.Client, err = client.NewWithWatch(s.Config, client.Options{})
+	check(t, err)
+	return s
+}
+
+func ready(config *rest.Config) error {
+	c, err := rest.HTTPClientFor(config)
+	if err != nil {
+		return err
+	}
+	for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
+		answer, err := c.Get(config.Host + path)
+		if err != nil {
+			return err
+		}
+		answer.Body.Close()
+		if answer.StatusCode != 200 {
+			return fmt.Errorf("%s: %s", path, answer.Status)
+		}
+	}
+	return nil
+}
+
+// module finds the module kubernetes above the folder in which the test runs.
+func module(t testing.TB) string {
+	t.Helper()
+	folder, err := os.Getwd()
+	check(t, err)
+	for ; folder != "/"; folder = filepath.Dir(folder) {
+		if _, err := os.Stat(filepath.Join(folder, "kustomization.yaml")); err == nil {
+			return folder
+		}
+	}
+	t.Fatal("the test does not run below the folder kubernetes")
+	return ""
+}
+
+// Install returns the folder with the programs of a version. It skips the test where they cannot be had.
+func Install(t testing.TB, version string) string {
+	t.Helper()
+	var said strings.Builder
+	c := exec.Command(filepath.Join(module(t), "test/node/install"), version)
+	c.Stderr = &said
+	out, err := c.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 3 && os.Getenv("GOOSEFS_TEST_ALL") != "1" {
+		t.Skip(strings.TrimSpace(said.String()))
+	}
+	if err != nil {
+		t.Fatalf("install Kubernetes %s: %v\n%s", version, err, &said)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Addresses returns a loopback address and free ports. The address is random, so that no other test takes the ports meanwhile.
+func Addresses(t testing.TB, count int) (host string, ports []string) {
+	t.Helper()
+	var b [3]byte
+	rand.Read(b[:])
+	host = net.IPv4(127, 128|b[0]&63, b[1], 1+b[2]%254).String()
+	for range count {
+		l, err := net.Listen("tcp", host+":0")
+		check(t, err)
+		defer l.Close()
+		ports = append(ports, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+	}
+	return host, ports
+}
+
+// run starts a program that ends with the test, even if the test's process is killed. The channel is closed when it has ended.
+func (s *Server) run(t testing.TB, name string, args ...string) <-chan struct{} {
+	t.Helper()
+	log, err := os.Create(filepath.Join(s.folder, name+".log"))
+	check(t, err)
+	defer log.Close()
+	c := exec.Command(filepath.Join(s.Programs, name), args...)
+	c.Dir, c.Stdout, c.Stderr = s.folder, log, log
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		runtime.LockOSThread() // the signal comes when the thread ends
+		defer close(ended)
+		started <- c.Start()
+		c.Wait()
+	}()
+	check(t, <-started)
+	t.Cleanup(func() {
+		c.Process.Kill()
+		<-ended
+	})
+	return ended
+}
+
+func (s *Server) log(name string) []byte {
+	text, _ := os.ReadFile(filepath.Join(s.folder, name+".log"))
+	return text[max(0, len(text)-4000):]
+}
+
+// Await waits until done returns nil. After three minutes the test fails with the last error.
+func Await(t testing.TB, what string, done func() error) {
+	t.Helper()
+	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		err := done()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("not in time: %s: %v", what, err)
+		}
+	}
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -72,7 +72,15 @@ func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) err
 	same := false
 	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		info, err := u.Stat(ctx, r.Rel)
-		same = err == nil && entryOf(info).Same(r.Inode)
+		if same = err == nil && entryOf(info).Same(r.Inode); err != nil || same || !sameButVersion(r.Inode, info) {
+			return err
+		}
+		if changer := ufs.ChangerOf(u); changer.Copies() { // a copy that was made when its directory moved has another token
+			if _, err = changer.Moved(ctx, r.Rel, ufs.Version(r.Inode.Version)); errnoOf(err) == syscall.ESTALE {
+				return nil
+			}
+			same = err == nil
+		}
 		return err
 	})
 	if err != nil && errnoOf(err) != syscall.ENOENT {
@@ -102,7 +110,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 			entry, there := listed[n.Name]
 			delete(listed, n.Name)
 			if known && n.MountID == 0 && !notInUFS(*n) && !(there && (entry == nil || entry.Same(n))) && !c.pending(p) {
-				if err := c.add(p); err != nil {
+				if err := c.differs(ctx, p, n, entry); err != nil {
 					return err
 				}
 				continue
@@ -133,6 +141,18 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 		}
 	}
 	return nil
+}
+
+// differs notes a path that a listing has otherwise, or not at all. A file of the same length gets a closer look.
+func (c *consistencyCheck) differs(ctx context.Context, p string, n *metastore.Inode, listed *metastore.Entry) error {
+	if listed == nil || listed.Dir || n.Dir || listed.Length != n.Length {
+		return c.add(p)
+	}
+	r, err := c.store.Resolve(p)
+	if err != nil || r.Inode == nil || r.Inode.Dir {
+		return err
+	}
+	return c.file(ctx, r)
 }
 
 // list is what the under file system has in a directory, with nil for what cannot be shown; known is false if none could have it.

@@ -14,6 +14,8 @@ import (
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // scriptedBacklog answers with one state of a mount after the other, and stays with the last. nil is an empty backlog.
@@ -22,11 +24,17 @@ type scriptedBacklog struct {
 	mu     sync.Mutex
 	states []*clusterpb.MountBacklog
 	upTo   []uint64 // of the requests
+	parked string   // the path of a parked change; empty: names are refused
 }
 
 func (s *scriptedBacklog) Backlog(_ context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if req.GetMost() > 0 && s.parked == "" {
+		return nil, status.Error(codes.PermissionDenied, "for superusers")
+	} else if req.GetMost() > 0 {
+		return &clusterpb.BacklogReport{Changes: []*clusterpb.LoggedChange{{Path: s.parked, Parked: "conflict"}}}, nil
+	}
 	report := &clusterpb.BacklogReport{UpTo: uint64(7 + len(s.upTo))}
 	if m := s.states[min(len(s.upTo), len(s.states)-1)]; m != nil {
 		report.Mounts = append(report.Mounts, m)
@@ -69,6 +77,22 @@ func TestDrainGivesUpWithTheReason(t *testing.T) {
 	}
 }
 
+func TestFlushNamesOneCommandThatHelps(t *testing.T) {
+	for _, c := range []struct{ parked, reason, want string }{
+		{"/m/d/f", "the reason", "run: goosefs fs resolve /m/d"},
+		{"/m/elsewhere", "the reason", "run: goosefs fs resolve /m/elsewhere"},
+		{"/m/d/f", "run goosefs fs resolve /m/d/f", "parked: run goosefs fs resolve /m/d/f"},
+	} {
+		f, s := withBacklog(t, &clusterpb.MountBacklog{Changes: 1, Parked: 1, Reason: c.reason})
+		s.mu.Lock()
+		s.parked = c.parked
+		s.mu.Unlock()
+		if err := f.Flush(t.Context(), "/m/d", nil); err == nil || !strings.HasSuffix(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
 func TestFlushEndsWithItsContext(t *testing.T) {
 	f, _ := withBacklog(t, &clusterpb.MountBacklog{Changes: 1})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -80,7 +104,12 @@ func TestFlushEndsWithItsContext(t *testing.T) {
 // olderMaster has persisted all at the third question.
 type olderMaster struct {
 	pb.UnimplementedFileSystemMasterClientServiceServer
-	asked atomic.Int64
+	asked, made atomic.Int64
+}
+
+func (m *olderMaster) CreateDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.CreateDirectoryPResponse, error) {
+	m.made.Add(1)
+	return &pb.CreateDirectoryPResponse{}, nil
 }
 
 func (m *olderMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
@@ -92,5 +121,13 @@ func TestFlushWithOlderMasters(t *testing.T) {
 	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
 	if err := p.client().Flush(t.Context(), "/", nil); err != nil || m.asked.Load() != 3 {
 		t.Errorf("asked %d times: %v", m.asked.Load(), err)
+	}
+}
+
+func TestNewDirectoryWithOlderMasters(t *testing.T) {
+	p, m := newPlay(t, 0, 0), &olderMaster{}
+	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
+	if info, err := p.client().NewDirectory(t.Context(), "/d", 0o755); err != nil || info.ID != 0 || m.made.Load() != 1 {
+		t.Errorf("%+v, made %d times: %v", info, m.made.Load(), err)
 	}
 }

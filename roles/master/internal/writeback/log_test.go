@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
+	"goosefs/ufs/ufstest"
 	"goosefs/wire/clusterpb"
 )
 
@@ -31,7 +33,7 @@ type stand struct {
 	next, left int64 // reserved ids
 }
 
-func newStand(tb testing.TB, u ufs.UFS) *stand {
+func newStand(tb testing.TB, u ufs.UFS, changes ...func(*Options)) *stand {
 	store, err := metastore.Open(tb.TempDir(), metastore.Options{})
 	if err != nil {
 		tb.Fatal(err)
@@ -39,10 +41,14 @@ func newStand(tb testing.TB, u ufs.UFS) *stand {
 	s := &stand{tb: tb, store: store, ufs: u}
 	s.must(s.Propose(tb.Context(), metastore.AddMount{Path: "/", UFS: "mem://root"}))
 	ctx, cancel := context.WithCancel(context.Background())
-	s.Log = New(ctx, Options{
+	o := Options{
 		Store: store, Leader: s, Workers: s, Logger: slog.New(slog.DiscardHandler), Cluster: "c", Every: time.Second, Retry: time.Second,
 		MostChanges: 1 << 30, MostBytes: 1 << 40, SmallBytes: 1 << 30,
-	})
+	}
+	for _, change := range changes {
+		change(&o)
+	}
+	s.Log = New(ctx, o)
 	var running sync.WaitGroup
 	running.Go(s.Run)
 	tb.Cleanup(func() {
@@ -147,6 +153,64 @@ func TestDeposedLeaderCommitsNothing(t *testing.T) {
 		if time.Sleep(time.Minute); !s.has("f") {
 			t.Error("it is not written afterwards either")
 		}
+	})
+}
+
+// away is a store that does not answer.
+func away(ops ...string) *ufstest.FaultyUFS {
+	var plan []ufstest.Fault
+	for _, op := range ops {
+		plan = append(plan, ufstest.Fault{Op: op, Err: &ufs.Reason{Errno: syscall.ETIMEDOUT, Text: "no answer", Temporary: true}})
+	}
+	return ufstest.Faulty(mem.New(), plan...)
+}
+
+func (s *stand) mkdir(path string, wait bool) error {
+	_, err := s.Apply(s.ctx, Change{Path: path, Header: s.Header(), Wait: wait, Command: func(h metastore.Header) Command {
+		return metastore.CreateDirectory{Header: h, Path: path, Persisted: true}
+	}})
+	return err
+}
+
+func TestFullBacklogRefusesWhenTheStoreTakesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := away("mkdir")
+		s := newStand(t, store, func(o *Options) { o.MostChanges = 1 })
+		s.must(nil, s.mkdir("/a", false))
+		began := time.Now()
+		if err := s.mkdir("/b", false); !errors.Is(err, syscall.ENOSPC) || time.Since(began) < admitLimit {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		store.SetPlan()
+		time.Sleep(mostPause)
+		s.must(nil, s.mkdir("/b", false))
+	})
+}
+
+// The name of a doubted change is closed while the store is away, and no longer. The change is not repeated.
+func TestDoubtedChangeClosesItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := away("mkdir", "stat")
+		s := newStand(t, store)
+		if err := s.mkdir("/a", true); !errors.Is(err, syscall.EIO) {
+			t.Fatal(err)
+		}
+		held, closed := errors.AsType[*metastore.HeldError](s.mkdir("/a", false))
+		if !closed {
+			t.Fatal("the name can be changed")
+		}
+		began := time.Now()
+		if err := s.AwaitHeld(s.ctx, held); !errors.Is(err, syscall.EIO) || time.Since(began) < doubtWaitAsync {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		if changes, _ := s.store.Backlog(1); changes != 0 {
+			t.Error("a call that failed counts as pending")
+		}
+		store.SetPlan()
+		if s.must(nil, s.AwaitHeld(s.ctx, held)); s.has("a") {
+			t.Error("a call that failed was carried out")
+		}
+		s.must(nil, s.mkdir("/a", true))
 	})
 }
 

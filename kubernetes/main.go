@@ -31,6 +31,12 @@ func main() {
 	flag.StringVar(&o.Image, "image", "", "the image of the processes; that of the operator's own pod by default")
 	flag.StringVar(&o.PullPolicy, "pull-policy", "", "when nodes pull it: Always, IfNotPresent or Never")
 	flag.StringVar(&o.NodeFolder, "node-folder", "/run/goosefs", "the folder on nodes where mounts appear; one that a restart of the node empties")
+	o.Namespace, o.HostPaths = cmp.Or(os.Getenv("POD_NAMESPACE"), "goosefs-system"), []string{"/mnt", "/dev/shm"}
+	flag.Func("host-paths", "the `folders` of nodes, with commas, below which runtimes may have caches, sources and volumes; {namespace} stands for the runtime's (default /mnt,/dev/shm)",
+		func(list string) (err error) {
+			o.HostPaths, err = plan.ParseHostPaths(list)
+			return err
+		})
 	probes := flag.String("probes", ":8081", "where /healthz and /readyz are answered")
 	flag.Parse()
 	if flag.Arg(0) == "cache-runtime" { // in a pod of a CacheRuntimeClass
@@ -61,7 +67,7 @@ func run(o plan.Options, probes string) error {
 	m, err := ctrl.NewManager(config, ctrl.Options{
 		Metrics: server.Options{BindAddress: "0"}, HealthProbeBindAddress: probes,
 		LeaderElection: true, LeaderElectionID: "goosefs-operator", LeaderElectionReleaseOnCancel: true,
-		LeaderElectionNamespace: cmp.Or(os.Getenv("POD_NAMESPACE"), "goosefs-system"),
+		LeaderElectionNamespace: o.Namespace,
 		Client:                  client.Options{Cache: &client.CacheOptions{DisableFor: []client.Object{&corev1.Secret{}, &corev1.Pod{}}}},
 	})
 	if err != nil {
@@ -73,7 +79,7 @@ func run(o plan.Options, probes string) error {
 		}
 	}
 	p := &operator.Operator{Client: m.GetClient(), Fresh: m.GetAPIReader(), Events: m.GetEventRecorderFor("goosefs-operator"), Options: o}
-	if err := errors.Join(p.Start(m), p.ServePreferences(m, cmp.Or(os.Getenv("POD_NAMESPACE"), "goosefs-system"), preferencesPort)); err != nil {
+	if err := errors.Join(p.Start(m), p.ServePreferences(m, o.Namespace, preferencesPort)); err != nil {
 		return err
 	}
 	return m.Start(ctrl.SetupSignalHandler())

@@ -27,6 +27,7 @@ func (d *decoder) runtime(spec *yaml.Node) *Runtime {
 		"goosefsVersion", "jobMaster", "jobWorker", "apiGateway", "initUsers", "runAs", "disablePrometheus", "hadoopConfig", "cleanCachePolicy",
 		// Fluid's other runtimes have these.
 		"alluxioVersion", "affinity", "imagePullSecrets", "management", "nodeSelector", "podMetadata", "tolerations", "volumes",
+		"serviceAccountName", // the operator's own
 	} {
 		known[name] = nil
 	}

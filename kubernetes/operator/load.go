@@ -142,14 +142,10 @@ func (o *Operator) session(ctx context.Context, at k8s.ObjectKey) (*session, str
 		return nil, "waits until the Dataset " + at.Name + " is bound"
 	}
 	cluster, err := o.read(ctx, runtime, dataset)
-	var masters []string
-	if err == nil {
-		masters, err = cluster.Masters()
-	}
 	if err != nil {
 		return nil, err.Error()
 	}
-	s, err := o.sessions.of(at.String(), at.Namespace, masters)
+	s, err := o.sessionOf(cluster)
 	if err != nil {
 		return nil, err.Error()
 	}

@@ -3,75 +3,123 @@ package operator
 import (
 	"context"
 	"fmt"
-	"reflect"
+	"strings"
 
 	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// A refusal says why an object cannot be made as the runtime wants it. It lasts until people change something.
-type refusal string
-
-func (r refusal) Error() string { return string(r) }
-
-func kindOf(object plan.Object) string { return reflect.TypeOf(object).Elem().Name() }
-
-// find reads the object that has the kind and the name of another. It is nil if there is none.
-func (o *Operator) find(ctx context.Context, like plan.Object) (client.Object, error) {
-	there := reflect.New(reflect.TypeOf(like).Elem()).Interface().(client.Object)
-	if err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(like), there); err != nil {
-		return nil, client.IgnoreNotFound(err)
+// tryAll changes nothing. It refuses objects whose names others use, or that the API server would not accept, so that an edit takes
+// effect as a whole or not at all.
+func (o *Operator) tryAll(ctx context.Context, runtime client.Object, objects ...plan.Object) error {
+	found := make([]client.Object, len(objects))
+	for i, object := range objects {
+		var err error
+		if found[i], err = o.findOwn(ctx, runtime, object); err != nil {
+			return err
+		}
+		if set, ok := object.(*appsv1.StatefulSet); ok {
+			old, _ := found[i].(*appsv1.StatefulSet)
+			if err := o.membersAreFree(ctx, old, set); err != nil {
+				return err
+			}
+		}
 	}
-	return there, nil
-}
-
-// findOwn is find, and refuses an object that was not made for the runtime.
-func (o *Operator) findOwn(ctx context.Context, runtime client.Object, like plan.Object) (client.Object, error) {
-	there, err := o.find(ctx, like)
-	if there != nil && plan.MakerOf(there, runtime) == plan.ByOthers {
-		return nil, refusal(fmt.Sprintf("%s %s exists and was not made for this runtime, so it stays as it is: give the Dataset and the GooseFSRuntime another name",
-			kindOf(like), like.GetName()))
-	}
-	return there, err
-}
-
-// namesAreFree refuses a runtime before anything is made for it, if others use a name that it needs.
-func (o *Operator) namesAreFree(ctx context.Context, runtime client.Object, objects ...plan.Object) error {
-	for _, object := range objects {
-		if _, err := o.findOwn(ctx, runtime, object); err != nil {
+	for i, object := range objects {
+		if err := o.try(ctx, runtime, found[i], object); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// put makes an object as it is to be. If the API server calls that invalid, the object stays as it is. Only Fluid's pods and its
-// volume are deleted, for the next round to make them anew.
+// try is put as a dry run. there is the runtime's object of that name, or nil.
+func (o *Operator) try(ctx context.Context, runtime, there client.Object, object plan.Object) (err error) {
+	wanted := object.DeepCopyObject().(client.Object)
+	_, isClaim := there.(*corev1.PersistentVolumeClaim)
+	if old, set, ok := resized(runtime, there, wanted); ok {
+		if err := o.resizeClaims(ctx, old, set, client.DryRunAll); err != nil {
+			return err
+		}
+		err = o.validate(ctx, wanted)
+	} else if there != nil && plan.MakerOf(there, runtime) == plan.ByFluid && (madeAnew(there) || isClaim) {
+		if plan.TakesClaimsAlong(there) {
+			return takesClaimsAlong(there)
+		}
+		err = o.validate(ctx, wanted)
+	} else {
+		err = o.apply(ctx, there, wanted, client.DryRunAll)
+	}
+	if err != nil || plan.TemplateOf(object) == nil {
+		return refusedBy(object, err)
+	}
+	if there != nil && equality.Semantic.DeepEqual(plan.TemplateOf(there), plan.TemplateOf(wanted)) {
+		return nil
+	}
+	// A StatefulSet accepts a template that is no valid pod, and deletes a running pod before it finds that out.
+	if why := o.whyNoPod(ctx, object); why != "" && !strings.Contains(why, "exceeded quota") { // a replaced pod frees its share
+		return refusal(why)
+	}
+	return nil
+}
+
+// put makes an object as it is to be, and says whether the next round has more to do about it. If the API server refuses, the object
+// stays as it is.
 func (o *Operator) put(ctx context.Context, runtime client.Object, object plan.Object) (replaced bool, err error) {
 	there, err := o.findOwn(ctx, runtime, object)
 	if err != nil {
 		return false, err
 	}
 	wanted := object.DeepCopyObject().(client.Object)
-	switch {
-	case there == nil: // without force: if another has made it meanwhile, that is a conflict
-		err = o.Patch(ctx, wanted, client.Apply, client.FieldOwner(owner))
-	case plan.MakerOf(there, runtime) == plan.ByFluid && madeAnew(there):
+	if set, ok := wanted.(*appsv1.StatefulSet); ok && there == nil {
+		return false, o.createSet(ctx, set)
+	}
+	if there != nil && plan.TemplateOf(there) != nil && !there.GetDeletionTimestamp().IsZero() {
+		return true, nil
+	}
+	if old, set, ok := resized(runtime, there, wanted); ok {
+		return true, o.resize(ctx, old, set)
+	}
+	if there != nil && plan.MakerOf(there, runtime) == plan.ByFluid && madeAnew(there) {
 		err = o.replace(ctx, runtime, there, wanted)
-		replaced = err == nil
-	default:
+		return err == nil, refusedBy(object, err)
+	}
+	return false, refusedBy(object, o.apply(ctx, there, wanted))
+}
+
+// apply writes over there, or creates if that is nil. It fails if another object has taken the name meanwhile.
+func (o *Operator) apply(ctx context.Context, there, wanted client.Object, options ...client.PatchOption) error {
+	if there == nil {
+		wanted.SetResourceVersion("1") // a creation ignores it, and no stored object has it
+	} else {
 		wanted.SetUID(there.GetUID())
-		err = o.Patch(ctx, wanted, client.Apply, client.FieldOwner(owner), client.ForceOwnership)
+		options = append(options, client.ForceOwnership)
 	}
-	if apierrors.IsInvalid(err) {
-		err = refusal(fmt.Sprintf("Kubernetes refuses %s %s, so nothing of it has changed: %s", kindOf(object), object.GetName(), err))
+	return o.Patch(ctx, wanted, client.Apply, append(options, client.FieldOwner(owner))...)
+}
+
+// validate asks whether an object could be created once its name is free. The API server looks at the name last.
+func (o *Operator) validate(ctx context.Context, object client.Object) error {
+	err := o.Create(ctx, object, client.DryRunAll)
+	if apierrors.IsForbidden(err) && strings.Contains(err.Error(), "exceeded quota") { // the old one still counts
+		return nil
 	}
-	return replaced, err
+	return client.IgnoreAlreadyExists(err)
+}
+
+// refusedBy turns an answer of the API server into a refusal, if asking again would not change it.
+func refusedBy(object plan.Object, err error) error {
+	if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) ||
+		err != nil && strings.Contains(err.Error(), "failed to create typed patch object") { // such as two volumes of one name
+		return refusal(fmt.Sprintf("Kubernetes refuses %s %s, so nothing of it has changed: %s", kindOf(object), object.GetName(), err))
+	}
+	return err
 }
 
 // madeAnew says whether an object of Fluid cannot be taken over: its containers would stay beside the new ones, or its driver is fixed.
@@ -83,30 +131,19 @@ func madeAnew(object client.Object) bool {
 	return false
 }
 
+func takesClaimsAlong(set client.Object) refusal {
+	return refusal(fmt.Sprintf("StatefulSet %s of Fluid has to be made anew, and its claims would go with it: set its persistentVolumeClaimRetentionPolicy.whenDeleted to Retain",
+		set.GetName()))
+}
+
 // replace deletes an object of Fluid, if no claim goes with it and the API server would accept its successor.
 func (o *Operator) replace(ctx context.Context, runtime, old, successor client.Object) error {
 	if plan.TakesClaimsAlong(old) {
-		return refusal(fmt.Sprintf("StatefulSet %s of Fluid has to be made anew, and its claims would go with it: set its persistentVolumeClaimRetentionPolicy.whenDeleted to Retain",
-			old.GetName()))
+		return takesClaimsAlong(old)
 	}
-	// The API server validates an object before it finds that the name is taken.
-	if err := o.Create(ctx, successor, client.DryRunAll); client.IgnoreAlreadyExists(err) != nil {
+	if err := o.validate(ctx, successor); err != nil {
 		return err
 	}
 	o.note(runtime, "Replaced", "%s %s is Fluid's, and is made anew; restart pods that use it", kindOf(old), old.GetName())
 	return o.deleteExactly(ctx, old, client.PropagationPolicy(metav1.DeletePropagationForeground))
-}
-
-// deleteOwn deletes the object with the kind and the name of another, if it was made for the runtime. It says whether there was one.
-func (o *Operator) deleteOwn(ctx context.Context, runtime client.Object, like plan.Object, options ...client.DeleteOption) (found bool, err error) {
-	there, err := o.find(ctx, like)
-	if there == nil || plan.MakerOf(there, runtime) == plan.ByOthers {
-		return false, err
-	}
-	return true, o.deleteExactly(ctx, there, options...)
-}
-
-// deleteExactly deletes an object that was read, and no later one of its name.
-func (o *Operator) deleteExactly(ctx context.Context, object client.Object, options ...client.DeleteOption) error {
-	return client.IgnoreNotFound(o.Delete(ctx, object, append(options, client.Preconditions{UID: new(object.GetUID())})...))
 }

@@ -60,6 +60,7 @@ func newBench(t *testing.T, there ...client.Object) *bench {
 			if err := validate(o); err != nil {
 				return err
 			}
+			o.SetUID(types.UID(named(o)))
 			return c.Create(ctx, o, options...)
 		},
 		Patch: func(ctx context.Context, c client.WithWatch, o client.Object, p client.Patch, options ...client.PatchOption) error {
@@ -69,11 +70,15 @@ func newBench(t *testing.T, there ...client.Object) *bench {
 			if err := validate(o); err != nil {
 				return err
 			}
+			if len(new(client.PatchOptions).ApplyOptions(options).DryRun) > 0 {
+				return nil
+			}
 			b.applied = append(b.applied, named(o))
 			if o.GetUID() != "" {
 				return nil
 			}
 			o.SetUID(types.UID(named(o)))
+			o.SetResourceVersion("")
 			return c.Create(ctx, o)
 		},
 		Delete: func(ctx context.Context, c client.WithWatch, o client.Object, options ...client.DeleteOption) error {
@@ -107,6 +112,9 @@ func (b *bench) show() (replaced bool, err error) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	if c.Record, _, err = b.recall(b.t.Context(), b.runtime); err != nil {
+		b.t.Fatal(err)
+	}
 	return b.Operator.show(b.t.Context(), b.runtime, c)
 }
 
@@ -118,7 +126,7 @@ func TestObjectsOfUsersStay(t *testing.T) {
 	for _, users := range []client.Object{
 		&corev1.PersistentVolumeClaim{ObjectMeta: at("d")},
 		&corev1.PersistentVolumeClaim{ObjectMeta: labelled, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "disk"}},
-		&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "ns-d"}},
+		&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "ns.d"}},
 		&corev1.ConfigMap{ObjectMeta: at("d-config")},
 		&corev1.Service{ObjectMeta: at("d-master-0")},
 		&appsv1.StatefulSet{ObjectMeta: at("d-worker")},
@@ -152,7 +160,7 @@ func TestInvalidEditDeletesNothing(t *testing.T) {
 			t.Errorf("%s: the status is %s", b.invalid, said)
 		}
 	}
-	for _, b.invalid = range []string{"PersistentVolume ns-d", "PersistentVolumeClaim d"} {
+	for _, b.invalid = range []string{"PersistentVolume ns.d", "PersistentVolumeClaim d"} {
 		if _, err := b.show(); err == nil || !strings.Contains(err.Error(), "it is fixed") {
 			t.Errorf("%s: %v", b.invalid, err)
 		}
@@ -175,6 +183,7 @@ func fluidSet() *appsv1.StatefulSet {
 
 func TestObjectsOfFluidAreReplaced(t *testing.T) {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "ns-d"}}
+	volume.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "ns", Name: "d"}
 	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: "fuse.csi.fluid.io"}
 	b := newBench(t, fluidSet(), volume,
 		&corev1.PersistentVolumeClaim{ObjectMeta: at("d"), Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("fluid"), VolumeName: "ns-d"}})

@@ -46,6 +46,9 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 		}
 		o.warn(runtime, "NotRemoved", "gave up after %s: %s", patience, left)
 	}
+	if err := o.dropRecord(ctx, runtime); err != nil {
+		return ctrl.Result{}, err
+	}
 	o.forget(runtime)
 	changed := controllerutil.RemoveFinalizer(runtime, finalizer)
 	if controllerutil.RemoveFinalizer(runtime, fluidFinalizer) || changed {
@@ -60,7 +63,7 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 	at := metav1.ObjectMeta{Name: name, Namespace: namespace}
 	for _, object := range []client.Object{
 		&corev1.PersistentVolumeClaim{ObjectMeta: at},
-		&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: plan.VolumeName(namespace, name)}},
+		volumeNamed(plan.VolumeName(namespace, name)), volumeNamed(plan.UniqueVolumeName(namespace, name)),
 	} {
 		found, err := o.deleteOwn(ctx, runtime, object)
 		if err != nil {
@@ -98,28 +101,6 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 		}
 	}
 	return o.clean(ctx, runtime)
-}
-
-// clean removes the cache from the nodes.
-func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
-	cluster, err := o.read(ctx, runtime, standIn(runtime))
-	if err != nil {
-		return "", nil // such a runtime never ran
-	}
-	cleaner := cluster.Cleaner()
-	running, err := o.findOwn(ctx, runtime, cleaner)
-	if err != nil {
-		return "", err
-	}
-	if running == nil {
-		_, err := o.put(ctx, runtime, cleaner)
-		return "the cache on the nodes", err
-	}
-	s := running.(*appsv1.DaemonSet).Status
-	if s.ObservedGeneration == 0 || s.NumberReady < s.DesiredNumberScheduled {
-		return "the cache on some nodes", nil
-	}
-	return "", o.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }
 
 // standIn is a dataset for a runtime whose own may be gone already: only its name matters then.

@@ -3,6 +3,7 @@ package operator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,6 +43,7 @@ const (
 
 	soon  = 2 * time.Second  // until the next look at a cluster that is not complete
 	later = 20 * time.Second // and at one that is: numbers change
+	retry = 5 * time.Second  // and at one that is refused: what it lacks, such as a Secret, is not watched
 )
 
 func kind(name string) schema.GroupVersionKind {
@@ -111,6 +113,12 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 		o.note(runtime, "NoDataset", "waits for a Dataset %s in namespace %s: create one of this name", r.Name, r.Namespace)
 		return ctrl.Result{}, nil
 	}
+	if servedByOthers(dataset) {
+		const why = "the Dataset is bound to another kind of runtime, so it stays as it is: delete that runtime, or use a Dataset of another name"
+		o.warn(runtime, "Refused", why)
+		before, _ := runtime.Object["status"].(map[string]any)
+		return ctrl.Result{}, o.writeStatus(ctx, runtime, plan.RuntimeStatus(r.Name, before, plan.Seen{Problem: why}, time.Now()))
+	}
 	return o.serve(ctx, runtime, dataset)
 }
 
@@ -123,19 +131,16 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	}
 	cluster, err := o.read(ctx, runtime, dataset)
 	if err != nil {
-		o.warn(runtime, "Refused", "%s", err.Error())
-		return ctrl.Result{}, o.tell(ctx, runtime, dataset, cluster.Dataset, plan.Seen{Problem: err.Error()})
+		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
 	}
 	if cluster.Now, err = o.scale(ctx, cluster, runtime); err != nil {
 		return ctrl.Result{}, err
 	}
 	objects, err := cluster.Processes()
 	if err != nil {
-		o.warn(runtime, "Refused", "%s", err.Error())
-		return ctrl.Result{}, o.tell(ctx, runtime, dataset, cluster.Dataset, plan.Seen{Problem: err.Error()})
+		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
 	}
-	volume, claim := cluster.Volume()
-	if err := o.namesAreFree(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...); err != nil {
+	if err := o.admit(ctx, runtime, &cluster, objects); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	replaced := false
@@ -145,6 +150,9 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 			return o.stopAt(ctx, runtime, dataset, cluster, err)
 		}
 		replaced = replaced || anew
+	}
+	if replaced { // until a set is back, what is seen of it means nothing
+		return ctrl.Result{RequeueAfter: soon}, nil
 	}
 	if err := o.dropServices(ctx, cluster, runtime); err != nil {
 		return ctrl.Result{}, err
@@ -158,12 +166,14 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 			o.warn(dataset, "NotMounted", "%s", err.Error())
 		}
 	}
-	if seen.Bound() {
-		anew, err := o.show(ctx, runtime, cluster)
-		if err != nil {
-			return o.stopAt(ctx, runtime, dataset, cluster, err)
-		}
-		replaced = replaced || anew
+	noPods, err := o.explainPods(ctx, runtime, objects)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	if !seen.Bound() {
+		seen.Problem = cmp.Or(seen.Problem, noPods)
+	} else if replaced, err = o.show(ctx, runtime, cluster); err != nil {
+		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	next := later
 	if replaced || !seen.Bound() || !seen.Facts.Counted || seen.Mounts.Ready < seen.Mounts.Desired || seen.Workers.Ready < seen.Workers.Desired ||
@@ -180,26 +190,13 @@ func (o *Operator) stopAt(ctx context.Context, runtime, dataset *unstructured.Un
 		return ctrl.Result{}, err
 	}
 	o.warn(runtime, "Refused", "%s", refused)
+	o.warn(dataset, "Refused", "%s", refused)
 	seen, err := o.look(ctx, runtime)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
 	seen.Problem = string(refused)
-	return ctrl.Result{RequeueAfter: later}, o.tell(ctx, runtime, dataset, c.Dataset, seen)
-}
-
-// show gives pods a volume and a claim. Fluid's volume takes Fluid's claim along, because it stays while that is bound to it. Neither
-// holds data: they only lead to the mount.
-func (o *Operator) show(ctx context.Context, runtime *unstructured.Unstructured, c plan.Cluster) (replaced bool, err error) {
-	volume, claim := c.Volume()
-	if replaced, err = o.put(ctx, runtime, volume); err != nil {
-		return false, err
-	}
-	if replaced {
-		_, err := o.deleteOwn(ctx, runtime, claim)
-		return true, err
-	}
-	return o.put(ctx, runtime, claim)
+	return ctrl.Result{RequeueAfter: retry}, o.tell(ctx, runtime, dataset, c.Dataset, seen)
 }
 
 // read understands the two objects, and the Secrets that the Dataset refers to.
@@ -234,7 +231,7 @@ func (o *Operator) read(ctx context.Context, runtime, dataset *unstructured.Unst
 		o.note(runtime, "Ignored", "%s", plan.IgnoredText(ignored))
 	}
 	var native plan.Native
-	d.Mounts, native = plan.NativeOf(d.Mounts)
+	d.Mounts, native = plan.SourcesOf(d, r)
 	return plan.Cluster{
 		Dataset: d, Runtime: r, Pods: pods, Native: native, Options: o.Options,
 		Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind()),
@@ -256,7 +253,11 @@ func plainly(err error) error {
 func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructured) (docs []manifest.Document, err error) {
 	for _, name := range plan.SecretsOf(dataset.Object["spec"]) {
 		var secret corev1.Secret
-		if err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: dataset.GetNamespace(), Name: name}, &secret); err != nil {
+		err := o.Fresh.Get(ctx, client.ObjectKey{Namespace: dataset.GetNamespace(), Name: name}, &secret)
+		if apierrors.IsNotFound(err) {
+			return nil, fmt.Errorf("waits for the Secret %s, which the Dataset refers to: create it in namespace %s", name, dataset.GetNamespace())
+		}
+		if err != nil {
 			return nil, fmt.Errorf("secret %s, which the Dataset refers to: %w", name, err)
 		}
 		data := map[string]string{}
@@ -287,13 +288,18 @@ func (o *Operator) look(ctx context.Context, runtime *unstructured.Unstructured)
 	return seen, err
 }
 
-// mount has the masters mount the dataset, and asks them for numbers.
-func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
+// sessionOf is the client of a cluster.
+func (o *Operator) sessionOf(c plan.Cluster) (*session, error) {
 	masters, err := c.Masters()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s, err := o.sessions.of(runtime.GetNamespace()+"/"+runtime.GetName(), runtime.GetNamespace(), masters)
+	return o.sessions.of(c.Runtime.Namespace+"/"+c.Runtime.Name, c.Runtime.Namespace, masters)
+}
+
+// mount has the masters mount the dataset, and asks them for numbers.
+func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
+	s, err := o.sessionOf(c)
 	if err != nil {
 		return err
 	}
@@ -357,14 +363,16 @@ func (o *Operator) unbound(ctx context.Context, dataset *unstructured.Unstructur
 	if phase, _, _ := unstructured.NestedString(dataset.Object, "status", "phase"); phase == "NotBound" {
 		return nil
 	}
-	if runtimes, _, _ := unstructured.NestedSlice(dataset.Object, "status", "runtimes"); len(runtimes) > 0 && !ours(runtimes) {
-		return nil // it is that of another kind of runtime, which Fluid serves
+	if servedByOthers(dataset) {
+		return nil
 	}
 	return o.writeStatus(ctx, dataset, map[string]any{"phase": "NotBound", "runtimes": nil, "cacheStates": nil, "ufsTotal": nil})
 }
 
-func ours(runtimes []any) bool {
-	return slices.ContainsFunc(runtimes, func(r any) bool { m, _ := r.(map[string]any); return m["type"] == "goosefs" })
+// servedByOthers says whether a dataset is that of another kind of runtime, which Fluid serves.
+func servedByOthers(dataset *unstructured.Unstructured) bool {
+	runtimes, _, _ := unstructured.NestedSlice(dataset.Object, "status", "runtimes")
+	return len(runtimes) > 0 && !slices.ContainsFunc(runtimes, func(r any) bool { m, _ := r.(map[string]any); return m["type"] == "goosefs" })
 }
 
 func (o *Operator) writeStatus(ctx context.Context, u *unstructured.Unstructured, status map[string]any) error {

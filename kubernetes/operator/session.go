@@ -13,7 +13,6 @@ import (
 	"goosefs/client"
 	"goosefs/kubernetes/plan"
 	"goosefs/manifest"
-	"goosefs/manifest/properties"
 	"goosefs/roles/apply"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -108,7 +107,7 @@ func (s *session) mount(ctx context.Context, d manifest.Dataset, earlier []apply
 	if err != nil {
 		return err
 	}
-	_, mounts := properties.OfRoot(d.Mounts)
+	_, mounts := plan.RootOf(d.Mounts)
 	steps := apply.Decide(have, mounts, earlier)
 	sum := sha256.Sum256(fmt.Append(nil, mounts))
 	if apply.Unchanged(steps, earlier, apply.Records(d.Mounts)) {

@@ -52,11 +52,7 @@ func (o *Operator) flush(ctx context.Context, runtime *unstructured.Unstructured
 	if err != nil {
 		return err
 	}
-	masters, err := cluster.Masters()
-	if err != nil {
-		return err
-	}
-	s, err := o.sessions.of(runtime.GetNamespace()+"/"+runtime.GetName(), runtime.GetNamespace(), masters)
+	s, err := o.sessionOf(cluster)
 	if err != nil {
 		return err
 	}

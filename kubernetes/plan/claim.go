@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // Provisioner is what StorageClasses name to get a folder of a dataset for each claim.
@@ -51,7 +52,7 @@ func FolderFor(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClas
 		return f, nil, fmt.Errorf("a folder is no block device: take volumeMode: Filesystem")
 	}
 	size := claim.Spec.Resources.Requests[corev1.ResourceStorage]
-	f.Path = path.Join("/", class.Parameters[classPath], fmt.Sprintf("%s-%s-%.8s", claim.Namespace, claim.Name, claim.UID))
+	f.Path = path.Join("/", class.Parameters[classPath], folderName(claim.Namespace, claim.Name, claim.UID))
 	f.Quota = size.Value()
 	name := "pvc-" + string(claim.UID)
 	policy := corev1.PersistentVolumeReclaimDelete
@@ -72,6 +73,10 @@ func FolderFor(claim *corev1.PersistentVolumeClaim, class *storagev1.StorageClas
 	}, nil
 }
 
+func folderName(namespace, claim string, uid types.UID) string {
+	return fmt.Sprintf("%s-%s-%.8s", namespace, claim, uid)
+}
+
 // ToRemove is the folder of a volume whose claim is gone, if it is to go, too.
 func ToRemove(volume *corev1.PersistentVolume) (f Folder, remove bool) {
 	source := volume.Spec.CSI
@@ -81,5 +86,7 @@ func ToRemove(volume *corev1.PersistentVolume) (f Folder, remove bool) {
 	}
 	about := source.VolumeAttributes
 	f = Folder{Dataset: about["dataset"], Namespace: about["namespace"], Path: about["path"]}
-	return f, path.Clean("/"+f.Path) != "/"
+	claim := volume.Spec.ClaimRef // a copy of such a volume may show a folder that was not made for it
+	return f, source.Driver == Provisioner && claim != nil && volume.Name == "pvc-"+string(claim.UID) &&
+		path.Base(f.Path) == folderName(claim.Namespace, claim.Name, claim.UID)
 }

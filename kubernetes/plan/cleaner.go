@@ -10,7 +10,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// fluidCache is the folder of a tier in which the workers of Fluid's image cache.
+const fluidCache = "goosefsworker"
+
 // Cleaner removes what the cluster has cached from the disks of all nodes, once no worker runs any more. A pod of it is ready when it is done.
+// It runs in the operator's namespace.
 func (c Cluster) Cleaner() *appsv1.DaemonSet {
 	const role = "goosefs-cleaner"
 	var script []string
@@ -23,26 +27,22 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 		script = append(script, "cd /"+name, command)
 	}
 	namespace, own := c.namespace(), path.Join(c.namespace(), c.name())
-	for _, l := range c.Runtime.Levels {
-		for _, folder := range l.Paths {
-			add(folder, "rm -rf "+own+"; rmdir "+namespace)
-		}
-	}
-	if c.needsSpool() {
-		add(spoolOnNodes, "rm -rf "+own+"; rmdir "+namespace)
+	for _, folder := range c.Recorded().Caches { // each worker has a folder of its pod's name; others may keep files beside them
+		add(folder, fmt.Sprintf("rm -rf %s/%s-worker-[0-9]* %s/%s; rmdir %s %s", own, c.name(), own, fluidCache, own, namespace))
 	}
 	// If the driver does not answer, the dataset is still mounted. So only sockets and what is empty go.
-	add(c.NodeFolder, fmt.Sprintf("goosefs csi end --mounts . %s; rm -f %s/*; rmdir %s %s %s %s",
-		own, path.Join(own, socketFolder), path.Join(own, socketFolder), path.Join(own, mountFolder), own, namespace))
+	add(c.NodeFolder, fmt.Sprintf("goosefs csi end --mounts . %[1]s; rm -f %[2]s/* %[3]s/*; rmdir %[2]s %[3]s %[4]s %[1]s %[5]s",
+		own, path.Join(own, socketFolder), path.Join(own, groupFolder), path.Join(own, mountFolder), namespace))
 	container.VolumeMounts[len(container.VolumeMounts)-1].MountPropagation = new(corev1.MountPropagationHostToContainer)
 	container.Command = []string{"sh", "-c", strings.Join(script, "\n") + "\ntouch /tmp/done\nexec sleep 3600"}
 	container.ReadinessProbe = &corev1.Probe{ProbeHandler: running("test -e /tmp/done"), PeriodSeconds: 1}
 	container.SecurityContext = &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsGroup: new(int64(0))}
+	labels := map[string]string{"role": role, ManagedBy: operatorName, runtimeLabel: string(c.Owner.UID)}
 	return &appsv1.DaemonSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "DaemonSet"},
-		ObjectMeta: c.meta(c.name()+"-cleaner", role),
-		Spec: appsv1.DaemonSetSpec{Selector: selecting(c.selector(role)), Template: corev1.PodTemplateSpec{
-			ObjectMeta: metav1.ObjectMeta{Labels: c.labels(role)},
+		ObjectMeta: metav1.ObjectMeta{Name: "cleaner-" + string(c.Owner.UID), Namespace: c.installedIn(), Labels: labels},
+		Spec: appsv1.DaemonSetSpec{Selector: selecting(labels), Template: corev1.PodTemplateSpec{
+			ObjectMeta: metav1.ObjectMeta{Labels: labels},
 			Spec: corev1.PodSpec{
 				Containers: []corev1.Container{container}, Volumes: volumes, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 				TerminationGracePeriodSeconds: new(int64(0)), AutomountServiceAccountToken: new(false), ImagePullSecrets: c.Pods.Pull,

@@ -18,6 +18,9 @@ type Options struct {
 	Image      string // of goosefs
 	PullPolicy string // of the image; empty: as Kubernetes thinks best
 	NodeFolder string // where mounts appear on nodes. It has to be gone after a restart of the node, like all in /run
+	Namespace  string // the operator's own; goosefs-system by default
+	// HostPaths are the folders of nodes below which runtimes may choose theirs; {namespace} stands for the runtime's. nil allows all.
+	HostPaths []string
 }
 
 // A Cluster is a dataset, and the processes that serve it.
@@ -26,6 +29,7 @@ type Cluster struct {
 	Runtime manifest.Runtime
 	Pods    Pods
 	Native  Native
+	Record  Record
 	Now     Sets                  // 0: as many as the runtime says
 	Owner   metav1.OwnerReference // the GooseFSRuntime
 	Options
@@ -73,7 +77,7 @@ const ManagedBy = "app.kubernetes.io/managed-by"
 
 // labels are those of all objects of a role, "" for those of no role.
 func (c Cluster) labels(role string) map[string]string {
-	labels := map[string]string{"app": "goosefs", "release": c.name(), ManagedBy: "goosefs-operator"}
+	labels := map[string]string{"app": "goosefs", "release": c.name(), ManagedBy: operatorName}
 	if role != "" {
 		labels["role"] = role
 	}
@@ -95,4 +99,5 @@ func (c Cluster) nodeFolder() string { return path.Join(c.NodeFolder, c.namespac
 const (
 	mountFolder  = "goosefs-fuse" // the mount point
 	socketFolder = "sockets"
+	groupFolder  = "groups" // where the driver notes the fsGroups of pods
 )

@@ -55,7 +55,7 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	if c.Pods.Hadoop != "" {
 		site["goosefs.underfs.hdfs.configuration"] = hadoopFolder
 	}
-	root, _ := properties.OfRoot(c.Dataset.Mounts)
+	root, _ := RootOf(c.Dataset.Mounts)
 	maps.Copy(site, root)
 	maps.Copy(site, map[string]string{
 		"goosefs.conf.follow":                              "true",

@@ -11,12 +11,12 @@ import (
 // honoured are the fields that Pods and Placement have, beside those that package manifest reads.
 func honoured() []string {
 	names := []string{
-		"status", "spec.podMetadata", "spec.imagePullSecrets", "spec.volumes", "spec.hadoopConfig", "spec.disablePrometheus",
+		"status", "spec.podMetadata", "spec.imagePullSecrets", "spec.volumes", "spec.hadoopConfig", "spec.disablePrometheus", "spec.serviceAccountName",
 		"spec.tolerations", "spec.nodeAffinity", "spec.placement", "spec.runtimes",
 		"spec.master.volumeClaimTemplates", "spec.worker.volumeClaimTemplates", "spec.fuse.global", // mounts are everywhere
 	}
 	for _, role := range []string{"master", "worker", "fuse"} {
-		for _, field := range []string{"podMetadata", "labels", "annotations", "nodeSelector", "tolerations", "affinity", "resources", "priorityClassName", "schedulerName", "volumeMounts", "imagePullSecrets"} {
+		for _, field := range []string{"podMetadata", "labels", "annotations", "nodeSelector", "tolerations", "affinity", "resources", "priorityClassName", "schedulerName", "volumeMounts", "imagePullSecrets", "serviceAccountName"} {
 			names = append(names, "spec."+role+"."+field)
 		}
 	}

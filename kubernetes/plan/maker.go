@@ -1,11 +1,12 @@
 package plan
 
 import (
-	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 )
 
 // A Maker is what has made an object with a name that a runtime uses.
@@ -18,30 +19,69 @@ const (
 	ByFluid
 )
 
-const fluidDriver = "fuse.csi.fluid.io"
+const (
+	operatorName = "goosefs-operator"
+	fluidDriver  = "fuse.csi.fluid.io"
+)
 
-// MakerOf tells whether an object was made for a runtime, and by what. Its name proves nothing: users choose names, too.
+// MakerOf tells whether an object was made for a runtime, and by what. Its name proves nothing, and neither do the operator's labels:
+// users choose names, and copy labels.
 func MakerOf(object, runtime metav1.Object) Maker {
-	labels := object.GetLabels()
-	labelled := labels["app"] == "goosefs" && labels["release"] == runtime.GetName()
-	owned := slices.ContainsFunc(object.GetOwnerReferences(), func(r metav1.OwnerReference) bool { return r.UID == runtime.GetUID() })
-	if (labelled || owned) && labels[ManagedBy] == "goosefs-operator" {
+	if volume, ok := object.(*corev1.PersistentVolume); ok {
+		return makerOfVolume(volume, runtime)
+	}
+	controller := metav1.GetControllerOfNoCopy(object)
+	switch {
+	case controller != nil && controller.UID != runtime.GetUID():
+		return ByOthers
+	case object.GetLabels()[ManagedBy] != operatorName && hasFluidMarks(object, runtime):
+		return ByFluid
+	case controller != nil:
 		return ByOperator
 	}
-	fluids := labelled || owned
-	switch o := object.(type) { // these may lead to a user's data, so labels are not enough
-	case *corev1.PersistentVolume:
-		claim := o.Spec.ClaimRef
-		fluids = o.Spec.CSI != nil && o.Spec.CSI.Driver == fluidDriver &&
-			(claim == nil || claim.Namespace == runtime.GetNamespace() && claim.Name == runtime.GetName())
-	case *corev1.PersistentVolumeClaim:
-		fluids = o.Spec.StorageClassName != nil && *o.Spec.StorageClassName == storageClass &&
-			o.Spec.VolumeName == VolumeName(runtime.GetNamespace(), runtime.GetName())
+	return ByOthers
+}
+
+// hasFluidMarks recognizes what Fluid's chart installs for a runtime, and the claim that its controller makes.
+func hasFluidMarks(object, runtime metav1.Object) bool {
+	has, volume := object.GetLabels(), VolumeName(runtime.GetNamespace(), runtime.GetName())
+	if claim, ok := object.(*corev1.PersistentVolumeClaim); ok {
+		return claim.Spec.StorageClassName != nil && *claim.Spec.StorageClassName == storageClass &&
+			(claim.Spec.VolumeName == volume || claim.Spec.VolumeName == "" && has["fluid.io/s-"+volume] == "true")
 	}
-	if fluids {
-		return ByFluid
+	return has["app"] == "goosefs" && has["release"] == runtime.GetName() &&
+		(has["heritage"] == "Helm" || has[ManagedBy] == "Helm" || has["fluid.io/managed-by"] == "fluid")
+}
+
+// makerOfVolume judges by where a volume leads: a cluster-wide object cannot have an owner in a namespace.
+func makerOfVolume(volume *corev1.PersistentVolume, runtime metav1.Object) Maker {
+	source, claim := volume.Spec.CSI, volume.Spec.ClaimRef
+	namespace, name := runtime.GetNamespace(), runtime.GetName()
+	if source == nil || claim != nil && (claim.Namespace != namespace || claim.Name != name) {
+		return ByOthers
+	}
+	about := source.VolumeAttributes
+	switch source.Driver {
+	case driverName:
+		if volume.Labels[ManagedBy] == operatorName && about["namespace"] == namespace && about["dataset"] == name && about["path"] == "" {
+			return ByOperator
+		}
+	case fluidDriver:
+		ofGooseFS := about["mount_type"] == "" || strings.Contains(about["mount_type"], "goosefs")
+		if ofGooseFS && (claim != nil || strings.HasSuffix(about["fluid_path"], "/goosefs/"+namespace+"/"+name+"/"+mountFolder)) {
+			return ByFluid
+		}
 	}
 	return ByOthers
+}
+
+// MadeBySet says whether a pod or a claim has the labels that a StatefulSet gives to those that it makes, and no other controller.
+func MadeBySet(object metav1.Object, set *appsv1.StatefulSet) bool {
+	controller := metav1.GetControllerOfNoCopy(object)
+	if controller != nil && controller.Name != set.Name && (controller.Kind != "Pod" || !strings.HasPrefix(controller.Name, set.Name+"-")) {
+		return false
+	}
+	return labels.SelectorFromSet(set.Spec.Selector.MatchLabels).Matches(labels.Set(object.GetLabels()))
 }
 
 // TakesClaimsAlong says whether deleting an object deletes claims, too.

@@ -3,10 +3,12 @@ package plan
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"goosefs/manifest"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -17,6 +19,18 @@ const nativeFolder = "/underFSStorage"
 type Native struct {
 	Volumes []corev1.Volume
 	Mounts  []corev1.VolumeMount
+}
+
+// SourcesOf is [NativeOf] for a dataset. If pods cannot write to it, its volumes are read-only.
+func SourcesOf(d manifest.Dataset, r manifest.Runtime) ([]manifest.Mount, Native) {
+	mounts := slices.Clone(d.Mounts)
+	readOnly := d.ReadOnly() && !slices.Contains(r.Fuse.MountOptions(), "rw")
+	for i, m := range mounts {
+		if strings.HasPrefix(m.MountPoint, "pvc://") || strings.HasPrefix(m.MountPoint, "local://") {
+			mounts[i].ReadOnly = m.ReadOnly || readOnly
+		}
+	}
+	return NativeOf(mounts)
 }
 
 // NativeOf finds the mounts that are volumes of Kubernetes, pvc://CLAIM/FOLDER and local:///FOLDER, and names them as masters see them.
@@ -37,10 +51,58 @@ func NativeOf(mounts []manifest.Mount) (named []manifest.Mount, n Native) {
 			named = append(named, m)
 			continue
 		}
-		named, n.Volumes = append(named, m), append(n.Volumes, volume)
-		n.Mounts = append(n.Mounts, corev1.VolumeMount{Name: volume.Name, MountPath: at, ReadOnly: m.ReadOnly})
+		named = append(named, m)
+		n.Mounts = append(n.Mounts, corev1.VolumeMount{Name: n.include(volume), MountPath: at, ReadOnly: m.ReadOnly})
 	}
 	return named, n
+}
+
+// include adds a volume and returns its name. A claim is added once: a pod that names one twice may never start.
+func (n *Native) include(volume corev1.Volume) string {
+	for _, earlier := range n.Volumes {
+		if a, b := earlier.PersistentVolumeClaim, volume.PersistentVolumeClaim; a != nil && b != nil && a.ClaimName == b.ClaimName {
+			a.ReadOnly = a.ReadOnly && b.ReadOnly
+			return earlier.Name
+		}
+	}
+	n.Volumes = append(n.Volumes, volume)
+	return volume.Name
+}
+
+// sparingSources keeps the masters' fsGroup from the claims that they mount read-only. The kubelet gives all files of a claim to that
+// group, unless the pod's volume is read-only as a whole.
+func sparingSources(set *appsv1.StatefulSet) *appsv1.StatefulSet {
+	pod := &set.Spec.Template.Spec
+	master := pod.Containers[0]
+	read, written := map[string]bool{}, map[string]bool{} // by claim
+	for _, v := range pod.Volumes {
+		for _, m := range master.VolumeMounts {
+			if claim := v.PersistentVolumeClaim; claim != nil && m.Name == v.Name {
+				read[claim.ClaimName] = read[claim.ClaimName] || m.ReadOnly
+				written[claim.ClaimName] = written[claim.ClaimName] || !m.ReadOnly
+			}
+		}
+	}
+	partly := false
+	for i, v := range pod.Volumes {
+		if claim := v.PersistentVolumeClaim; claim != nil && read[claim.ClaimName] {
+			pod.Volumes[i].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.ClaimName, ReadOnly: claim.ReadOnly || !written[claim.ClaimName]}
+			partly = partly || written[claim.ClaimName]
+		}
+	}
+	if !partly {
+		return set
+	}
+	pod.SecurityContext.FSGroup = nil
+	if len(set.Spec.VolumeClaimTemplates) > 0 {
+		pod.InitContainers = append(pod.InitContainers, corev1.Container{
+			Name: "own-journal", Image: master.Image, ImagePullPolicy: master.ImagePullPolicy, Resources: master.Resources,
+			Command:         []string{"chown", fmt.Sprintf("%d:%d", user, user), workFolder},
+			VolumeMounts:    []corev1.VolumeMount{{Name: set.Spec.VolumeClaimTemplates[0].Name, MountPath: workFolder}},
+			SecurityContext: &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsNonRoot: new(false)},
+		})
+	}
+	return set
 }
 
 // add gives a container the volumes.

@@ -16,7 +16,7 @@ func TestNativeOf(t *testing.T) {
 			t.Errorf("got %s, want %s", named[i].MountPoint, want)
 		}
 	}
-	if len(native.Volumes) != 3 || native.Volumes[0].PersistentVolumeClaim.ClaimName != "models" || native.Volumes[2].HostPath.Path != "/srv/data" || native.Mounts[0].MountPath != "/underFSStorage/models" {
+	if len(native.Volumes) != 2 || native.Volumes[0].PersistentVolumeClaim.ClaimName != "models" || native.Volumes[1].HostPath.Path != "/srv/data" || native.Mounts[0].MountPath != "/underFSStorage/models" {
 		t.Errorf("got %+v", native)
 	}
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -32,7 +33,7 @@ func (c Cluster) Processes() ([]Object, error) {
 		objects = append(objects, c.service(i, p))
 	}
 	return append(objects, c.budget("master", roleMaster), c.budget("worker", roleWorker),
-		c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse.")), c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
+		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse."))), c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
 }
 
 // budget lets nodes be emptied of one pod of a role at a time.
@@ -69,9 +70,6 @@ func (c Cluster) service(i int, p ports) *corev1.Service {
 	return service
 }
 
-// VolumeName is the volume of a dataset.
-func VolumeName(namespace, name string) string { return namespace + "-" + name }
-
 const (
 	storageClass = "fluid"
 	capacity     = "100Pi" // it has no meaning, and Kubernetes wants one
@@ -84,7 +82,7 @@ func (c Cluster) Volume() (*corev1.PersistentVolume, *corev1.PersistentVolumeCla
 		modes = append(modes, corev1.PersistentVolumeAccessMode(mode))
 	}
 	size := corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(capacity)}
-	name := VolumeName(c.namespace(), c.name())
+	name := cmp.Or(c.Record.Volume, UniqueVolumeName(c.namespace(), c.name()))
 	volume := &corev1.PersistentVolume{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolume"},
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: c.labels("")},

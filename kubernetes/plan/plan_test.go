@@ -44,7 +44,7 @@ func cluster(t *testing.T, text string) (Cluster, error) {
 	}
 	pods, err := PodsOf(specs["GooseFSRuntime"], specs["Dataset"])
 	var native Native
-	d.Mounts, native = NativeOf(d.Mounts)
+	d.Mounts, native = SourcesOf(d, r)
 	return Cluster{
 		Dataset: d, Runtime: r, Pods: pods, Native: native, Options: Options{Image: "goosefs:test", NodeFolder: "/run/goosefs"},
 		Owner: metav1.OwnerReference{APIVersion: manifest.APIVersion, Kind: "GooseFSRuntime", Name: r.Name, UID: "1"},
@@ -252,8 +252,8 @@ func TestCleaner(t *testing.T) {
 	}
 	got := strings.Split(c.Cleaner().Spec.Template.Spec.Containers[0].Command[2], "\n")
 	want := []string{
-		"cd /folder-0", "rm -rf default/hbase; rmdir default", "cd /folder-1",
-		"goosefs csi end --mounts . default/hbase; rm -f default/hbase/sockets/*; rmdir default/hbase/sockets default/hbase/goosefs-fuse default/hbase default",
+		"cd /folder-0", "rm -rf default/hbase/hbase-worker-[0-9]* default/hbase/goosefsworker; rmdir default/hbase default", "cd /folder-1",
+		"goosefs csi end --mounts . default/hbase; rm -f default/hbase/sockets/* default/hbase/groups/*; rmdir default/hbase/sockets default/hbase/groups default/hbase/goosefs-fuse default/hbase default",
 		"touch /tmp/done", "exec sleep 3600",
 	}
 	if !slices.Equal(got, want) {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -19,7 +20,8 @@ type Pods struct {
 	Meta    Meta                          `json:"podMetadata"`
 	Pull    []corev1.LocalObjectReference `json:"imagePullSecrets"`
 	Volumes []corev1.Volume               `json:"volumes"`
-	Hadoop  string                        `json:"hadoopConfig"` // a ConfigMap with core-site.xml and hdfs-site.xml
+	Hadoop  string                        `json:"hadoopConfig"`       // a ConfigMap with core-site.xml and hdfs-site.xml
+	Account string                        `json:"serviceAccountName"` // of all roles that name none
 	Tiers   Tiers                         `json:"tieredstore"`
 	// Prometheus finds the masters by a label, unless this is set.
 	Unmonitored bool      `json:"disablePrometheus"`
@@ -45,6 +47,7 @@ type Pod struct {
 	Resources     corev1.ResourceRequirements   `json:"resources"`
 	PriorityClass string                        `json:"priorityClassName"`
 	Scheduler     string                        `json:"schedulerName"`
+	Account       string                        `json:"serviceAccountName"`
 	VolumeMounts  []corev1.VolumeMount          `json:"volumeMounts"`
 	Pull          []corev1.LocalObjectReference `json:"imagePullSecrets"`
 
@@ -100,7 +103,8 @@ func (c Cluster) template(role string, of Pod, process manifest.Process, config 
 		Containers: []corev1.Container{container}, Volumes: append(volumes, c.Pods.Volumes...),
 		NodeSelector: of.NodeSelector, Affinity: of.Affinity, Tolerations: of.Tolerations,
 		PriorityClassName: of.PriorityClass, SchedulerName: of.Scheduler, ImagePullSecrets: append(of.Pull, c.Pods.Pull...),
-		AutomountServiceAccountToken: new(false), // the processes ask Kubernetes nothing
+		ServiceAccountName:           cmp.Or(of.Account, c.Pods.Account),
+		AutomountServiceAccountToken: new(false), // the processes ask Kubernetes nothing; workload identity brings a token of its own
 		EnableServiceLinks:           new(false),
 	}}
 	template.Labels = merged(c.Pods.Meta.Labels, of.Meta.Labels, of.Labels, c.labels(role))

@@ -1,6 +1,28 @@
 package plan
 
-import "slices"
+import (
+	"slices"
+
+	"goosefs/conf"
+	"goosefs/manifest"
+	"goosefs/manifest/properties"
+	"goosefs/secrets"
+)
+
+// RootOf are the properties that make a mount the root, and the mounts that the operator makes when the masters serve. A root with
+// secrets is among the latter: properties are in a ConfigMap.
+func RootOf(mounts []manifest.Mount) (root map[string]string, rest []manifest.Mount) {
+	root, rest = properties.OfRoot(mounts)
+	for name, value := range root {
+		if conf.IsSecret(name) || secrets.MaskURI(value) != value {
+			return nil, mounts
+		}
+	}
+	if slices.ContainsFunc(mounts, func(m manifest.Mount) bool { return m.AlluxioPath() == "/" && len(m.Secrets) > 0 }) {
+		return nil, mounts
+	}
+	return root, rest
+}
 
 // SecretsOf are the names of the Secrets that a Dataset refers to.
 func SecretsOf(dataset any) []string {

@@ -46,6 +46,9 @@ rules:
     resources: [pods]
     verbs: [get, list]
   - apiGroups: [""]
+    resources: [pods] # only as a dry run: whether Kubernetes would accept the pods of a runtime
+    verbs: [create]
+  - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]
   # Only for Datasets with encryptOptions: the masters are told what is in the Secrets that these name.

@@ -1,0 +1,85 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// ParseHostPaths reads the folders that an installation allows: absolute paths with commas between them.
+func ParseHostPaths(list string) ([]string, error) {
+	folders := []string{}
+	for folder := range strings.SplitSeq(list, ",") {
+		if folder = strings.TrimSpace(folder); folder == "" {
+			continue
+		}
+		if !path.IsAbs(folder) {
+			return nil, fmt.Errorf("%s is not an absolute path: write e.g. /mnt,/dev/shm", folder)
+		}
+		folders = append(folders, path.Clean(folder))
+	}
+	return folders, nil
+}
+
+// hostPaths are the folders of nodes that the runtime and the dataset choose. Those that the operator chooses are not among them.
+func (c Cluster) hostPaths() []string {
+	tiers, _, _ := c.tierVolumes()
+	return hostPathsAmong(slices.Concat(tiers, c.Native.Volumes, c.Pods.Volumes))
+}
+
+// HostPathsOf are the folders of nodes that the pods of a StatefulSet or a DaemonSet have.
+func HostPathsOf(object metav1.Object) []string {
+	return hostPathsAmong(TemplateOf(object).Spec.Volumes)
+}
+
+func hostPathsAmong(volumes []corev1.Volume) (paths []string) {
+	for _, v := range volumes {
+		if v.HostPath != nil {
+			paths = append(paths, path.Clean("/"+v.HostPath.Path))
+		}
+	}
+	return paths
+}
+
+// CheckHostPaths refuses a folder of the nodes that the installation does not allow, unless the runtime has it already.
+func (c Cluster) CheckHostPaths() error {
+	for _, folder := range c.hostPaths() {
+		if !c.mayHave(folder) {
+			return fmt.Errorf("the folder %s of the nodes is not below one that this installation allows (%s): choose another, or a claim; an administrator can add it to --host-paths of the operator",
+				folder, cmp.Or(strings.Join(c.allowed(), ", "), "none"))
+		}
+	}
+	return nil
+}
+
+func (c Cluster) mayHave(folder string) bool {
+	return c.HostPaths == nil || slices.Contains(c.Record.HostPaths, folder) || slices.ContainsFunc(c.allowed(), func(above string) bool {
+		return strings.HasPrefix(folder+"/", strings.TrimSuffix(above, "/")+"/")
+	})
+}
+
+func (c Cluster) allowed() (folders []string) {
+	for _, folder := range c.HostPaths {
+		folders = append(folders, strings.ReplaceAll(folder, "{namespace}", c.namespace()))
+	}
+	return folders
+}
+
+// caches are the folders of nodes below which the workers have theirs.
+func (c Cluster) caches() (folders []string) {
+	tiers, _, _ := c.tierVolumes()
+	for _, own := range hostPathsAmong(tiers) {
+		if c.mayHave(own) {
+			folders = append(folders, path.Dir(path.Dir(own)))
+		}
+	}
+	if c.needsSpool() {
+		folders = append(folders, spoolOnNodes)
+	}
+	return folders
+}

@@ -49,6 +49,13 @@
 // why, and the process is expected to exit. It is never retried, because a second fdatasync may
 // succeed without the data (the kernel has forgotten it).
 //
+// # Recovery
+//
+// When a majority of the members is lost, Force makes the journal of a survivor that of a cluster with
+// one member. The cluster keeps its id and begins a new epoch. The survivor gets a new member id and
+// all old ids count as removed, so no message passes between the epochs. Old members can still agree
+// with each other: the caller compares epochs and stops them.
+//
 // # Elections and reads
 //
 // PreVote and CheckQuorum are on. A new member is a learner before it has a vote. A leader that is

@@ -15,6 +15,7 @@ type Identity struct {
 	ClusterID uint64
 	ID        uint64
 	Members   []Member // everybody who ever was a member, as far as the heads of the journal's files tell
+	Recovery  Recovery
 }
 
 // Inspect reads whose journal a folder holds, without opening it; ok is false if it holds none.
@@ -36,7 +37,7 @@ func Inspect(dir string) (id Identity, ok bool, err error) {
 		return id, false, err
 	}
 	h, err := parseHeader(path, text)
-	return Identity{h.Cluster, h.Member, h.Members}, err == nil, err
+	return Identity{h.Cluster, h.Member, h.Members, h.Recovery}, err == nil, err
 }
 
 // headOf reads the metadata at the head of a segment: its second record.

@@ -22,6 +22,8 @@ type header struct {
 	Cluster uint64   `json:"cluster"`
 	Member  uint64   `json:"member"`
 	Members []Member `json:"members"` // the book of members as of the journal's beginning
+
+	Recovery Recovery `json:"recovery,omitzero"`
 }
 
 func (h header) encode() []byte {
@@ -181,7 +183,7 @@ func (j *journal) replace(mark *walpb.Snapshot, book []Member) error {
 		return err
 	}
 	old := *j
-	next.head = header{old.head.Cluster, old.head.Member, book}
+	next.head = header{old.head.Cluster, old.head.Member, book, old.head.Recovery}
 	*j = *next
 	if err := old.wal.Close(); err != nil {
 		return fault("close journal", old.path, err)

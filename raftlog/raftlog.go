@@ -69,6 +69,7 @@ type Config struct {
 	Members   []Member // the first members; used only when Dir holds no journal
 	Restored  bool     // the state machine may have applied something already: a new cluster goes on from there
 	Join      bool     // there are first members already, none of which is this one: it waits for the leader to add it
+	Recovery  Recovery // of the cluster that it joins; used only when Dir holds no journal
 
 	StateMachine StateMachine
 	Transport    Transport

@@ -157,7 +157,7 @@ func bootstrap(cfg Config, zl *zap.Logger) ([]uint64, error) {
 	default:
 		return nil, refuse(cfg.Dir, syscall.ENOENT, "the journal is missing, but the state machine has applied %d entries. %s", applied, wayOut)
 	}
-	h := header{cfg.ClusterID, cfg.ID, cfg.Members}
+	h := header{cfg.ClusterID, cfg.ID, cfg.Members, cfg.Recovery}
 	state := &raftpb.HardState{Term: new(uint64(genesisTerm)), Vote: new(uint64(0)), Commit: new(begin)}
 	mark := &walpb.Snapshot{Index: new(begin), Term: new(uint64(genesisTerm)), ConfState: founded(cfg.Members).conf()}
 	if cfg.Join {

@@ -8,8 +8,9 @@ type Status struct {
 	ID        uint64 // this member
 	Leader    uint64 // 0: unknown
 	Term      uint64
-	Commit    uint64 // the last entry a majority is known to have
-	Applied   uint64 // the last entry this member's state machine has
+	Commit    uint64   // the last entry a majority is known to have
+	Applied   uint64   // the last entry this member's state machine has
+	Last      Position // the end of this member's journal
 	Members   []MemberStatus
 	Removed   bool // this member is none any more: it has to be wiped to come back
 	Full      bool // this member's disk: no commands are taken
@@ -45,6 +46,8 @@ func (r *replica) status() Status {
 		ClusterID: r.log.cfg.ClusterID, ID: s.ID, Leader: s.Lead, Term: s.GetTerm(), Commit: s.GetCommit(), Applied: r.applied,
 		Removed: r.membership.removed(s.ID), Full: r.log.full.Load(),
 	}
+	status.Last.Index, _ = r.storage.LastIndex()            // never fails
+	status.Last.Term, _ = r.storage.Term(status.Last.Index) // 0 if the journal was replaced in between
 	for _, m := range r.membership.present() {
 		self, leader := m.ID == s.ID, m.ID == s.Lead
 		ms := MemberStatus{Member: m, Active: self || leader, Leader: leader, Learner: r.membership.learns(m.ID)}

@@ -228,7 +228,7 @@ func (w *writer) replace(o write) error {
 	}
 	mark := &walpb.Snapshot{Index: snapshot.Index, Term: snapshot.Term, ConfState: snapshot.ConfState}
 	book := o.install.image.membership.book
-	if err := w.journal.prepare(header{w.log.cfg.ClusterID, w.log.cfg.ID, book}, state, mark); err != nil {
+	if err := w.journal.prepare(header{w.log.cfg.ClusterID, w.log.cfg.ID, book, w.journal.head.Recovery}, state, mark); err != nil {
 		return err
 	}
 	w.log.cfg.hooks.at("image received")

@@ -64,7 +64,7 @@ func (c OpenLog) recordOf(t *tree, m Mount, i Intent) *Record {
 
 func (r *Record) parkedIfRestored() *Record {
 	if r.Restored && r.Destructive() {
-		r.Park, r.Reason = Restored, "it comes from a backup, and the under file system may have changed since"
+		r.Park, r.Reason = Restored, "it comes from a backup or a recovered journal, and the under file system may have changed since"
 	}
 	return r
 }

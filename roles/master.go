@@ -3,6 +3,7 @@ package roles
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 
@@ -33,6 +34,14 @@ func (e Env) masterCommand() *cli.Command {
 }
 
 func (e Env) runMaster(ctx context.Context, restore string) error {
+	for {
+		if err := e.runMasterOnce(ctx, restore); !errors.Is(err, master.ErrRestart) {
+			return err
+		}
+	}
+}
+
+func (e Env) runMasterOnce(ctx context.Context, restore string) error {
 	return e.run(ctx, conf.RoleMaster, os.Stderr, func(_ context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		o, err := master.FromConf(cfg, e.Version, log)
 		if err != nil {
@@ -50,7 +59,11 @@ func (e Env) runMaster(ctx context.Context, restore string) error {
 			pages:  web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics},
 			reload: m.Reload,
 			ended:  m.Failed(),
-			err: func() error { // nothing is closed or tried again: it is unknown what the disk did with the last bytes
+			err: func() error {
+				if errors.Is(m.Err(), master.ErrRestart) {
+					return cmp.Or(m.Close(), m.Err())
+				}
+				// Nothing is closed or tried again: it is unknown what the disk did with the last bytes.
 				log.Error("the master cannot go on", "err", m.Err())
 				return m.Err()
 			},

@@ -68,6 +68,8 @@ type cluster interface {
 	AddMaster(ctx context.Context, addr string) error
 	RemoveMaster(ctx context.Context, addr string) error
 	Elect(ctx context.Context, addr string) (string, error)
+	PlanRecovery(ctx context.Context) (client.Recovery, error)
+	Recover(ctx context.Context, survivor string, force bool) (client.Recovery, error)
 	Checkpoint(ctx context.Context) (host string, err error)
 	Backup(ctx context.Context, dir string) (client.Backup, error)
 }

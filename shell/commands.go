@@ -102,7 +102,7 @@ func commands(e env) []*cli.Command {
 			getBlockInfoVerb(), pathConfNest(), statelockVerb(), ufsVerb(), updateConfVerb(),
 			nest{"metrics", "manage what is counted", []entry{metricsClearVerb()}, []string{metricsClearExample}},
 			nest{"journal", "manage the journal of the masters", []entry{
-				checkpointVerb(), rejoinVerb(),
+				checkpointVerb(), recoverVerb(), rejoinVerb(),
 				nest{"quorum", "manage the masters that have a vote",
 					[]entry{quorumAddVerb(), quorumElectVerb(), quorumInfoVerb(), quorumRemoveVerb(), quorumTransferVerb()},
 					[]string{quorumInfoExample}},

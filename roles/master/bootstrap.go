@@ -24,7 +24,7 @@ import (
 //
 // If most of them answer and none belongs to a cluster, the first by address founds one, with a random id, alone. The
 // others join it. A cluster serves only once most of the configured masters have a vote, so that nothing is ever
-// acknowledged by the founder alone.
+// acknowledged by the founder alone. Founding waits for a silent master that may have a journal: see search.go.
 //
 // Cluster and members have random ids, so nothing that belongs to a cluster that was formatted away can pass for a
 // part of the new one: neither a master that was forgotten, nor blocks that workers cached.
@@ -44,12 +44,13 @@ func (m *Master) loadIdentity() (bool, error) {
 		return false, err
 	}
 	id, ok, err := raftlog.Inspect(m.options.JournalDir)
+	m.memberID, m.incarnation = randomID(), randomID()
 	if !ok || err != nil {
-		m.memberID, m.incarnation = randomID(), randomID()
 		return false, err
 	}
-	m.identity, m.memberID, m.incarnation = id, id.ID, randomID()
-	return true, nil
+	m.identity = id
+	m.folder.Store(&id)
+	return true, m.loadFence()
 }
 
 // randomID is an id: raft wants them above 0; below 2^63 they print alike everywhere.
@@ -60,16 +61,11 @@ func randomID() uint64 {
 }
 
 // bootstrap finds the cluster of an empty folder, and begins there. It tries until it can, or until ctx ends.
-func (m *Master) bootstrap(ctx context.Context) error {
-	var others []string
-	for _, member := range m.options.Masters {
-		if member != m.self {
-			others = append(others, member.Journal)
-		}
-	}
-	said := ""
+func (m *Master) bootstrap(ctx context.Context, s *search) error {
+	others, said := m.otherConfigured(), ""
 	for {
-		b := decideBootstrap(m.peer(), m.options.Masters, m.peerConns.exchangeAll(ctx, others, m.peer()))
+		answered := m.peerConns.exchangeAll(ctx, others, m.peer())
+		b := s.restrain(decideBootstrap(m.peer(), m.options.Masters, answered), others, answered, time.Now(), silentElections*m.options.Election)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -78,7 +74,7 @@ func (m *Master) bootstrap(ctx context.Context) error {
 			m.log.Info("creating a cluster", "cluster", clusterName(m.identity.ClusterID), "member", m.memberID)
 			return m.openAndServe(createCluster)
 		case b.mode == joinCluster:
-			m.identity = raftlog.Identity{ClusterID: b.cluster, ID: m.memberID}
+			m.identity = raftlog.Identity{ClusterID: b.cluster, ID: m.memberID, Recovery: b.recovery}
 			m.log.Info("joining a cluster", "cluster", clusterName(b.cluster), "member", m.memberID)
 			return m.openAndServe(joinCluster)
 		case b.waitingFor != said:
@@ -91,10 +87,21 @@ func (m *Master) bootstrap(ctx context.Context) error {
 	}
 }
 
+// otherConfigured are the journal addresses of the other masters of the configuration.
+func (m *Master) otherConfigured() (addrs []string) {
+	for _, member := range m.options.Masters {
+		if member != m.self {
+			addrs = append(addrs, member.Journal)
+		}
+	}
+	return addrs
+}
+
 // bootstrapStep is what to do next; if nothing, what is waited for.
 type bootstrapStep struct {
 	mode       startMode
 	cluster    uint64
+	recovery   raftlog.Recovery
 	waitingFor string
 }
 
@@ -107,11 +114,14 @@ func decideBootstrap(me *clusterpb.Peer, configured []Member, answered []*cluste
 			withoutCluster++
 			continue
 		}
+		if slices.ContainsFunc(answered, func(other *clusterpb.Peer) bool { return fences(other, p.GetClusterId(), p.GetRecovery().GetEpoch()) }) {
+			continue
+		}
 		clusters[p.GetClusterId()] = p
 		refused = cmp.Or(refused, p.GetRefused())
 		for _, member := range p.GetMembers() {
 			if member.GetId() == me.GetMemberId() {
-				return bootstrapStep{mode: joinCluster, cluster: p.GetClusterId()}
+				return bootstrapStep{mode: joinCluster, cluster: p.GetClusterId(), recovery: recoveryOf(p.GetRecovery())}
 			}
 		}
 	}
@@ -158,7 +168,7 @@ func (m *Master) openAndServe(mode startMode) error {
 		})
 	cfg := raftlog.Config{
 		ClusterID: m.identity.ClusterID, ID: m.identity.ID, Address: m.self.Journal, Dir: o.JournalDir,
-		Join: mode == joinCluster, Restored: mode == createCluster && o.Restore != "",
+		Join: mode == joinCluster, Restored: mode == createCluster && o.Restore != "", Recovery: m.identity.Recovery,
 		StateMachine: o.stateMachine(m.store), Transport: m.transport,
 		Tick: o.Heartbeat, HeartbeatTicks: 1, ElectionTicks: max(2, int(o.Election/o.Heartbeat)),
 		SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes, CatchUpEntries: o.CatchUpEntries,
@@ -185,6 +195,7 @@ func (m *Master) openAndServe(mode startMode) error {
 		return err
 	}
 	m.transport.start()
+	m.wg.Go(func() { m.introduce(mode) })
 	m.wg.Go(m.watchLeadership)
 	m.wg.Go(m.watchWorkers)
 	m.wg.Go(m.watchDisks)
@@ -234,6 +245,9 @@ func (m *Master) handleJoinRequest(other *clusterpb.Peer) error {
 		return fmt.Errorf("%s is not one of the masters; to add it, run: goosefs fsadmin journal quorum add -domain MASTER -address %s", addr, addr)
 	}
 	if err := m.wantReader(addr, other.GetFormat(), other.GetRelease()); err != nil {
+		return err
+	}
+	if err := m.wantFenceable(other); err != nil {
 		return err
 	}
 	t := m.currentTerm()

@@ -21,7 +21,7 @@ func (m *Master) catchUp(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.options.Election)
 	defer cancel()
-	if err := m.raft.ReadIndex(ctx); err != nil {
+	if !m.unfenced(ctx) || m.raft.ReadIndex(ctx) != nil {
 		return wire.NotLeader(m.leaderAddress()) // there is none, or no way to it: clients look for another master
 	}
 	return nil

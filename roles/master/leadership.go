@@ -130,6 +130,9 @@ func (m *Master) endTerm() {
 // runLeader does what falls to a leader: the root mount of a new cluster, then what the leader before left undone, then
 // the removal of large trees, piece by piece.
 func (m *Master) runLeader(t *term) {
+	if !m.unfenced(t.ctx) {
+		return
+	}
 	m.wg.Go(func() { m.maintainMembers(t) })
 	if m.options.BackUpDaily {
 		m.wg.Go(func() { m.backUpDaily(t) })

@@ -49,7 +49,12 @@ type Master struct {
 	raft           *raftlog.Log
 	transport      *transport
 
-	memberID, incarnation uint64 // of the folder and of the process
+	folder     atomic.Pointer[raftlog.Identity] // whose journal the folder has, also before it is open; nil: it has none
+	introduced chan struct{}                    // closed when the other masters had their chance to fence this one
+	fenced     atomic.Bool                      // see fence.go
+	recovering sync.Mutex                       // held while a recovery is decided
+
+	memberID, incarnation uint64 // of an empty folder, and of the process
 	peerConns             *peerConns
 	peers                 *peers
 	incarnations          *incarnations
@@ -95,7 +100,7 @@ func Start(o Options) (*Master, error) {
 		return nil, err
 	}
 	m := &Master{
-		options: o, self: self, log: o.Log, started: time.Now(), now: time.Now, failed: make(chan struct{}),
+		options: o, self: self, log: o.Log, started: time.Now(), now: time.Now, failed: make(chan struct{}), introduced: make(chan struct{}),
 		retryCache: &retryCache{}, sources: newSources(o), invalidations: newInvalidations(), clientMetrics: newClientMetrics(),
 		registry:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 		peerConns: newPeerConns(o.Network), peers: newPeers(), incarnations: newIncarnations(o.Election),
@@ -129,13 +134,25 @@ func (m *Master) start() error {
 		return err
 	}
 	switch {
+	case m.fenced.Load():
 	case born:
+		if err := m.finishRecovery(); err != nil {
+			return err
+		}
 		return m.openAndServe(resumeCluster)
 	case len(m.options.Masters) == 1:
-		return m.bootstrap(ctx)
+		return m.bootstrap(ctx, &search{})
 	}
 	m.bootstrapping.Go(func() {
-		if err := m.bootstrap(ctx); err != nil {
+		var s search
+		var err error
+		if m.fenced.Load() {
+			err = m.leaveOldEpoch(ctx, &s)
+		}
+		if err == nil && ctx.Err() == nil {
+			err = m.bootstrap(ctx, &s)
+		}
+		if err != nil {
 			m.fail(err)
 		}
 	})
@@ -224,7 +241,7 @@ func (m *Master) fail(why error) {
 	}
 }
 
-// Failed is closed when the master cannot go on: its disk failed, or its log. Err says why.
+// Failed is closed when the master cannot go on: its disk failed, or its log, or it has to start again ([ErrRestart]). Err says why.
 func (m *Master) Failed() <-chan struct{} { return m.failed }
 
 // Err is why the master cannot go on.

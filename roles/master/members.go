@@ -34,6 +34,9 @@ func (m *Master) addMember(ctx context.Context, addr string) error {
 	case p.GetJournalAddress() != addr:
 		return &raftError{fmt.Sprintf("the master at %s reports its address as %s", addr, p.GetJournalAddress()), syscall.EINVAL}
 	}
+	if err := m.wantFenceable(p); err != nil {
+		return err
+	}
 	for _, member := range m.raft.Status().Members {
 		if member.ID == p.GetMemberId() {
 			return nil // it is about to find out

@@ -25,11 +25,13 @@ type journalService struct {
 
 // Meet answers who this master is and how it is. A leader takes one in that has no cluster yet and may come.
 func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clusterpb.Peer, error) {
+	open := s.inCluster.Load()
 	me := s.peer()
-	if me.GetClusterId() == 0 {
+	if !open {
 		return me, nil
 	}
 	switch {
+	case s.heed(other):
 	case other.GetClusterId() == 0:
 		if err := s.handleJoinRequest(other); err != nil {
 			me.Refused = err.Error()
@@ -39,6 +41,8 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 		if s.mayJoin(other.GetJournalAddress()) {
 			s.peers.noteForeign(other.GetJournalAddress(), other.GetClusterId(), time.Now())
 		}
+	case other.GetRecovery().GetEpoch() < me.GetRecovery().GetEpoch():
+		me.Removed = true // all that a program without recoveries understands
 	default:
 		me.Removed = s.Master.raft.Removed(other.GetMemberId())
 		s.peers.note(other, time.Now())
@@ -71,13 +75,17 @@ func (s *journalService) Snapshot(stream grpc.ClientStreamingServer[clusterpb.Sn
 func (m *Master) peer() *clusterpb.Peer {
 	p := &clusterpb.Peer{
 		MemberId: m.memberID, JournalAddress: m.self.Journal, Address: m.self.Address, Life: m.incarnation,
-		Format: uint32(m.options.Format), Release: m.options.Release,
+		Format: uint32(m.options.Format), Release: m.options.Release, Recovery: &clusterpb.Recovery{},
 	}
 	if !m.inCluster.Load() {
+		if id := m.folder.Load(); id != nil { // or masters with empty folders would take it for one of them
+			p.ClusterId, p.MemberId, p.Recovery = id.ClusterID, id.ID, recoveryMessage(id.Recovery)
+		}
 		return p
 	}
 	status := m.raft.Status()
 	p.ClusterId, p.MemberId, p.Leader = m.identity.ClusterID, m.identity.ID, status.Leader
+	p.Recovery, p.Last = recoveryMessage(m.identity.Recovery), positionMessage(status.Last)
 	p.Full, p.Slow = status.Full || m.store.Full(), m.raft.Slow() > 0
 	for _, member := range status.Members {
 		p.Members = append(p.Members, &clusterpb.Member{Id: member.ID, JournalAddress: member.Address, Address: member.Clients, Learner: member.Learner})

@@ -139,6 +139,9 @@ func (m *Master) exchangeWithPeers() {
 		m.peers.removeExcept(members)
 		me := m.peer()
 		for _, p := range m.peerConns.exchangeAll(m.ctx, m.otherMembers(), me) {
+			if m.heed(p) || fences(me, p.GetClusterId(), p.GetRecovery().GetEpoch()) {
+				continue
+			}
 			if p.GetRemoved() && !m.removed.Swap(true) {
 				m.log.Error("this master was removed from its cluster and serves no requests. To add it again, stop it, run goosefs fsadmin journal rejoin here, and start it")
 			}

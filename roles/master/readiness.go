@@ -9,6 +9,9 @@ import (
 // Ready says why this master does not do its part: it knows no leader, leads and cannot answer for the namespace yet, or lacks
 // changes that a majority has agreed on.
 func (m *Master) Ready(ctx context.Context) error {
+	if m.fenced.Load() {
+		return errors.New("this master is fenced: its cluster was recovered without it")
+	}
 	if !m.inCluster.Load() {
 		return errors.New("this master looks for its cluster: a majority of the masters is not there yet")
 	}

@@ -62,6 +62,10 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 		if id := clusterName(s.identity.ClusterID); report.GetClusterId() != id {
 			return pathErr("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
 		}
+		if report.GetEpoch() > s.identity.Recovery.Epoch {
+			s.fence("worker " + report.GetHost())
+			return wire.NotLeader("")
+		}
 		if worker == 0 {
 			worker = report.GetWorkerId()
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)
@@ -86,6 +90,9 @@ func (m *Master) freeOrphans(ctx context.Context, session *workers.Session, file
 // unknown are those of files that are neither in the namespace nor in the write-back log.
 func (m *Master) unknown(files []int64) (unknown []int64) {
 	for _, id := range files {
+		if m.store.OfLaterRecovery(id) {
+			continue // this master may be fenced, and not know it yet
+		}
 		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) && m.store.RecordOf(id, metastore.Put) == nil {
 			unknown = append(unknown, id)
 		}

@@ -20,7 +20,7 @@ import (
 func (m *Master) newWriteback(ctx context.Context) *writeback.Log {
 	o := m.options
 	return writeback.New(ctx, writeback.Options{
-		Store: m.store, Leader: logLeader{m}, Workers: m.registry, Logger: m.log, Cluster: clusterName(m.identity.ClusterID),
+		Store: m.store, Leader: logLeader{m}, Workers: m.registry, Logger: m.log, Cluster: tokenPrefix(m.identity),
 		Every: o.PersistEvery, Retry: o.PersistTries, MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
 	})
 }

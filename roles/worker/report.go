@@ -110,7 +110,7 @@ func (r *reporter) run(m *masterAcks) {
 func (r *reporter) report(conn *grpc.ClientConn, m *masterAcks) error {
 	ctx, cancel := context.WithCancel(r.worker.ctx)
 	defer cancel()
-	cluster, err := r.worker.checkCluster(ctx, conn)
+	cluster, epoch, err := r.worker.checkCluster(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (r *reporter) report(conn *grpc.ClientConn, m *masterAcks) error {
 	if err != nil {
 		return err
 	}
-	s := &reportStream{BidiStreamingClient: stream, cluster: cluster, all: make(chan struct{}, 1)}
+	s := &reportStream{BidiStreamingClient: stream, cluster: cluster, epoch: epoch, epochs: &r.worker.epochs, all: make(chan struct{}, 1)}
 	ended := make(chan error, 1)
 	go func() {
 		defer close(ended)
@@ -135,7 +135,9 @@ func (r *reporter) report(conn *grpc.ClientConn, m *masterAcks) error {
 // reportStream is a stream of reports to a master and of commands from it.
 type reportStream struct {
 	grpc.BidiStreamingClient[clusterpb.WorkerReport, clusterpb.WorkerOrders]
-	cluster string        // of the master
+	cluster string // of the master
+	epoch   uint64 // of the master
+	epochs  *epochs
 	all     chan struct{} // a token: send everything
 	acked   atomic.Uint64 // number of the last order that was carried out
 }
@@ -148,7 +150,7 @@ func (s *reportStream) post(cache *blockcache.Cache, report *clusterpb.WorkerRep
 	if s.cluster != "" && !cache.InCluster(s.cluster) {
 		return errSwitchedCluster
 	}
-	report.ClusterId = s.cluster
+	report.ClusterId, report.Epoch = s.cluster, s.epochs.latest(s.cluster)
 	return s.Send(report)
 }
 
@@ -247,6 +249,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		orders, err := stream.Recv()
 		if err != nil {
 			return err
+		}
+		if stream.epoch < stream.epochs.latest(stream.cluster) {
+			continue // the next report fences this master
 		}
 		if orders.GetSendAll() {
 			select {

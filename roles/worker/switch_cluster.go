@@ -16,20 +16,21 @@ const statusTimeout = 3 * time.Second
 // checkCluster asks a master for its cluster before the worker reports to it: file ids are valid in one cluster only. If the
 // master belongs to another cluster that has a leader, the worker switches to that cluster. If that cluster has no leader,
 // the master may be left over from an old installation, and the worker does not report to it.
-func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (cluster string, err error) {
+func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (cluster string, epoch uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	s, err := clusterpb.NewClusterClient(conn).Status(ctx, &clusterpb.StatusRequest{})
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
+	w.epochs.note(s.GetClusterId(), s.GetEpoch())
 	switch id := s.GetClusterId(); {
 	case id == "" || w.cache.InCluster(id):
-		return id, nil
+		return id, s.GetEpoch(), nil
 	case s.GetLeader() == "":
-		return "", fmt.Errorf("the master belongs to cluster %s, which has no leader; this worker belongs to another cluster", id)
+		return "", 0, fmt.Errorf("the master belongs to cluster %s, which has no leader; this worker belongs to another cluster", id)
 	default:
-		return id, w.switchCluster(id)
+		return id, s.GetEpoch(), w.switchCluster(id)
 	}
 }
 

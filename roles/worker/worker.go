@@ -55,6 +55,7 @@ type Worker struct {
 	relays          *semaphore.Weighted // reads that are passed on to other workers
 	loading         *semaphore.Weighted // bytes that the masters ordered to load
 
+	epochs    epochs
 	switching sync.Mutex    // the worker changes over to another cluster
 	frames    *frameBuffers // what is read of the cache, until it is sent
 

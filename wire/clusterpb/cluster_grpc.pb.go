@@ -1122,6 +1122,7 @@ const (
 	Admin_Backup_FullMethodName       = "/goosefs.cluster.v1.Admin/Backup"
 	Admin_LostFiles_FullMethodName    = "/goosefs.cluster.v1.Admin/LostFiles"
 	Admin_Decommission_FullMethodName = "/goosefs.cluster.v1.Admin/Decommission"
+	Admin_Recover_FullMethodName      = "/goosefs.cluster.v1.Admin/Recover"
 )
 
 // AdminClient is the client API for Admin service.
@@ -1140,6 +1141,8 @@ type AdminClient interface {
 	LostFiles(ctx context.Context, in *LostFilesRequest, opts ...grpc.CallOption) (*LostFileList, error)
 	// Decommission has a worker leave the cluster, or stay after all. Cluster.ListWorkers tells how far it is.
 	Decommission(ctx context.Context, in *DecommissionRequest, opts ...grpc.CallOption) (*DecommissionReply, error)
+	// Recover has the answering master go on alone after a majority of the masters is lost. It fails if the masters can elect a leader.
+	Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoveryPlan, error)
 }
 
 type adminClient struct {
@@ -1200,6 +1203,16 @@ func (c *adminClient) Decommission(ctx context.Context, in *DecommissionRequest,
 	return out, nil
 }
 
+func (c *adminClient) Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoveryPlan, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecoveryPlan)
+	err := c.cc.Invoke(ctx, Admin_Recover_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -1216,6 +1229,8 @@ type AdminServer interface {
 	LostFiles(context.Context, *LostFilesRequest) (*LostFileList, error)
 	// Decommission has a worker leave the cluster, or stay after all. Cluster.ListWorkers tells how far it is.
 	Decommission(context.Context, *DecommissionRequest) (*DecommissionReply, error)
+	// Recover has the answering master go on alone after a majority of the masters is lost. It fails if the masters can elect a leader.
+	Recover(context.Context, *RecoverRequest) (*RecoveryPlan, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -1240,6 +1255,9 @@ func (UnimplementedAdminServer) LostFiles(context.Context, *LostFilesRequest) (*
 }
 func (UnimplementedAdminServer) Decommission(context.Context, *DecommissionRequest) (*DecommissionReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Decommission not implemented")
+}
+func (UnimplementedAdminServer) Recover(context.Context, *RecoverRequest) (*RecoveryPlan, error) {
+	return nil, status.Error(codes.Unimplemented, "method Recover not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -1352,6 +1370,24 @@ func _Admin_Decommission_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_Recover_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecoverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).Recover(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_Recover_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).Recover(ctx, req.(*RecoverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1378,6 +1414,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Decommission",
 			Handler:    _Admin_Decommission_Handler,
+		},
+		{
+			MethodName: "Recover",
+			Handler:    _Admin_Recover_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

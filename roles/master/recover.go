@@ -1,0 +1,159 @@
+package master
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/raftlog"
+	"goosefs/wire/clusterpb"
+)
+
+// When a majority of the masters is lost, a survivor can go on alone. It notes the order in its folder and starts again. Before it
+// opens its journal it applies all of it, prepares the namespace for what may be lost, and becomes the only member of a new epoch.
+// The cluster keeps its id, so workers keep their data. Masters with empty folders then join; old members are fenced (fence.go).
+
+// ErrRestart is what [Master.Err] returns when the master has to be closed and started again with the same options: to recover, or
+// because it is fenced.
+var ErrRestart = errors.New("this master has to start again")
+
+// recoverFile holds a recoveryOrder, in the journal's folder, until it is carried out.
+const recoverFile = "RECOVER"
+
+// recoveryOrder has all that is chosen for a recovery, so that a crash does not change it.
+type recoveryOrder struct {
+	Epoch, Member uint64
+	Gap           metastore.Gap
+}
+
+// Recover says what a recovery from this master would do, and begins it if asked to.
+func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverRequest) (*clusterpb.RecoveryPlan, error) {
+	s.recovering.Lock()
+	defer s.recovering.Unlock()
+	others := s.otherMasters()
+	answered := s.peerConns.exchangeAll(ctx, others, s.peer())
+	for _, p := range answered {
+		s.heed(p)
+	}
+	if s.fenced.Load() || s.removed.Load() || s.raft.Status().Removed {
+		return nil, &raftError{s.self.Journal + " is no longer a member of its cluster: nothing can be recovered from it", syscall.EPERM}
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err // the others had no time to answer
+	}
+	plan, err := decideRecovery(s.peer(), others, answered, req.GetMode())
+	if err != nil {
+		return nil, err
+	}
+	plan.Pending, plan.Parked = countPending(s.store)
+	if req.GetMode() == clusterpb.RecoverRequest_PLAN || plan.GetBetter() != "" {
+		return plan, nil
+	}
+	if plan.Epoch, err = s.orderRecovery(); err != nil {
+		return nil, err
+	}
+	s.log.Warn("recovering the cluster from this master alone", "mode", req.GetMode(), "pending", plan.GetPending(), "parked", plan.GetParked())
+	s.wg.Go(func() {
+		pause(s.ctx, s.options.Heartbeat) // for the answer to leave
+		s.fail(ErrRestart)
+	})
+	return plan, nil
+}
+
+// countPending counts the changes in the write-back log, and those that a recovery parks.
+func countPending(store *metastore.Store) (pending, parked int64) {
+	for _, mount := range store.Mounts() {
+		for _, r := range store.Records(mount.ID) {
+			if r.IsChange() && r.Held == "" {
+				if pending++; r.Destructive() {
+					parked++
+				}
+			}
+		}
+	}
+	return pending, parked
+}
+
+func (m *Master) orderRecovery() (epoch uint64, err error) {
+	var cached []int64
+	for _, files := range m.registry.FilesByWorker() {
+		cached = append(cached, files...)
+	}
+	now := m.now().UnixMilli()
+	order := recoveryOrder{Epoch: max(m.identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: randomID()}
+	if order.Gap, err = m.store.PlanGap(cached, randomID(), now); err != nil {
+		return 0, err
+	}
+	text, err := json.Marshal(order)
+	if err != nil {
+		return 0, err
+	}
+	return order.Epoch, writeMarker(m.options.JournalDir, recoverFile, text)
+}
+
+// finishRecovery carries out the order in the journal's folder, if there is one. Journal and namespace are closed.
+func (m *Master) finishRecovery() error {
+	o := m.options
+	path := filepath.Join(o.JournalDir, recoverFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var order recoveryOrder
+	if err == nil {
+		err = json.Unmarshal(text, &order)
+	}
+	if err != nil {
+		return fmt.Errorf("read the order to recover, %s: %w", path, err)
+	}
+	store, err := metastore.Open(o.MetaDir, o.storeOptions())
+	if err != nil {
+		return err
+	}
+	err = raftlog.Force(raftlog.Config{Dir: o.JournalDir, StateMachine: o.stateMachine(store), ReserveBytes: o.JournalReserve, BallastBytes: o.JournalBallast, Log: o.Log}, raftlog.Forced{
+		Epoch: order.Epoch, Member: raftlog.Member{ID: order.Member, Address: m.self.Journal, Clients: m.self.Address},
+		Amend: func() error { return store.MarkRecovered(order.Gap) },
+	})
+	if err = errors.Join(err, store.Close()); err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	if m.identity, _, err = raftlog.Inspect(o.JournalDir); err != nil {
+		return err
+	}
+	m.folder.Store(new(m.identity))
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	return syncFolder(o.JournalDir)
+}
+
+// tokenPrefix begins the tokens by which the write-back log knows its own work in a store. Each epoch has its own: a lost entry may
+// have sent other bytes under the number of a record.
+func tokenPrefix(id raftlog.Identity) string {
+	if id.Recovery.Epoch == 0 {
+		return clusterName(id.ClusterID)
+	}
+	return fmt.Sprintf("%s-%x", clusterName(id.ClusterID), id.Recovery.Epoch)
+}
+
+func recoveryOf(r *clusterpb.Recovery) raftlog.Recovery {
+	return raftlog.Recovery{Epoch: r.GetEpoch(), Before: r.GetBefore(), Last: positionOf(r.GetLast())}
+}
+
+func recoveryMessage(r raftlog.Recovery) *clusterpb.Recovery {
+	return &clusterpb.Recovery{Epoch: r.Epoch, Before: r.Before, Last: positionMessage(r.Last)}
+}
+
+func positionOf(p *clusterpb.Position) raftlog.Position {
+	return raftlog.Position{Term: p.GetTerm(), Index: p.GetIndex()}
+}
+
+func positionMessage(p raftlog.Position) *clusterpb.Position {
+	return &clusterpb.Position{Term: p.Term, Index: p.Index}
+}

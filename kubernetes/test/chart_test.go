@@ -1,7 +1,6 @@
 package test
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -9,20 +8,16 @@ import (
 
 // The operator that the chart installs, in another namespace, does what the one of kubectl apply -k did.
 func chart(t *testing.T, n node) {
-	helm, err := exec.LookPath("helm")
-	if err != nil {
+	if n.command("helm", "version").Run() != nil {
 		t.Skip("there is no helm")
 	}
 	const namespace = "elsewhere"
-	deployment := []string{"get", "deployment", "goosefs-operator", "-n", "goosefs-system", "-o"}
-	image := n.kubectl(append(deployment, "jsonpath={.spec.template.spec.containers[0].image}")...)
-	args := n.kubectl(append(deployment, "jsonpath={.spec.template.spec.containers[0].args}")...)
-	n.kubectl("delete", "namespace", "goosefs-system", "--timeout=60s")
+	image := n.kubectl("get", "deployment", "goosefs-operator", "-n", "goosefs-system", "-o", "jsonpath={.spec.template.spec.containers[0].image}")
+	n.kubectl("delete", "namespace/goosefs-system", "clusterrole/goosefs-operator", "clusterrolebinding/goosefs-operator",
+		"mutatingwebhookconfiguration/goosefs-operator", "csidriver/csi.goosefs.io", "--timeout=180s")
 	n.kubectl("create", "namespace", namespace)
-	objects := n.run(helm, "template", "goosefs", "../chart", "--namespace", namespace, "--include-crds", "--set", "image="+image)
-	n.apply(strings.NewReplacer("/var/lib/kubelet", n.folder+"/kubelet", "/run/goosefs", n.folder+"/mounts").Replace(objects))
-	n.kubectl("patch", "deployment", "goosefs-operator", "-n", namespace, "--type=json", "-p", `[{"op": "add", "path": "/spec/template/spec/containers/0/args", "value": `+args+`}]`)
-	n.kubectl("rollout", "status", "-n", namespace, "deployment/goosefs-operator", "--timeout=120s")
+	n.apply(n.run("helm", "template", "goosefs", "../chart", "--namespace", namespace, "--set", "image="+image))
+	n.kubectl("rollout", "status", "-n", namespace, "deployment/goosefs-operator", "--timeout=180s")
 	deleteOrphans(n)
 }
 
@@ -46,6 +41,6 @@ func standDown(t *testing.T, n node) {
 		said := n.says("get", "dataset", "theirs", "--no-headers")
 		return said, strings.Contains(said, "Bound")
 	})
-	n.kubectl("delete", "goosefsruntime/theirs", "dataset/theirs", "--timeout=60s")
-	n.kubectl("delete", "namespace", "fluid-system", "--timeout=60s")
+	n.kubectl("delete", "goosefsruntime/theirs", "dataset/theirs", "--timeout=180s")
+	n.kubectl("delete", "namespace", "fluid-system", "--timeout=180s")
 }

@@ -19,7 +19,7 @@ func claim(t *testing.T, n node) {
 	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: writer}, spec: {
   containers: [{name: writer, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: home, mountPath: /home}]}],
   volumes: [{name: home, persistentVolumeClaim: {claimName: home}}]}}`)
-	n.kubectl("wait", "--for=condition=Ready", "pod/writer", "--timeout=120s")
+	n.kubectl("wait", "--for=condition=Ready", "pod/writer", "--timeout=180s")
 	if said := n.kubectl("get", "pod", "writer", "-o", "jsonpath={.spec.affinity.nodeAffinity}"); !strings.Contains(said, "cache.goosefs.io/default.lab") || strings.Contains(said, "required") {
 		t.Errorf("the pod prefers no node of the cache: %q", said)
 	}
@@ -31,11 +31,12 @@ func claim(t *testing.T, n node) {
 	if said := folders(); !strings.Contains(said, "/homes/default-home-") {
 		t.Errorf("there is no folder: %s", said)
 	}
+	volume := n.kubectl("get", "pvc", "home", "-o", "jsonpath={.spec.volumeName}")
 	n.kubectl("delete", "pod", "writer", "--grace-period=1")
-	n.kubectl("delete", "pvc", "home", "--timeout=60s")
+	n.kubectl("delete", "pvc", "home", "--timeout=180s")
 	n.await(time.Minute, "folder and volume go", func() (string, bool) {
-		said := folders() + n.says("get", "pv", "-o", "name")
-		return said, !strings.Contains(said, "default-home-") && !strings.Contains(said, "pvc-")
+		said := folders() + n.says("get", "pv", volume, "--ignore-not-found", "-o", "name")
+		return said, !strings.Contains(said, "default-home-") && !strings.Contains(said, volume)
 	})
-	n.kubectl("delete", "storageclass/homes", "goosefsruntime/lab", "dataset/lab", "--timeout=60s")
+	n.kubectl("delete", "storageclass/homes", "goosefsruntime/lab", "dataset/lab", "--timeout=180s")
 }

@@ -9,13 +9,14 @@ import (
 // replaceMounts deletes the pod that serves a mount, and the driver's, while a program reads. It notices nothing.
 func replaceMounts(n node, sums string) {
 	n.t.Helper()
+	host := n.kubectl("get", "pod", "hbase-reader", "-o", "jsonpath={.spec.nodeName}")
 	reading := n.startReading(sums)
 	for _, of := range []struct{ namespace, labels string }{
 		{"default", "release=hbase,role=goosefs-fuse"},
 		{"goosefs-system", "app=goosefs-csi"},
 		{"default", "release=hbase,role=goosefs-fuse"},
 	} {
-		pods := []string{"get", "pod", "-n", of.namespace, "-l", of.labels}
+		pods := []string{"get", "pod", "-n", of.namespace, "-l", of.labels, "--field-selector", "spec.nodeName=" + host}
 		old := n.kubectl(append(pods, "-o", "jsonpath={.items[0].metadata.name}")...)
 		n.kubectl("delete", "pod", "-n", of.namespace, old, "--wait=false")
 		took := n.await(time.Minute, "another pod takes the place of "+old, func() (string, bool) {
@@ -49,10 +50,10 @@ func showParts(n node, sums string) {
 			n.t.Errorf("the pod says\n%s\nwhich has no %s of %s, or no %q", said, sum, name, want)
 		}
 	}
-	n.kubectl("delete", "pod", "parts", "--timeout=30s")
+	n.kubectl("delete", "pod", "parts", "--timeout=180s")
 }
 
-// reading is a program in the pod reader that reads all files again and again.
+// reading is a program in the pod hbase-reader that reads all files again and again.
 type reading struct {
 	n    node
 	cmd  *exec.Cmd
@@ -62,7 +63,7 @@ type reading struct {
 
 func (n node) startReading(sums string) reading {
 	n.t.Helper()
-	r := reading{n, n.command("kubectl", "exec", "reader", "--", "sh", "-c",
+	r := reading{n, n.command("kubectl", "exec", "hbase-reader", "--", "sh", "-c",
 		`rm -f /tmp/end; until [ -e /tmp/end ]; do (cd /data/hbase && ls -R >/dev/null && find . -type f | sort | xargs sha256sum) || exit 1; done`), &strings.Builder{}, sums}
 	r.cmd.Stdout, r.cmd.Stderr = r.out, r.out
 	if err := r.cmd.Start(); err != nil {
@@ -74,7 +75,7 @@ func (n node) startReading(sums string) reading {
 // end wants that the program has read the right bytes, and has met no error.
 func (r reading) end() {
 	r.n.t.Helper()
-	r.n.kubectl("exec", "reader", "--", "touch", "/tmp/end")
+	r.n.kubectl("exec", "hbase-reader", "--", "touch", "/tmp/end")
 	err := r.cmd.Wait()
 	passes := strings.Count(r.out.String(), r.sums)
 	if err != nil || passes == 0 || strings.ReplaceAll(r.out.String(), r.sums, "") != "" {

@@ -4,29 +4,31 @@ package test
 import (
 	"context"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
 
-// node is a Kubernetes of one node, with its data in a folder.
+// node is a Kubernetes of the nodes n1 and n2, with its data in a folder.
 type node struct {
 	t      *testing.T
 	folder string
+	// namespace is where kubectl works unless its arguments name another; empty: default.
+	namespace string
 }
 
 // running is the folder of a node that node/up has started, to try things out.
-var running = flag.String("node", "", "the folder of a node that runs already; empty: the test starts one")
+var running = flag.String("node", "", "the folder of a Kubernetes that runs already; empty: the test starts one")
 
 // start starts one, which ends with the test.
 func start(t *testing.T) node {
 	t.Helper()
 	if *running != "" {
-		n := node{t, *running}
+		n := node{t: t, folder: *running}
 		t.Cleanup(func() {
 			if t.Failed() {
 				n.explain()
@@ -34,22 +36,55 @@ func start(t *testing.T) node {
 		})
 		return n
 	}
-	folder := filepath.Join(os.TempDir(), fmt.Sprintf("goosefs-node-%d", os.Getpid())) // node/down removes it, and looks out for mounts
-	n := node{t, folder}
+	parent, err := os.MkdirTemp("", "goosefs-kube-") // short, for the paths of sockets
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := node{t: t, folder: filepath.Join(parent, "k")}
+	// This ends the cluster when its input is closed, even by the death of the test's process.
+	var said strings.Builder
+	down := exec.Command("sh", "-c", `cat; node/down "$0/k" && rmdir "$0"`, parent)
+	down.Stderr, down.SysProcAttr = &said, &syscall.SysProcAttr{Setpgid: true}
+	input, err := down.StdinPipe()
+	if err == nil {
+		err = down.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			n.explain()
 		}
-		if out, err := exec.Command("node/down", folder).CombinedOutput(); err != nil {
-			t.Errorf("end the node: %v: %s", err, out)
+		input.Close()
+		if err := down.Wait(); err != nil {
+			t.Errorf("end the nodes: %v: %s", err, &said)
 		}
 	})
-	n.run("node/up", folder)
+	n.run("node/up", n.folder)
 	return n
 }
 
 // of is the same node for a part of the test.
-func (n node) of(t *testing.T) node { return node{t, n.folder} }
+func (n node) of(t *testing.T) node { return node{t, n.folder, n.namespace} }
+
+// in is the same node with a new namespace.
+func (n node) in(namespace string) node {
+	n.t.Helper()
+	n.kubectl("create", "namespace", namespace)
+	n.namespace = namespace
+	n.await(time.Minute, "the service account", func() (string, bool) {
+		said := n.says("get", "serviceaccount", "default", "-o", "name")
+		return said, said == "serviceaccount/default\n"
+	})
+	return n
+}
+
+// onEach runs a shell script on both nodes, and returns what they print.
+func (n node) onEach(script string) string {
+	n.t.Helper()
+	return n.run("node/on", n.folder, "n1", "sh", "-c", script) + n.run("node/on", n.folder, "n2", "sh", "-c", script)
+}
 
 // run runs a program that has to succeed, and returns what it prints.
 func (n node) run(name string, args ...string) string {
@@ -62,6 +97,12 @@ func (n node) run(name string, args ...string) string {
 }
 
 func (n node) command(name string, args ...string) *exec.Cmd {
+	if name == "kubectl" {
+		args = append([]string{"--cache-dir=" + n.folder + "/cache", "--namespace=" + n.namespace}, args...)
+	}
+	if installed, err := exec.LookPath(filepath.Join(n.folder, "programs", name)); err == nil {
+		name = installed
+	}
 	c := exec.Command(name, args...)
 	c.Env = append(os.Environ(), "KUBECONFIG="+n.folder+"/kubeconfig", "CGO_ENABLED=0")
 	return c
@@ -88,11 +129,11 @@ func (n node) apply(text string) {
 	}
 }
 
-// await waits until done, and fails with what it last said.
+// await waits until done, and fails with what it last said. Tests run side by side, so it waits for three minutes at least.
 func (n node) await(within time.Duration, what string, done func() (string, bool)) time.Duration {
 	n.t.Helper()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+	ctx, cancel := context.WithTimeout(context.Background(), max(within, 3*time.Minute))
 	defer cancel()
 	for {
 		said, ok := done()
@@ -101,8 +142,8 @@ func (n node) await(within time.Duration, what string, done func() (string, bool
 		}
 		select {
 		case <-ctx.Done():
-			n.t.Fatalf("not within %s: %s; there is:\n%s", within, what, said)
-		case <-time.After(300 * time.Millisecond):
+			n.t.Fatalf("not within %s: %s; there is:\n%s", time.Since(began).Round(time.Second), what, said)
+		case <-time.After(time.Second):
 		}
 	}
 }

@@ -27,9 +27,9 @@ func scale(t *testing.T, n node, sums string) {
 		t.Log("all files are there " + when)
 	}
 	same("at first")
-	n.await(time.Minute, "the node says what it caches", func() (string, bool) {
+	n.await(time.Minute, "a node says what it caches", func() (string, bool) {
 		said := n.says("get", "nodes", "-l", "cache.goosefs.io/default.work", "-o", "name")
-		return said, strings.Contains(said, "node/node")
+		return said, strings.Contains(said, "node/n")
 	})
 
 	uids := func() string {
@@ -79,8 +79,8 @@ func scale(t *testing.T, n node, sums string) {
 	voters(1)
 	same("with one master")
 	n.read("work", strings.ReplaceAll(sums, "./", "./stable/"))
-	n.kubectl("delete", "pod", "reader", "--grace-period=1")
-	n.kubectl("delete", "goosefsruntime/work", "dataset/work", "--timeout=60s")
+	n.kubectl("delete", "pod", "work-reader", "--grace-period=1")
+	n.kubectl("delete", "goosefsruntime/work", "dataset/work", "--timeout=180s")
 	if said := n.says("get", "nodes", "-l", "cache.goosefs.io/default.work", "-o", "name"); strings.Contains(said, "node/") {
 		t.Errorf("the label stays: %s", said)
 	}

@@ -3,7 +3,6 @@ package test
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,24 +13,6 @@ import (
 	"time"
 )
 
-var image = flag.String("image", "", "the archive that make image has written; empty: no Kubernetes is started")
-
-func TestOperator(t *testing.T) {
-	if *image == "" {
-		t.Skip("make test-kubernetes runs this")
-	}
-	n := start(t)
-	sums := n.serveSource()
-	n.install()
-	t.Run("Seed", func(t *testing.T) { seed(t, n.of(t), sums) })
-	t.Run("Fluid", func(t *testing.T) { adopt(t, n.of(t), sums) })
-	t.Run("Orphans", func(t *testing.T) { deleteOrphans(n.of(t)) })
-	t.Run("StandDown", func(t *testing.T) { standDown(t, n.of(t)) })
-	t.Run("Claim", func(t *testing.T) { claim(t, n.of(t)) })
-	t.Run("Scale", func(t *testing.T) { scale(t, n.of(t), sums) })
-	t.Run("Chart", func(t *testing.T) { chart(t, n.of(t)) })
-}
-
 // A Dataset and a GooseFSRuntime, as people wrote them for Fluid, lead to a cluster whose files pods read, whatever becomes of the
 // leading master; and nothing is left of them when they are deleted.
 func seed(t *testing.T, n node, sums string) {
@@ -40,7 +21,7 @@ func seed(t *testing.T, n node, sums string) {
 	n.kubectl("create", "-f", "testdata/runtime.yaml")
 	n.await(3*time.Minute, "all pods run", func() (string, bool) {
 		pods := n.says("get", "pod", "-l", "release=hbase", "--no-headers")
-		return pods, len(regexp.MustCompile(`(?m)^hbase-(master-[0-2]|worker-[0-2]|fuse-\w+) +1/1 +Running`).FindAllString(pods, -1)) == 7
+		return pods, len(regexp.MustCompile(`(?m)^hbase-(master-[0-2]|worker-[0-2]|fuse-\w+) +1/1 +Running`).FindAllString(pods, -1)) == 8
 	})
 	n.await(time.Minute, "the tables", func() (string, bool) {
 		tables := n.says("get", "goosefsruntime", "hbase") + n.says("get", "dataset", "hbase")
@@ -82,38 +63,28 @@ $`).FindStringSubmatch(info)
 	replaceMounts(n, sums)
 	showParts(n, sums)
 
-	n.kubectl("delete", "pod", "reader", "--grace-period=1")
+	n.kubectl("delete", "pod", "hbase-reader", "--grace-period=1")
 	began = time.Now()
-	n.kubectl("delete", "-f", "testdata/runtime.yaml", "-f", "testdata/dataset.yaml", "--timeout=60s")
-	n.await(time.Minute-time.Since(began), "nothing is left", func() (string, bool) {
-		left := n.says("get", "all,configmap,pvc,pv,goosefsruntime,dataset", "-l", "release=hbase", "-o", "name") + n.says("get", "pv", "-o", "name") +
-			n.left("/mnt/disk1") + n.left(n.folder+"/mounts")
-		mounts, err := os.ReadFile("/proc/mounts")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, line := range strings.Split(string(mounts), "\n") {
-			if strings.Contains(line, n.folder) && strings.Contains(line, " fuse.goosefs-fuse ") {
-				left += line + "\n"
-			}
-		}
-		return left, left == "No resources found\n" || strings.TrimSpace(strings.ReplaceAll(left, "No resources found", "")) == ""
+	n.kubectl("delete", "-f", "testdata/runtime.yaml", "-f", "testdata/dataset.yaml", "--timeout=180s")
+	n.await(time.Minute, "nothing is left", func() (string, bool) {
+		left := n.says("get", "all,configmap,pvc,pv,goosefsruntime,dataset", "-l", "release=hbase", "-o", "name") + n.left("/mnt/disk1", "hbase")
+		return left, left == ""
 	})
 	t.Logf("gone after %s", time.Since(began).Round(time.Second))
 }
 
-// read has a pod read all files through the claim of a dataset.
+// read has the pod CLAIM-reader read all files through the claim of a dataset.
 func (n node) read(claim, sums string) {
 	n.t.Helper()
-	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: reader}, spec: {
+	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: ` + claim + `-reader}, spec: {
   containers: [{name: reader, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: data, mountPath: /data}],
     resources: {limits: {memory: 32Mi}}}], # too little for the kernel to keep the files
   volumes: [{name: data, persistentVolumeClaim: {claimName: ` + claim + `}}]}}`)
 	n.await(time.Minute, "the pod runs", func() (string, bool) {
-		said := n.says("get", "pod", "reader", "--no-headers")
+		said := n.says("get", "pod", claim+"-reader", "--no-headers")
 		return said, strings.Contains(said, "Running")
 	})
-	if got := n.kubectl("exec", "reader", "--", "sh", "-c", "cd /data/hbase && find . -type f | sort | xargs sha256sum"); got != sums {
+	if got := n.kubectl("exec", claim+"-reader", "--", "sh", "-c", "cd /data/hbase && find . -type f | sort | xargs sha256sum"); got != sums {
 		n.t.Fatalf("the pod reads\n%s\nwant\n%s", got, sums)
 	}
 }
@@ -125,17 +96,10 @@ func other(master string) string {
 	return "hbase-master-0"
 }
 
-// left lists what is in a folder of the node.
-func (n node) left(folder string) string {
-	entries, _ := os.ReadDir(folder)
-	names := ""
-	for _, e := range entries {
-		if e.Name() == ".driver" { // which is the node's
-			continue
-		}
-		names += filepath.Join(folder, e.Name()) + "\n"
-	}
-	return names
+// left lists what the nodes have of a dataset of the namespace default: its folder below a tier, its sockets and its mounts.
+func (n node) left(tier, dataset string) string {
+	n.t.Helper()
+	return n.onEach(fmt.Sprintf(`ls -d %s/default/%s /run/goosefs/default/%[2]s 2>/dev/null; grep -F -e /default/%[2]s/ -e default-%[2]s /proc/mounts; true`, tier, dataset))
 }
 
 // serveSource runs a web server with files in a pod, and returns what sha256sum is to say of them.
@@ -165,35 +129,4 @@ func (n node) serveSource() string {
   terminationGracePeriodSeconds: 0, containers: [{name: source, image: "localhost/source:1"}]}}`)
 	n.apply(`{apiVersion: v1, kind: Service, metadata: {name: source}, spec: {selector: {app: source}, ports: [{port: 80}]}}`)
 	return sums
-}
-
-// install gives the node the image, and starts the operator as kubectl apply -k does.
-func (n node) install() {
-	n.t.Helper()
-	imported := n.run("ctr", "--address", n.folder+"/containerd.sock", "--namespace", "k8s.io", "images", "import", *image)
-	tag := regexp.MustCompile(`goosefs:([-.\w]+)`).FindStringSubmatch(imported)
-	if tag == nil {
-		n.t.Fatalf("ctr names no image of goosefs:\n%s", imported)
-	}
-	if err := os.MkdirAll(n.folder+"/mounts", 0o755); err != nil {
-		n.t.Fatal(err)
-	}
-	overlay := n.t.TempDir()
-	here, err := filepath.Abs("..")
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	base, err := filepath.Rel(overlay, here) // kustomize takes no other path
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	text := fmt.Sprintf(`{resources: [%s], images: [{name: goosefs, newTag: "%s"}], patches: [{target: {kind: Deployment}, patch: '[
-  {"op": "add", "path": "/spec/template/spec/containers/0/args", "value": ["--node-folder=%s/mounts", "--pull-policy=Never"]}]'}]}`, base, tag[1], n.folder)
-	if err := os.WriteFile(filepath.Join(overlay, "kustomization.yaml"), []byte(text), 0o644); err != nil {
-		n.t.Fatal(err)
-	}
-	n.apply(strings.NewReplacer("/var/lib/kubelet", n.folder+"/kubelet", "/run/goosefs", n.folder+"/mounts").Replace(n.kubectl("kustomize", overlay)))
-	for _, what := range []string{"deployment/goosefs-operator", "daemonset/goosefs-csi"} {
-		n.kubectl("rollout", "status", "-n", "goosefs-system", what, "--timeout=120s")
-	}
 }

@@ -1,4 +1,5 @@
-// Node is every program that a Kubernetes node needs, in one: the name it is called by picks one. It is for tests.
+// Node is every program that a Kubernetes node needs, in one: the name it is called by picks one. It is for tests on
+// machines without micromamba.
 package main
 
 import (
@@ -9,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/server/v3/etcdmain"
-	"k8s.io/client-go/util/keyutil"
 	"k8s.io/component-base/cli"
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 	controllers "k8s.io/kubernetes/cmd/kube-controller-manager/app"
@@ -34,17 +34,6 @@ func main() {
 	case "etcd":
 		etcdmain.Main(os.Args)
 		return
-	case "new-key":
-		key, err := keyutil.MakeEllipticPrivateKeyPEM()
-		if err != nil {
-			log.Fatal(err)
-		}
-		os.Stdout.Write(key)
-		return
-	case "forward":
-		log.Fatal(forward(os.Args[1], os.Args[2]))
-	case "names":
-		log.Fatal(answerNames(os.Args[1], os.Args[2]))
 	default:
 		log.Fatalln("no such program:", name)
 	}

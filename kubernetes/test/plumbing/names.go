@@ -5,22 +5,30 @@ import (
 	"strings"
 
 	"golang.org/x/net/dns/dnsmessage"
-	"k8s.io/client-go/informers"
-	"k8s.io/client-go/kubernetes"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	core "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// answerNames is the cluster's name server: it knows the services and their pods, and nobody else.
+// answerNames is the cluster's name server: it knows the services and their pods, and no other names.
 func answerNames(address, kubeconfig string) error {
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
 		return err
 	}
-	factory := informers.NewSharedInformerFactory(kubernetes.NewForConfigOrDie(config), 0)
-	services := factory.Core().V1().Services().Lister()
-	endpoints := factory.Core().V1().Endpoints().Lister()
-	factory.Start(nil)
-	factory.WaitForCacheSync(nil)
+	api, err := core.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	watch := func(resource string, example runtime.Object) cache.Store {
+		store := cache.NewStore(cache.MetaNamespaceKeyFunc)
+		go cache.NewReflector(cache.NewListWatchFromClient(api.RESTClient(), resource, "", fields.Everything()), example, store, 0).Run(nil)
+		return store
+	}
+	services, endpoints := watch("services", &corev1.Service{}), watch("endpoints", &corev1.Endpoints{})
 
 	// lookup takes [POD.]SERVICE.NAMESPACE.svc.cluster.local.
 	lookup := func(name string) (addresses []string) {
@@ -33,15 +41,17 @@ func answerNames(address, kubeconfig string) error {
 		if len(labels) == 3 {
 			pod = labels[0]
 		}
-		s, err := services.Services(namespace).Get(service)
-		if err != nil {
+		item, _, _ := services.GetByKey(namespace + "/" + service)
+		s, known := item.(*corev1.Service)
+		if !known {
 			return nil
 		}
 		if pod == "" && s.Spec.ClusterIP != "None" {
 			return []string{s.Spec.ClusterIP}
 		}
-		e, err := endpoints.Endpoints(namespace).Get(service)
-		if err != nil {
+		item, _, _ = endpoints.GetByKey(namespace + "/" + service)
+		e, known := item.(*corev1.Endpoints)
+		if !known {
 			return nil
 		}
 		for _, subset := range e.Subsets {

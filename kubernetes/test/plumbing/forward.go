@@ -1,19 +1,21 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"runtime"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
-// forward accepts connections at an address of this network namespace
-// and passes them on to the same address of another.
+// forward accepts connections at a free port of loopback, which it prints, and passes them on to an address in another network
+// namespace.
 func forward(address, namespace string) error {
 	runtime.LockOSThread()
-	listener, err := net.Listen("tcp", address)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
@@ -24,6 +26,7 @@ func forward(address, namespace string) error {
 	if err := unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err != nil {
 		return err
 	}
+	fmt.Println(listener.Addr().(*net.TCPAddr).Port)
 	pass := func(to, from net.Conn) {
 		io.Copy(to, from)
 		to.(*net.TCPConn).CloseWrite()
@@ -38,7 +41,13 @@ func forward(address, namespace string) error {
 			client.Close()
 			continue
 		}
-		go pass(client, server)
-		go pass(server, client)
+		go func() {
+			var both sync.WaitGroup
+			both.Go(func() { pass(client, server) })
+			pass(server, client)
+			both.Wait()
+			client.Close()
+			server.Close()
+		}()
 	}
 }

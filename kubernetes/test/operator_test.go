@@ -1,0 +1,60 @@
+package test
+
+import (
+	"flag"
+	"strings"
+	"testing"
+)
+
+var image = flag.String("image", "", "the archive that make image has written, or \"installed\" with -node; empty: no Kubernetes is started")
+
+// installed starts a Kubernetes with the operator, beside those of other tests.
+func installed(t *testing.T) node {
+	t.Helper()
+	if *image == "" {
+		t.Skip("make test-kubernetes runs this")
+	}
+	if *running == "" {
+		t.Parallel()
+	}
+	n := start(t)
+	if *image != "installed" {
+		n.install("first")
+	}
+	return n
+}
+
+func TestOperator(t *testing.T) {
+	n := installed(t)
+	sums := n.serveSource()
+	// These run side by side. Each keeps to its own names, and leaves nodes and operator alone.
+	t.Run("Together", func(t *testing.T) {
+		for _, part := range []struct {
+			name string
+			run  func(*testing.T, node)
+		}{
+			{"Scale", func(t *testing.T, n node) { scale(t, n, sums) }},
+			{"Seed", func(t *testing.T, n node) { seed(t, n, sums) }},
+			{"Fluid", func(t *testing.T, n node) { adopt(t, n, sums) }},
+			{"Claim", claim},
+			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
+		} {
+			t.Run(part.name, func(t *testing.T) {
+				t.Parallel()
+				part.run(t, n.of(t))
+			})
+		}
+	})
+	t.Run("StandDown", func(t *testing.T) { standDown(t, n.of(t)) })
+	t.Run("Chart", func(t *testing.T) { chart(t, n.of(t)) })
+}
+
+// install gives the nodes the image under a tag, and installs or upgrades the operator as kubectl apply -k does.
+func (n node) install(tag string) {
+	n.t.Helper()
+	n.run("node/load", n.folder, *image, "localhost/goosefs:"+tag)
+	n.apply(strings.ReplaceAll(n.kubectl("kustomize", ".."), "goosefs:0.1.0", "localhost/goosefs:"+tag))
+	for _, what := range []string{"deployment/goosefs-operator", "daemonset/goosefs-csi"} {
+		n.kubectl("rollout", "status", "-n", "goosefs-system", what, "--timeout=300s")
+	}
+}

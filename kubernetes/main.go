@@ -8,9 +8,11 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 
 	"goosefs/kubernetes/cacheruntime"
+	"goosefs/kubernetes/internal/downlevel"
 	"goosefs/kubernetes/operator"
 	"goosefs/kubernetes/plan"
 
@@ -22,9 +24,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 )
-
-// preferencesPort is where the API server asks which nodes a new pod prefers.
-const preferencesPort = 9443
 
 func main() {
 	var o plan.Options
@@ -38,6 +37,7 @@ func main() {
 			return err
 		})
 	probes := flag.String("probes", ":8081", "where /healthz and /readyz are answered")
+	preferences := flag.String("preferences", ":9443", "where the API server asks which nodes a new pod prefers")
 	flag.Parse()
 	if flag.Arg(0) == "cache-runtime" { // in a pod of a CacheRuntimeClass
 		if err := cacheruntime.Run(context.Background(), flag.Args()[1:], os.Getenv, os.Stdout); err != nil {
@@ -46,19 +46,25 @@ func main() {
 		}
 		return
 	}
-	if err := run(o, *probes); err != nil {
+	if err := run(o, *probes, *preferences); err != nil {
 		fmt.Fprintln(os.Stderr, "goosefs-operator:", err)
 		os.Exit(1)
 	}
 }
 
-func run(o plan.Options, probes string) error {
+func run(o plan.Options, probes, preferences string) error {
+	hook, err := net.ResolveTCPAddr("tcp", preferences)
+	if err != nil {
+		return fmt.Errorf("--preferences: %w", err)
+	}
+	host, _, _ := net.SplitHostPort(preferences)
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil)))
 	config, err := ctrl.GetConfig()
 	if err != nil {
 		return err
 	}
 	config.WarningHandler = rest.NoWarnings{} // of the API server, about every claim of 100Pi
+	config.Wrap(downlevel.Transport)
 	if o.Image == "" {
 		if o.Image, err = ownImage(config); err != nil {
 			return fmt.Errorf("find the image of this pod: %w; or name one by --image", err)
@@ -79,7 +85,7 @@ func run(o plan.Options, probes string) error {
 		}
 	}
 	p := &operator.Operator{Client: m.GetClient(), Fresh: m.GetAPIReader(), Events: m.GetEventRecorderFor("goosefs-operator"), Options: o}
-	if err := errors.Join(p.Start(m), p.ServePreferences(m, o.Namespace, preferencesPort)); err != nil {
+	if err := errors.Join(p.Start(m), p.ServePreferencesAt(m, o.Namespace, host, hook.Port)); err != nil {
 		return err
 	}
 	return m.Start(ctrl.SetupSignalHandler())

@@ -4,4 +4,4 @@ description: Runs GooseFS clusters as Datasets and GooseFSRuntimes describe them
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-kubeVersion: ">=1.29.0-0"
+kubeVersion: ">=1.18.0-0"

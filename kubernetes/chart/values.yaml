@@ -2,3 +2,5 @@
 image: goosefs:0.1.0
 # The folder of the kubelet on the nodes.
 kubelet: /var/lib/kubelet
+# Runtimes may use folders of the nodes below these only. {namespace} stands for the namespace of the runtime.
+hostPaths: [/mnt, /dev/shm]

@@ -66,11 +66,16 @@ const (
 
 // ServePreferences answers the API server, which trusts a certificate that is made anew with each start.
 func (o *Operator) ServePreferences(m ctrl.Manager, namespace string, port int) error {
+	return o.ServePreferencesAt(m, namespace, "", port)
+}
+
+// ServePreferencesAt is ServePreferences on one address of the host.
+func (o *Operator) ServePreferencesAt(m ctrl.Manager, namespace, host string, port int) error {
 	certificate, public, err := newCertificate(hookName + "." + namespace + ".svc")
 	if err != nil {
 		return err
 	}
-	server := webhook.NewServer(webhook.Options{Port: port, TLSOpts: []func(*tls.Config){func(c *tls.Config) {
+	server := webhook.NewServer(webhook.Options{Host: host, Port: port, TLSOpts: []func(*tls.Config){func(c *tls.Config) {
 		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }
 	}}})
 	server.Register(hookPath, &webhook.Admission{Handler: prefers{o}})
@@ -86,6 +91,10 @@ func (o *Operator) ServePreferences(m ctrl.Manager, namespace string, port int) 
 		before := hook.DeepCopy()
 		for i := range hook.Webhooks {
 			hook.Webhooks[i].ClientConfig.CABundle = public
+			// Servers before 1.27 ignore this here, and would refuse it in a manifest.
+			hook.Webhooks[i].MatchConditions = []admissionregistrationv1.MatchCondition{
+				{Name: "has-claims", Expression: "has(object.spec.volumes) && object.spec.volumes.exists(v, has(v.persistentVolumeClaim))"},
+			}
 		}
 		return o.Patch(ctx, &hook, client.MergeFrom(before))
 	}))

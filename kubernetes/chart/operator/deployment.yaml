@@ -8,12 +8,16 @@ spec:
     metadata: {labels: {app: goosefs-operator}}
     spec:
       serviceAccountName: goosefs-operator
-      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+      securityContext:
+        runAsNonRoot: true
+        # from 1.19: seccompProfile: {type: RuntimeDefault}
       containers:
         - name: operator
           # The clusters run this image, too.
           image: goosefs:0.1.0
           command: [/usr/bin/goosefs-operator]
+          # Runtimes may use folders of the nodes below these only.
+          args: ["--host-paths=/mnt,/dev/shm"]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}

@@ -2,7 +2,12 @@
 apiVersion: storage.k8s.io/v1
 kind: CSIDriver
 metadata: {name: csi.goosefs.io}
-spec: {attachRequired: false, podInfoOnMount: true, fsGroupPolicy: None, volumeLifecycleModes: [Persistent, Ephemeral]}
+spec:
+  attachRequired: false
+  podInfoOnMount: true
+  volumeLifecycleModes: [Persistent, Ephemeral]
+  # The default has the same effect, because the volumes have no fsType. Older servers do not let this field change.
+  # from 1.29: fsGroupPolicy: None
 ---
 apiVersion: apps/v1
 kind: DaemonSet

@@ -1,10 +1,11 @@
 # New pods prefer the nodes that cache the datasets which they use. Without an answer within a second they are made as they are.
+# The operator adds its certificate, and a condition that limits the calls to pods with claims.
 apiVersion: v1
 kind: Service
 metadata: {name: goosefs-operator, namespace: goosefs-system}
 spec:
   selector: {app: goosefs-operator}
-  ports: [{port: 443, targetPort: 9443}]
+  ports: [{port: 443, targetPort: 9443, protocol: TCP}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
@@ -17,5 +18,3 @@ webhooks:
     timeoutSeconds: 1
     clientConfig: {service: {name: goosefs-operator, namespace: goosefs-system, path: /prefer}}
     rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
-    matchConditions:
-      - {name: has-claims, expression: "has(object.spec.volumes) && object.spec.volumes.exists(v, has(v.persistentVolumeClaim))"}

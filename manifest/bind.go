@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -9,8 +10,11 @@ import (
 // namespace. A Dataset alone gets DefaultRuntime, with a warning. Options that refer to
 // Secrets get their values from those among the documents, or else from the folder
 // secrets: it has a folder for each Secret and a file for each key, as Kubernetes mounts
-// them. Without such a folder it is "".
-func Bind(docs []Document, secrets string) (Dataset, Runtime, []Warning, error) {
+// them. Without such a folder it is "", or left out.
+func Bind(docs []Document, secrets ...string) (Dataset, Runtime, []Warning, error) {
+	if len(secrets) > 1 {
+		return Dataset{}, Runtime{}, nil, fmt.Errorf("%d folders of Secrets were given; give one, with a folder for each Secret", len(secrets))
+	}
 	var datasets, runtimes []Document
 	for _, doc := range docs {
 		switch {
@@ -33,7 +37,7 @@ func Bind(docs []Document, secrets string) (Dataset, Runtime, []Warning, error) 
 	ds := datasets[0]
 	rt, err := pair(ds, runtimes)
 	if err == nil {
-		err = ds.Dataset.reveal(docs, secrets)
+		err = ds.Dataset.reveal(docs, cmp.Or(secrets...))
 	}
 	if err != nil {
 		return Dataset{}, Runtime{}, nil, err

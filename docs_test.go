@@ -1,11 +1,15 @@
 package main
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -86,12 +90,19 @@ func TestPagesNameWhatExists(t *testing.T) {
 
 // TestPagesNameRealTests wants each test that a page names to exist.
 func TestPagesNameRealTests(t *testing.T) {
-	code := codeOf(t, func(file string) bool { return strings.HasSuffix(file, "_test.go") })
+	tests := make(map[string]bool)
+	for _, file := range codeOf(t, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
+		for _, d := range file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok {
+				tests[f.Name.Name] = true
+			}
+		}
+	}
 	named := 0
 	for page, text := range pages(t) {
 		for _, name := range testName.FindAllString(text, -1) {
 			named++
-			if !strings.Contains(code, "func "+name+"(") {
+			if !tests[name] {
 				t.Errorf("%s names %s, which does not exist: write its new name", page, name)
 			}
 		}
@@ -101,20 +112,74 @@ func TestPagesNameRealTests(t *testing.T) {
 	}
 }
 
-// codeOf is the text of the project's files that keep says.
-func codeOf(t *testing.T, keep func(file string) bool) string {
+// codeOf parses the project's files that keep says.
+func codeOf(t *testing.T, keep func(file string) bool) (files []*ast.File) {
 	t.Helper()
-	var code strings.Builder
 	for file := range sources(t) {
 		if keep(file) {
-			text, err := os.ReadFile(file)
+			parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 			if err != nil {
 				t.Fatal(err)
 			}
-			code.Write(text)
+			files = append(files, parsed)
 		}
 	}
-	return code.String()
+	return files
+}
+
+// inProgram says whether a file is neither a test nor of a package for tests, such as test/workload or ufs/ufstest.
+func inProgram(file string) bool {
+	return !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "test/")
+}
+
+// stringsOf are the values of a file's string literals. Literals that + joins are one. Import paths and field tags are left out.
+func stringsOf(file *ast.File) (all []string) {
+	var visit func(ast.Node) bool
+	var joined func(ast.Expr) string
+	joined = func(e ast.Expr) string {
+		if sum, ok := e.(*ast.BinaryExpr); ok && sum.Op == token.ADD {
+			return joined(sum.X) + joined(sum.Y)
+		}
+		if literal, ok := e.(*ast.BasicLit); ok {
+			if text, err := strconv.Unquote(literal.Value); err == nil {
+				return text
+			}
+		} else {
+			ast.Inspect(e, visit)
+		}
+		return "\x00" // which no message has
+	}
+	visit = func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.ImportSpec, *ast.StructType:
+			return false
+		case *ast.BasicLit:
+			all = append(all, joined(n))
+		case *ast.BinaryExpr:
+			if n.Op == token.ADD {
+				text := joined(n)
+				all = append(all, text)
+				return false
+			}
+		}
+		return true
+	}
+	ast.Inspect(file, visit)
+	return all
+}
+
+func TestOnlyStringsProveAMessage(t *testing.T) {
+	file, err := parser.ParseFile(token.NewFileSet(), "", `package p
+import "imported"
+// a comment, "quoted"
+type T struct{ F int "tag" }
+func named() { /* another comment */ f("say \"no\"", "one " + "message", "before" + g("inner") + "after") }`, parser.ParseComments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := stringsOf(file), []string{`say "no"`, "one message", "inner", "before\x00after"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // anchors are the headings of a page as links name them.
@@ -128,9 +193,13 @@ func anchors(text string) (all []string) {
 	return all
 }
 
-// TestTroubleshootingHasRealMessages wants each message in docs/troubleshooting.md to be one that the program has.
+// TestTroubleshootingHasRealMessages wants each message in docs/troubleshooting.md to be in a string of the program.
 func TestTroubleshootingHasRealMessages(t *testing.T) {
-	code := codeOf(t, func(file string) bool { return !strings.HasSuffix(file, "_test.go") })
+	var texts []string
+	for _, file := range codeOf(t, inProgram) {
+		texts = append(texts, stringsOf(file)...)
+	}
+	code := strings.Join(texts, "\x00")
 	messages, inMessages := 0, false
 	for line := range strings.Lines(pages(t)["docs/troubleshooting.md"]) {
 		cell, _, _ := strings.Cut(strings.TrimPrefix(line, "|"), "|")

@@ -31,7 +31,7 @@ func RunChanger(t *testing.T, open func(t *testing.T) Fixture) {
 		t.Run(test.name, func(t *testing.T) {
 			f := open(t)
 			if why := f.Cannot[test.name]; why != "" {
-				t.Skip(why)
+				t.Skip("does not apply: " + why)
 			}
 			test.run(scene{t: t, ctx: t.Context(), f: f, c: f.UFS.(ufs.Changer)})
 		})
@@ -334,7 +334,7 @@ func (s scene) putDir() {
 func (s scene) attributes() {
 	a, able := s.c.(ufs.Attributer)
 	if !able {
-		s.t.Skip("the kind keeps no attributes")
+		s.t.Skip("does not apply: the kind keeps no attributes")
 	}
 	f, at := s.put("d/f", "", "x"), time.UnixMilli(1_400_000_000_250)
 	set := s.twice("d/f", func() (ufs.Info, error) { return a.SetAttributes(s.ctx, f, new(fs.FileMode(0o604)), time.Time{}) })

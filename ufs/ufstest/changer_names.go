@@ -108,7 +108,7 @@ func (s scene) moveDirConflict() {
 
 func (s scene) removeMoved() {
 	if !s.c.Copies() {
-		s.t.Skip("a move leaves nothing behind")
+		s.t.Skip("does not apply: a move leaves nothing behind")
 	}
 	for _, name := range []string{"d/copied", "d/changed", "d/lost", "d/sub/replaced"} {
 		s.large(name, "", name)

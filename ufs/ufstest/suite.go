@@ -121,7 +121,7 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 		t.Run(name, func(t *testing.T) {
 			f := open(t)
 			if why := f.Cannot[name]; why != "" {
-				t.Skip(why)
+				t.Skip("does not apply: " + why)
 			}
 			test(t, f)
 		})

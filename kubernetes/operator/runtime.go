@@ -129,6 +129,10 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 			return ctrl.Result{}, err
 		}
 	}
+	noQuorum, err := o.heal(ctx, runtime)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
 	cluster, err := o.read(ctx, runtime, dataset)
 	if err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
@@ -161,7 +165,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	if seen.Masters.Ready > 0 {
+	if seen.NoQuorum = noQuorum; noQuorum == "" && seen.Masters.Ready > 0 {
 		if err := o.mount(ctx, cluster, runtime, dataset, &seen); err != nil {
 			o.warn(dataset, "NotMounted", "%s", err.Error())
 		}
@@ -305,6 +309,9 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
+	if err := o.noteHistory(ctx, s.fs, c, runtime); err != nil {
+		return err
+	}
 	var earlier []apply.Record
 	if text := runtime.GetAnnotations()[mountedBy]; text != "" {
 		if err := json.Unmarshal([]byte(text), &earlier); err != nil {
@@ -351,6 +358,7 @@ func (o *Operator) remember(ctx context.Context, runtime *unstructured.Unstructu
 
 // tell writes the status of both objects, if it has changed.
 func (o *Operator) tell(ctx context.Context, runtime, dataset *unstructured.Unstructured, d manifest.Dataset, seen plan.Seen) error {
+	seen.Loss = lossOf(runtime)
 	before, _ := runtime.Object["status"].(map[string]any)
 	err := o.writeStatus(ctx, runtime, plan.RuntimeStatus(runtime.GetName(), before, seen, time.Now()))
 	d.Name, d.Namespace = dataset.GetName(), dataset.GetNamespace()

@@ -41,6 +41,10 @@ type session struct {
 	at       time.Time      // when they were counted
 	of       []apply.Record // the mounts then
 
+	lost     int64     // files, when they were last counted
+	lostNext time.Time // when they are counted again
+	lostBusy bool
+
 	told [sha256.Size]byte // of the mounts that the masters were told last, secrets and all
 }
 
@@ -126,8 +130,10 @@ func (s *session) mount(ctx context.Context, d manifest.Dataset, earlier []apply
 // facts are what is known of the dataset, and of the workers.
 func (s *session) facts(mounts []manifest.Mount, workers []client.Worker) *plan.Facts {
 	s.count(mounts)
+	s.countLost()
 	s.mu.Lock()
 	facts := s.counted
+	facts.Lost = s.lost
 	s.mu.Unlock()
 	for _, w := range workers {
 		for _, t := range w.Tiers {
@@ -169,6 +175,25 @@ func (s *session) count(mounts []manifest.Mount) {
 		}
 		total.Counted = true
 		s.counted, s.at = total, time.Now()
+	}()
+}
+
+// countLost counts lost files in the background. The leader looks at every file for it, so a large namespace is asked seldom.
+func (s *session) countLost() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lostBusy || time.Now().Before(s.lostNext) {
+		return
+	}
+	s.lostBusy = true
+	go func() {
+		began := time.Now()
+		_, lost, err := s.fs.LostFiles(context.Background(), 0) // it ends when the session is closed
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.lostBusy = false; err == nil {
+			s.lost, s.lostNext = lost, time.Now().Add(min(50*time.Since(began), time.Hour))
+		}
 	}()
 }
 

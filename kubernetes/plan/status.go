@@ -13,6 +13,8 @@ type Seen struct {
 	Mounted                  bool   // the masters have the dataset
 	Facts                    *Facts // what the masters say; nil: none leads
 	Problem                  string // why it does not go on; empty: it does
+	NoQuorum                 string // why the masters cannot elect a leader; empty: they can, or are only starting
+	Loss                     string // what may have been lost with journals, until people have taken note
 }
 
 // Count says how many pods of a role there are to be, and how many do their job.
@@ -33,12 +35,13 @@ func (c Count) phase() string {
 type Facts struct {
 	Capacity, Cached int64
 	Total, Files     int64
-	Counted          bool // Total and Files are known
+	Counted          bool  // Total and Files are known
+	Lost             int64 // files that only the cache held, and of which no worker has all bytes
 }
 
 // Bound says whether programs can use the dataset.
 func (s Seen) Bound() bool {
-	return s.Problem == "" && s.Mounted && s.Facts != nil && s.Masters.Ready > 0 && (s.Workers.Ready > 0 || s.Workers.Desired == 0)
+	return s.Problem == "" && s.NoQuorum == "" && s.Mounted && s.Facts != nil && s.Masters.Ready > 0 && (s.Workers.Ready > 0 || s.Workers.Desired == 0)
 }
 
 const calculating = "[Calculating]"
@@ -75,7 +78,7 @@ func RuntimeStatus(name string, before map[string]any, s Seen, now time.Time) ma
 	status := map[string]any{
 		"cacheStates": states,
 		"selector":    "app=goosefs,release=" + name + ",role=" + roleWorker,
-		"conditions":  conditions(before, "Ready", s, now),
+		"conditions":  conditions(before, s, now),
 	}
 	for role, count := range map[string]Count{"master": s.Masters, "worker": s.Workers, "fuse": s.Mounts} {
 		title := string(role[0]-'a'+'A') + role[1:]
@@ -84,20 +87,24 @@ func RuntimeStatus(name string, before map[string]any, s Seen, now time.Time) ma
 		status["current"+title+"NumberScheduled"] = count.Desired
 		status[role+"NumberReady"] = count.Ready
 	}
+	if s.NoQuorum != "" {
+		status["masterPhase"] = "NotReady" // a pod counts as ready for some seconds after its leader is gone
+	}
 	status["workerNumberAvailable"], status["fuseNumberAvailable"] = s.Workers.Ready, s.Mounts.Ready
 	status["workerNumberUnavailable"], status["fuseNumberUnavailable"] = s.Workers.Desired-s.Workers.Ready, s.Mounts.Desired-s.Mounts.Ready
 	return status
 }
 
-// DatasetStatus is the status of the Dataset. Once bound, it stays so while processes come and go.
+// DatasetStatus is the status of the Dataset. Once bound, it stays so while processes come and go, unless the masters lose their
+// quorum or files are lost.
 func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.Time) map[string]any {
 	states, total, files := cacheStates(s.Facts)
 	phase := "NotBound"
 	switch was, _ := before["phase"].(string); {
-	case s.Bound() || was == "Bound" && s.Problem == "":
-		phase = "Bound"
-	case s.Problem != "":
+	case s.Problem != "" || s.NoQuorum != "" || s.lostFiles() != "":
 		phase = "Failed"
+	case s.Bound() || was == "Bound":
+		phase = "Bound"
 	}
 	mounts := []any{}
 	for _, m := range d.Mounts {
@@ -107,27 +114,71 @@ func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.T
 		"phase": phase, "ufsTotal": total, "fileNum": files, "cacheStates": states, "mounts": mounts,
 		"runtimes":   []any{map[string]any{"name": d.Name, "namespace": d.Namespace, "type": "goosefs", "category": "Accelerate"}},
 		"hcfs":       map[string]any{"endpoint": fmt.Sprintf("goosefs://%s.%s:%d", MasterName(d.Name, 0), d.Namespace, masterPort)},
-		"conditions": conditions(before, "Ready", s, now),
+		"conditions": conditions(before, s, now),
 	}
 }
 
-// conditions has one condition. Its time is that of the last change.
-func conditions(before map[string]any, kind string, s Seen, now time.Time) []any {
-	status, reason, message := "True", "Serving", "programs can use the dataset"
+// condition is one of a status, without its time.
+type condition struct{ kind, status, reason, message string }
+
+// conditions are Ready, Quorum and FilesIntact. The time of each is that of its last change.
+func conditions(before map[string]any, s Seen, now time.Time) (all []any) {
+	old, _ := before["conditions"].([]any)
+	for _, c := range []condition{s.ready(), s.quorum(), s.filesIntact()} {
+		at := now.UTC().Format(time.RFC3339)
+		for _, o := range old {
+			if o, _ := o.(map[string]any); o["type"] == c.kind && o["status"] == c.status && o["lastTransitionTime"] != nil {
+				at = fmt.Sprint(o["lastTransitionTime"])
+			}
+		}
+		all = append(all, map[string]any{"type": c.kind, "status": c.status, "reason": c.reason, "message": c.message, "lastTransitionTime": at})
+	}
+	return all
+}
+
+func (s Seen) ready() condition {
 	switch {
 	case s.Problem != "":
-		status, reason, message = "False", "Refused", s.Problem
+		return condition{"Ready", "False", "Refused", s.Problem}
+	case s.NoQuorum != "":
+		return condition{"Ready", "False", "NoQuorum", s.NoQuorum}
 	case !s.Bound():
-		status, reason, message = "False", "Starting", s.waitsFor()
+		return condition{"Ready", "False", "Starting", s.waitsFor()}
+	case s.lostFiles() != "":
+		return condition{"Ready", "False", "FilesLost", s.lostFiles()}
 	}
-	at := now.UTC().Format(time.RFC3339)
-	old, _ := before["conditions"].([]any)
-	for _, c := range old {
-		if c, _ := c.(map[string]any); c["type"] == kind && c["status"] == status && c["lastTransitionTime"] != nil {
-			at = fmt.Sprint(c["lastTransitionTime"])
-		}
+	return condition{"Ready", "True", "Serving", "programs can use the dataset"}
+}
+
+const noAnswer = "no leading master has answered"
+
+func (s Seen) quorum() condition {
+	switch {
+	case s.NoQuorum != "":
+		return condition{"Quorum", "False", "NoQuorum", s.NoQuorum}
+	case s.Facts == nil:
+		return condition{"Quorum", "Unknown", "NoAnswer", noAnswer}
 	}
-	return []any{map[string]any{"type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": at}}
+	return condition{"Quorum", "True", "Leading", fmt.Sprintf("a master leads, and %d of %d are ready", s.Masters.Ready, s.Masters.Desired)}
+}
+
+func (s Seen) filesIntact() condition {
+	switch {
+	case s.lostFiles() != "":
+		return condition{"FilesIntact", "False", "FilesLost", s.lostFiles()}
+	case s.Loss != "":
+		return condition{"FilesIntact", "False", "JournalsLost", s.Loss}
+	case s.Facts == nil:
+		return condition{"FilesIntact", "Unknown", "NoAnswer", noAnswer}
+	}
+	return condition{"FilesIntact", "True", "NoneLost", "no file is known to be lost"}
+}
+
+func (s Seen) lostFiles() string {
+	if s.Facts == nil || s.Facts.Lost == 0 {
+		return ""
+	}
+	return fmt.Sprintf("files that only the cache held are lost: %d. goosefs fsadmin report lost names them and their workers", s.Facts.Lost)
 }
 
 func (s Seen) waitsFor() string {

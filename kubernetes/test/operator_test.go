@@ -36,6 +36,7 @@ func TestOperator(t *testing.T) {
 			{"Scale", func(t *testing.T, n node) { scale(t, n, sums) }},
 			{"Seed", func(t *testing.T, n node) { seed(t, n, sums) }},
 			{"Fluid", func(t *testing.T, n node) { adopt(t, n, sums) }},
+			{"Heal", heal},
 			{"Claim", claim},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {

@@ -59,6 +59,7 @@ func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 	out.Blocks = (out.Size + 511) / 512
 	out.Blksize = blksize(info.BlockSize)
 	out.Uid, out.Gid = n.m.owners.ids(info.Owner, info.Group)
+	out.Mode, out.Gid = n.m.writers.show(out.Mode, out.Gid)
 	modified := orEpoch(info.Modified)
 	accessed := info.Accessed
 	if accessed.IsZero() {

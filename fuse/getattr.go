@@ -37,6 +37,9 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 			left = max(left, min(unconfirmed, s.m.opts.AttrTimeout))
 		}
 	}
+	if s.m.opts.Writable {
+		s.m.writers.refresh(s.m.opts.WriterGroups)
+	}
 	n.fillAttr(info, &out.Attr)
 	if n.id != rootIno && n.m.nodes.parent(n.id) == 0 {
 		out.Attr.Nlink = 0

@@ -31,6 +31,7 @@ type Mounted struct {
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
 	owners      *owners
+	writers     writerGroups
 	capacity    capacity
 	quotas      quotas
 	firstReads  firstReads

@@ -33,6 +33,10 @@ type Options struct {
 	UID, GID int    // the shown owner and group; -1: those of this host with the same name, else root
 	Umask    uint32 // permission bits to hide
 
+	// WriterGroups, if set, tells the groups that may change files as their owners may, as Kubernetes' fsGroup does. Only what is
+	// shown changes. It is called for each stat that reaches a writable mount.
+	WriterGroups func() []uint32
+
 	// How long the kernel believes what it was told while invalidations are pushed; without the stream it is a second
 	// at most. 0: the default, negative: not at all. By default AttrTimeout and EntryTimeout are 5 minutes, a bound for
 	// an invalidation that never came, and NegativeTimeout (a name that does not exist) is a second.

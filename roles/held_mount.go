@@ -270,6 +270,7 @@ func (e Env) serveHeld(ctx context.Context, point, root string, raw []string) er
 			o := mountOptions(cfg, log, root, raw)
 			if driver := os.Getenv(heldDriver); driver != "" {
 				o.Backing = &csi.Backing{Socket: driver, Name: os.Getenv(heldName)}
+				o.WriterGroups = func() []uint32 { return csi.WriterGroups(point) }
 			}
 			m, err := fuse.Serve(ctx, fuse.FromClient(fs), connection, o)
 			if err != nil {

@@ -119,9 +119,12 @@ func (d *Driver) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.N
 	return &spec.NodeGetInfoResponse{NodeId: d.Node}, nil
 }
 
-// NodeGetCapabilities says that the driver tells how full volumes are. They need no stage: the mount of a node is there before.
+// NodeGetCapabilities says that the driver tells how full volumes are, and sees to fsGroup itself. Volumes need no stage: the mount of a
+// node is there before.
 func (d *Driver) NodeGetCapabilities(context.Context, *spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
-	return &spec.NodeGetCapabilitiesResponse{Capabilities: []*spec.NodeServiceCapability{{Type: &spec.NodeServiceCapability_Rpc{
-		Rpc: &spec.NodeServiceCapability_RPC{Type: spec.NodeServiceCapability_RPC_GET_VOLUME_STATS},
-	}}}}, nil
+	var all []*spec.NodeServiceCapability
+	for _, call := range []spec.NodeServiceCapability_RPC_Type{spec.NodeServiceCapability_RPC_GET_VOLUME_STATS, spec.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP} {
+		all = append(all, &spec.NodeServiceCapability{Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: call}}})
+	}
+	return &spec.NodeGetCapabilitiesResponse{Capabilities: all}, nil
 }

@@ -41,6 +41,9 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 	case <-ctx.Done():
 		return nil, status.Errorf(codes.Unavailable, "the dataset %s does not answer", v.mount)
 	}
+	if err == nil && v.group != "" {
+		err = noteGroup(point, r.TargetPath, v.group)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, status.Errorf(codes.NotFound, "the dataset %s has no %s", v.mount, v.path)

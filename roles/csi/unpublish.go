@@ -21,6 +21,9 @@ func (d *Driver) NodeUnpublishVolume(_ context.Context, r *spec.NodeUnpublishVol
 	}
 	err := hide(r.TargetPath)
 	if err == nil {
+		err = forgetGroup(d.Mounts, r.TargetPath)
+	}
+	if err == nil {
 		err = os.Remove(r.TargetPath) // and not what is in it
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -3,6 +3,7 @@ package csi
 import (
 	"path"
 	"slices"
+	"strconv"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -14,6 +15,7 @@ type volume struct {
 	mount    string // NAMESPACE/NAME
 	path     string // in the mount
 	readOnly bool
+	group    string // the pod's fsGroup, if it has one and may write
 }
 
 // Attributes of a volume.
@@ -49,5 +51,11 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 		return refuse("there can be no dataset " + v.mount)
 	}
 	v.readOnly = r.Readonly || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
+	if group := r.VolumeCapability.GetMount().GetVolumeMountGroup(); group != "" && !v.readOnly {
+		if _, err := strconv.ParseUint(group, 10, 32); err != nil {
+			return refuse("the group " + group + " is not a number")
+		}
+		v.group = group
+	}
 	return v, nil
 }

@@ -49,14 +49,38 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 			labels = append(labels, plan.CacheLabel(namespace, dataset))
 		}
 	}
-	if !plan.Prefer(&pod, labels) {
+	patch, changed := preferencePatch(&pod, labels)
+	if !changed {
 		return admission.Allowed("")
 	}
-	changed, err := json.Marshal(pod)
-	if err != nil {
-		return admission.Errored(http.StatusInternalServerError, err)
+	return admission.Patched("", patch...)
+}
+
+// preferencePatch adds the preferences and touches nothing else: the pod may have fields that this program does not know.
+func preferencePatch(pod *corev1.Pod, labels []string) (patch []webhook.JSONPatchOp, changed bool) {
+	old := pod.Spec.Affinity.DeepCopy()
+	if !plan.Prefer(pod, labels) {
+		return nil, false
 	}
-	return admission.PatchResponseFromRaw(r.Object.Raw, changed)
+	const nodes, preferred = "/spec/affinity/nodeAffinity", "/preferredDuringSchedulingIgnoredDuringExecution"
+	add := func(path string, value any) {
+		patch = append(patch, webhook.JSONPatchOp{Operation: "add", Path: path, Value: value})
+	}
+	now := pod.Spec.Affinity
+	terms := now.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution
+	switch {
+	case old == nil:
+		add("/spec/affinity", now)
+	case old.NodeAffinity == nil:
+		add(nodes, now.NodeAffinity)
+	case len(old.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution) == 0:
+		add(nodes+preferred, terms)
+	default:
+		for _, term := range terms[len(old.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution):] {
+			add(nodes+preferred+"/-", term)
+		}
+	}
+	return patch, true
 }
 
 const (

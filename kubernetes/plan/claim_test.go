@@ -48,6 +48,11 @@ func TestClaims(t *testing.T) {
 			if gone.Quota = f.Quota; !remove || gone != f {
 				t.Errorf("%s: %t, %+v is removed", c.name, remove, gone)
 			}
+			copied := volume.DeepCopy()
+			copied.Spec.CSI.VolumeAttributes["path"] = "/results"
+			if _, remove := ToRemove(copied); remove {
+				t.Errorf("%s: a folder of a user is removed", c.name)
+			}
 			if volume.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain; c.path != "" {
 				if _, remove := ToRemove(volume); remove {
 					t.Errorf("%s: what is to stay is removed", c.name)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"path"
 	"slices"
@@ -26,7 +27,7 @@ func SourcesOf(d manifest.Dataset, r manifest.Runtime) ([]manifest.Mount, Native
 	mounts := slices.Clone(d.Mounts)
 	readOnly := d.ReadOnly() && !slices.Contains(r.Fuse.MountOptions(), "rw")
 	for i, m := range mounts {
-		if strings.HasPrefix(m.MountPoint, "pvc://") || strings.HasPrefix(m.MountPoint, "local://") {
+		if isNative(m) {
 			mounts[i].ReadOnly = m.ReadOnly || readOnly
 		}
 	}
@@ -39,6 +40,9 @@ func NativeOf(mounts []manifest.Mount) (named []manifest.Mount, n Native) {
 		scheme, rest, _ := strings.Cut(m.MountPoint, "://")
 		volume := corev1.Volume{Name: fmt.Sprintf("native-%d", len(n.Volumes))}
 		at := path.Join(nativeFolder, m.AlluxioPath())
+		if slices.ContainsFunc(mounts, func(outer manifest.Mount) bool { return mustStayOut(m, outer) }) {
+			at = fmt.Sprintf("%s-%x", nativeFolder, sha256.Sum224([]byte(m.AlluxioPath())))
+		}
 		switch scheme {
 		case "pvc":
 			claim, folder, _ := strings.Cut(rest, "/")
@@ -55,6 +59,17 @@ func NativeOf(mounts []manifest.Mount) (named []manifest.Mount, n Native) {
 		n.Mounts = append(n.Mounts, corev1.VolumeMount{Name: n.include(volume), MountPath: at, ReadOnly: m.ReadOnly})
 	}
 	return named, n
+}
+
+func isNative(m manifest.Mount) bool {
+	return strings.HasPrefix(m.MountPoint, "pvc://") || strings.HasPrefix(m.MountPoint, "local://")
+}
+
+// mustStayOut says whether a volume cannot lie in that of a mount above it: the kubelet would make a folder in a read-only source, or
+// the masters would refuse the two as overlapping.
+func mustStayOut(m, outer manifest.Mount) bool {
+	above := outer.AlluxioPath() != m.AlluxioPath() && strings.HasPrefix(m.AlluxioPath(), strings.TrimSuffix(outer.AlluxioPath(), "/")+"/")
+	return above && isNative(outer) && (outer.ReadOnly || !m.Shared)
 }
 
 // include adds a volume and returns its name. A claim is added once: a pod that names one twice may never start.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"strings"
 	"testing"
 
 	"goosefs/manifest"
@@ -18,5 +19,13 @@ func TestNativeOf(t *testing.T) {
 	}
 	if len(native.Volumes) != 2 || native.Volumes[0].PersistentVolumeClaim.ClaimName != "models" || native.Volumes[1].HostPath.Path != "/srv/data" || native.Mounts[0].MountPath != "/underFSStorage/models" {
 		t.Errorf("got %+v", native)
+	}
+}
+
+// No mount point is made in a read-only source.
+func TestNativeBelowAnother(t *testing.T) {
+	_, native := NativeOf([]manifest.Mount{{MountPoint: "pvc://all", Path: "/", ReadOnly: true}, {MountPoint: "pvc://more", Name: "more", Shared: true}})
+	if outer, inner := native.Mounts[0].MountPath, native.Mounts[1].MountPath; outer != nativeFolder || strings.HasPrefix(inner, outer+"/") {
+		t.Errorf("%s and %s", outer, inner)
 	}
 }

@@ -1,0 +1,293 @@
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"goosefs/kubernetes/internal/apiservertest"
+	"goosefs/kubernetes/plan"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// The operator changes only what it owns, an edit costs no state, and a set-up works or says why not.
+func TestSafety(t *testing.T) {
+	i := newInstallation(t)
+	for _, c := range []struct {
+		name string
+		test func(*testing.T, *installation)
+	}{
+		{"TakenNames", takenNames}, {"NameTakenMeanwhile", nameTakenMeanwhile}, {"VolumeNames", volumeNames}, {"OtherRuntime", otherRuntime},
+		{"DeletedClaim", deletedClaim}, {"LargerJournal", largerJournal}, {"InterruptedResize", interruptedResize}, {"RefusedEdits", refusedEdits},
+		{"ImpossibleNames", impossibleNames}, {"LateSecret", lateSecret}, {"PodSecurity", podSecurity}, {"HostPaths", hostPaths},
+		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.test(t, i)
+		})
+	}
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint("RandomEdits", seed), func(t *testing.T) {
+			t.Parallel()
+			randomEdits(t, i, seed)
+		})
+	}
+}
+
+func (n *tenant) claim(name string) *corev1.PersistentVolumeClaim {
+	n.t.Helper()
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: n.at(name)}
+	if !n.has(claim) {
+		n.t.Fatalf("there is no claim %s", name)
+	}
+	return claim
+}
+
+func volumeNames(t *testing.T, i *installation) {
+	one, other := i.tenantIn(t, "a-b", "c"), i.tenantIn(t, "a", "b-c")
+	for _, n := range []*tenant{one, other} {
+		n.runtime("replicas: 1")
+		n.runs()
+	}
+	volume := volumeNamed(other.claim("b-c").Spec.VolumeName)
+	if !other.has(volume) || volume.Spec.CSI.VolumeAttributes["namespace"] != "a" {
+		t.Fatalf("the claim leads to %+v", volume.Spec.CSI)
+	}
+	one.remove()
+	other.untouched(volume)
+}
+
+// Fluid serves the Dataset with another kind of runtime.
+func otherRuntime(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	dataset := n.get("Dataset")
+	dataset.Object["status"] = map[string]any{"phase": "Bound", "runtimes": []any{map[string]any{"type": "alluxio"}}}
+	n.must(n.admin.Status().Update(t.Context(), dataset))
+	n.runtime("replicas: 1")
+	c := n.cluster()
+	c.Record.Volume = plan.VolumeName(n.namespace, n.name)
+	volume, claim := c.Volume()
+	volume.Labels, claim.Labels, claim.OwnerReferences = nil, nil, nil
+	volume.Spec.CSI.Driver, volume.Spec.CSI.VolumeAttributes = "fuse.csi.fluid.io", map[string]string{"mount_type": "fuse.alluxio-fuse"}
+	n.must(errors.Join(n.admin.Create(t.Context(), volume), n.admin.Create(t.Context(), claim)))
+	_, err := n.reconcile()
+	if said := fmt.Sprint(n.get("GooseFSRuntime").Object["status"]); err != nil || !strings.Contains(said, "another kind of runtime") {
+		t.Errorf("%s, %v", said, err)
+	}
+	_, err = n.removeNext(t.Context(), n.get("GooseFSRuntime"), true)
+	n.must(err)
+	n.untouched(dataset, volume, claim)
+}
+
+// A volume whose claim was deleted would bind no other.
+func deletedClaim(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime("replicas: 1")
+	n.runs()
+	old := volumeNamed(n.claim("d").Spec.VolumeName)
+	n.has(old)
+	old.Status.Phase = corev1.VolumeReleased
+	n.must(errors.Join(n.admin.Delete(t.Context(), n.claim("d")), n.admin.Status().Update(t.Context(), old)))
+	n.runs()
+	n.runs()
+	if volume := volumeNamed(n.claim("d").Spec.VolumeName); !n.has(volume) || volume.UID == old.UID {
+		t.Error("there is no new volume")
+	}
+}
+
+func (n *tenant) wantJournal(size string, claims ...string) {
+	n.t.Helper()
+	set := n.set("master")
+	got := []string{set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests.Storage().String()}
+	for i := range int(*set.Spec.Replicas) {
+		got = append(got, n.claim(plan.ClaimName(set, "journal", i)).Spec.Resources.Requests.Storage().String())
+	}
+	if !slices.Equal(got, append([]string{size}, claims...)) {
+		n.t.Fatalf("template and claims have %v", got)
+	}
+}
+
+func largerJournal(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime("master: {replicas: 3, " + journalOf("grows", "30Gi") + "}")
+	n.runs()
+	before := n.masters()
+	n.write(`{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: journal-d-master-1}, spec: {resources: {requests: {storage: 80Gi}}}}`)
+	n.runtime("master: {replicas: 3, " + journalOf("grows", "50Gi") + "}")
+	n.runs()
+	n.keeps(before)
+	n.wantJournal("50Gi", "50Gi", "80Gi", "50Gi")
+	set := n.set("master")
+	if n.runs(); n.set("master").UID != set.UID || !plan.TakesClaimsAlong(set) {
+		t.Error("the new set is replaced again, or keeps its claims for ever")
+	}
+}
+
+// The operator stops when it has deleted the old set, and the runtime asks for fewer masters meanwhile.
+func interruptedResize(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime("master: {replicas: 3, " + journalOf("grows", "30Gi") + "}")
+	n.runs()
+	before, stop := n.masters(), errors.New("stop")
+	n.runtime("master: {replicas: 1, " + journalOf("grows", "50Gi") + "}")
+	n.afterDelete = func() error { return stop }
+	if _, err := n.reconcile(); !errors.Is(err, stop) {
+		t.Fatal(err)
+	}
+	n.afterDelete = func() error { return nil }
+	n.runs()
+	n.keeps(before)
+	n.wantJournal("50Gi", "50Gi", "50Gi", "50Gi")
+}
+
+func refusedEdits(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	journal := journalOf("fixed", "30Gi")
+	n.runtime("master: {" + journal + "}")
+	n.runs()
+	before, config := n.masters(), &corev1.ConfigMap{ObjectMeta: n.at("d-config")}
+	n.has(config)
+	same := []client.Object{config, n.set("master"), n.set("worker"), n.claim("journal-d-master-0")}
+	for _, c := range [][2]string{
+		{"master: {" + journalOf("fixed", "50Gi") + "}", "storageclass that provisions the pvc must support resize"},
+		{"master: {" + journalOf("fixed", "10Gi") + "}", "field can not be less than"},
+		{"master: {" + journalOf("grows", "30Gi") + "}", "updates to statefulset spec for fields other than"},
+		{"master: {}", "Kubernetes refuses StatefulSet d-master"},
+		{"master: {" + journal + ", labels: {team: 'ml platform'}}", `Invalid value: "ml platform"`},
+		{"master: {" + journal + "}, fuse: {labels: {team: 'a b'}}", `Invalid value: "a b"`},
+		{"master: {" + journal + ", volumeMounts: [{name: none, mountPath: /x}]}", `Not found: "none"`},
+		{"master: {" + journal + ", priorityClassName: none}", "no PriorityClass with name none"},
+		{"master: {" + journal + "}, volumes: [{name: config, emptyDir: {}}]", "duplicate entries"},
+		{"master: {" + journal + ", properties: {goosefs.master.journal.folder: /tmp}}", "goosefs.master.journal.folder was not set"},
+	} {
+		n.runtime(c[0] + ", properties: {goosefs.user.block.size.bytes.default: 16MB}")
+		n.refused(c[1])
+		n.untouched(same...)
+	}
+	n.runtime("master: {" + journal + ", labels: {team: ml}}")
+	n.runs()
+	n.keeps(before)
+}
+
+func impossibleNames(t *testing.T, i *installation) {
+	for namespace, name := range map[string]string{"digit": "2024-data", "long": strings.Repeat("d", 46)} {
+		n := i.tenantIn(t, namespace, name)
+		n.runtime("replicas: 1")
+		n.refused("the name " + name)
+		if n.has(&corev1.ConfigMap{ObjectMeta: n.at(name + "-config")}) {
+			t.Error("a part of the cluster was made")
+		}
+		n.remove()
+	}
+}
+
+// The Secret of a bucket at the root comes after the Dataset.
+func lateSecret(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.dataset(`mounts: [{name: b, path: /, mountPoint: "s3://bucket/", encryptOptions: [{name: aws.secretKey, valueFrom: {secretKeyRef: {name: keys, key: key}}}]}]`)
+	n.runtime("replicas: 1")
+	n.refused("waits for the Secret keys")
+	n.write(`{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {key: made-up}}`)
+	n.runs()
+	config := &corev1.ConfigMap{ObjectMeta: n.at("d-config")}
+	if n.has(config); strings.Contains(fmt.Sprint(config, n.set("master"), n.get("GooseFSRuntime"), n.get("Dataset")), "made-up") {
+		t.Error("the key is outside its Secret")
+	}
+}
+
+func podSecurity(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime("replicas: 1")
+	objects, err := n.cluster().Processes()
+	n.must(err)
+	workers := objects[slices.IndexFunc(objects, func(o plan.Object) bool { return plan.TemplateOf(o) != nil && o.GetName() == "d-worker" })]
+	enforce := func(level string) {
+		i.Must(t, "label", "--overwrite", "namespace", n.namespace, "pod-security.kubernetes.io/enforce="+level)
+		apiservertest.Await(t, "the level holds", func() error {
+			if why := n.whyNoPod(t.Context(), workers); (why == "") != (level == "privileged") {
+				return fmt.Errorf("the reason against workers is %q", why)
+			}
+			return nil
+		})
+	}
+	enforce("baseline")
+	n.refused(`violates PodSecurity "baseline`)
+	enforce("privileged")
+	n.runs()
+	enforce("restricted") // and pods are missing
+	n.refused(`violates PodSecurity "restricted`)
+}
+
+func tierAt(folder string) string {
+	return "tieredstore: {levels: [{mediumtype: HDD, quota: 1G, path: " + folder + "}]}"
+}
+
+func hostPaths(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	for spec, folder := range map[string]string{
+		tierAt("/var/lib"): "/var/lib/" + n.namespace + "/d", tierAt("/mnt2"): "/mnt2/" + n.namespace + "/d",
+		"volumes: [{name: v, hostPath: {path: /mnt/../root}}]": "/root",
+	} {
+		n.runtime(spec)
+		n.refused("the folder " + folder + " of the nodes is not below")
+	}
+	n.runtime(tierAt("/mnt/disk1"))
+	n.dataset(`mounts: [{name: etc, mountPoint: "local:///etc"}]`)
+	n.refused("the folder /etc of the nodes is not below")
+	n.dataset(`mounts: [{name: data, mountPoint: "local:///mnt/data"}]`)
+	n.runs()
+	n.Options.HostPaths = []string{"/srv/{namespace}"}
+	n.runs()
+	n.dataset(`mounts: [{name: data, mountPoint: "local:///srv/other"}]`)
+	n.refused("the folder /srv/other of the nodes is not below")
+	n.dataset(`mounts: [{name: data, mountPoint: "local:///srv/` + n.namespace + `/data"}]`)
+	n.runs()
+}
+
+// A runtime of an operator without records keeps its volume and its folders.
+func earlierRuntime(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime(tierAt("/data/cache"))
+	c := n.cluster()
+	c.Record.Volume = plan.VolumeName(n.namespace, n.name)
+	objects, err := c.Processes()
+	n.must(err)
+	volume, claim := c.Volume()
+	for _, o := range append(objects, volume, claim) {
+		n.must(n.admin.Patch(t.Context(), o, client.Apply, client.FieldOwner(owner)))
+	}
+	n.runs()
+	if now := n.claim("d"); now.UID != claim.UID || n.has(volumeNamed(plan.UniqueVolumeName(n.namespace, n.name))) {
+		t.Errorf("the claim leads to %s, or there is a second volume", now.Spec.VolumeName)
+	}
+	n.runtime(tierAt("/data/other"))
+	n.refused("the folder /data/other/")
+	if folders := plan.HostPathsOf(n.remove()); !slices.Equal(folders, []string{"/data/cache", "/run/goosefs"}) || n.has(volume) {
+		t.Errorf("the cleaner had %v, or the volume stays", folders)
+	}
+}
+
+// A namespace that is being deleted takes no new objects, and its StatefulSets go first.
+func deletedNamespace(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	for _, folder := range []string{"/mnt/first", "/mnt/second"} {
+		n.runtime(tierAt(folder))
+		n.runs()
+	}
+	n.runtime(tierAt("no-path"))
+	record := n.Options.RecordMap(n.get("GooseFSRuntime"), plan.Record{})
+	n.must(n.admin.Delete(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: n.namespace}}))
+	for _, kind := range []client.Object{&appsv1.StatefulSet{}, &corev1.Pod{}, &corev1.ConfigMap{}, object("Dataset")} {
+		n.must(n.admin.DeleteAllOf(t.Context(), kind, client.InNamespace(n.namespace)))
+	}
+	if folders := plan.HostPathsOf(n.remove()); !slices.Equal(folders, []string{"/mnt/first", "/mnt/second", "/run/goosefs"}) || n.has(record) {
+		t.Errorf("the cleaner had %v, or the record stays", folders)
+	}
+}

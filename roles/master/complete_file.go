@@ -69,6 +69,11 @@ func (s *fileService) CompleteFile(ctx context.Context, req *pb.CompleteFilePReq
 		Path: complete.Path, Header: complete.Header, Wait: through, CacheOnly: !through && complete.Persistence == metastore.NotPersisted,
 		Touched: []string{r.Path}, Command: func(h metastore.Header) writeback.Command { complete.Header = h; return complete },
 	})
+	if errnoOf(err) == syscall.EBUSY && t.writeback.LandedLate(complete.IfID) { // the writer tries again
+		if n, _, gone := s.store.Get(complete.IfID); gone == nil && n.Completed && n.Length == complete.Length {
+			err = nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -18,12 +18,15 @@ import (
 )
 
 // forgetful is an under file system that, so often, gives a file its name and says that it failed: as if the master had died
-// right then.
+// right then. It does not tell what it has done while times is 0.
 type forgetful struct {
 	ufs.UFS
 	ufs.Changer
 	times *atomic.Int64
 }
+
+// tells is the value of times at which a forgetful store makes no trouble.
+const tells = -1
 
 var errForgotten = &fs.PathError{Op: "rename", Path: "nobody knows what", Err: syscall.EIO}
 
@@ -42,9 +45,17 @@ func (f forgetful) Complete(ctx context.Context, d ufs.Draft, upload, receipt st
 	return f.forget(f.Changer.Complete(ctx, d, upload, receipt))
 }
 
+func (f forgetful) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if f.times.Load() == 0 {
+		return ufs.Info{}, errForgotten
+	}
+	return f.Changer.Landed(ctx, d, receipt)
+}
+
 func startForgetful(t *testing.T) (*rolestest.Cluster, *atomic.Int64) {
 	t.Helper()
 	times := new(atomic.Int64)
+	times.Store(tells)
 	return rolestest.Start(t, rolestest.Options{Masters: 3, Workers: 2, BlockSize: blockSize,
 		OpenUFS: func(uri string, options map[string]string) (ufs.UFS, string, error) {
 			u, kind, err := scheme.Open(uri, options)
@@ -119,6 +130,7 @@ func TestAStrangerIsThere(t *testing.T) {
 	wants(t, f.Complete(t.Context(), "/replaced", 5000), syscall.EIO, "nobody knows what")
 	inFolder(t, c, "/replaced", data)
 	replace(t, c, "/replaced", other)
+	times.Store(tells)
 	refused("/replaced", 5000, syscall.EIO, "/replaced has 0 bytes in the under file system, not 5000", other)
 	if names := listed(t, c); !slices.Equal(names, []string{"/both", "/empty", "/replaced", "/vanished"}) {
 		t.Errorf("in the under file system: %v", names)
@@ -137,6 +149,7 @@ func TestPlacedAndNotNoted(t *testing.T) {
 		wants(t, f.Complete(t.Context(), path, int64(len(data))), syscall.EIO, "nobody knows what")
 		leader := c.Leader()
 		c.StopMaster(leader)
+		times.Store(tells)
 		c.StartMaster(leader)
 		c.WaitForWorkers(2)
 		if err := f.Complete(t.Context(), path, int64(len(data))); err != nil {
@@ -151,11 +164,9 @@ func TestPlacedAndNotNoted(t *testing.T) {
 	data := randomBytes(3, 2*blockSize)
 	times.Store(1)
 	put(t, f, "/later", data, client.CreateOptions{Type: client.AsyncThrough})
+	eventually(t, "an answer is lost", func() bool { return times.CompareAndSwap(0, tells) })
 	eventually(t, "it is persisted", func() bool { return stat(t, f, "/later").Persistence == "PERSISTED" })
 	inFolder(t, c, "/later", data)
-	if left := times.Load(); left > 0 {
-		t.Error("nothing was forgotten")
-	}
 	if err := f.Free(t.Context(), "/later", false); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,9 @@ func (t *try) concludeDoubt(k *task) metastore.Step {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if k.err == nil {
-		delete(t.mu.refusals, k.Seq)
+		if delete(t.mu.refusals, k.Seq); k.Kind == metastore.Put {
+			t.mu.landed[k.File] = time.Now()
+		}
 		k.settled.Kind = metastore.Settle
 		return k.settled
 	}
@@ -83,6 +85,14 @@ func (t *try) concludeDoubt(k *task) metastore.Step {
 	}
 	t.mu.refusals[k.Seq], k.err = why, nil
 	return metastore.Step{Kind: metastore.Drop, Stale: k.Kind == metastore.RemoveTree || k.Kind == metastore.Put || k.Kind == metastore.Mkdir}
+}
+
+// LandedLate says whether a file has just been completed by a doubted record. Its writer may have been told that this has failed.
+func (l *Log) LandedLate(file int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, landed := l.mu.landed[file]
+	return landed
 }
 
 // AwaitHeld returns when a record no longer holds a command. It fails with EIO if that stays doubted.

@@ -97,9 +97,10 @@ type Log struct {
 		sync.Mutex
 		schedule
 		looks       map[*Look]bool
-		refusals    map[uint64]refusal // of held records, for their callers
-		olderFailed map[int64]error    // by file, while the log is closed
-		changed     chan struct{}      // closed and replaced when a record has come further
+		refusals    map[uint64]refusal  // of held records, for their callers
+		landed      map[int64]time.Time // files that doubted records have completed, likewise
+		olderFailed map[int64]error     // by file, while the log is closed
+		changed     chan struct{}       // closed and replaced when a record has come further
 	}
 }
 
@@ -116,6 +117,7 @@ func New(ctx context.Context, o Options) *Log {
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.looks, l.mu.refusals, l.mu.changed = map[*Look]bool{}, map[uint64]refusal{}, make(chan struct{})
+	l.mu.landed = map[int64]time.Time{}
 	return l
 }
 

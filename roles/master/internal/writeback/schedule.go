@@ -248,6 +248,7 @@ func (l *Log) turn(changed []uint64) time.Duration {
 		maps.DeleteFunc(s.waits, func(_ int64, w wait) bool { return now.Sub(w.given) > openWait })
 	}
 	maps.DeleteFunc(l.mu.refusals, func(_ uint64, r refusal) bool { return now.Sub(r.at) > refusalKept })
+	maps.DeleteFunc(l.mu.landed, func(_ int64, at time.Time) bool { return now.Sub(at) > refusalKept })
 	return next.Sub(now)
 }
 

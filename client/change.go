@@ -61,38 +61,6 @@ func (f *FS) Remove(ctx context.Context, path string, o RemoveOptions) error {
 	return err
 }
 
-// Rename moves src to dst, which must not exist.
-func (f *FS) Rename(ctx context.Context, src, dst string) error {
-	return f.rename(ctx, src, dst, false)
-}
-
-// Replace is Rename to a name that may be taken: what has it is replaced in the same step, a directory only by a directory, and
-// only if it is empty.
-func (f *FS) Replace(ctx context.Context, src, dst string) error {
-	return f.rename(ctx, src, dst, true)
-}
-
-func (f *FS) rename(ctx context.Context, src, dst string, replace bool) error {
-	req := &pb.RenamePRequest{Path: &src, DstPath: &dst, Options: &pb.RenamePOptions{CommonOptions: newOperation()}}
-	if replace {
-		req.Options.Replace = &replace
-	}
-	ctx, done := f.changing(ctx, dst)
-	defer done()
-	sent := time.Now()
-	err := change(ctx, f, "rename", src, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.Rename(ctx, req)
-		return err
-	})
-	if err == nil {
-		f.note(src, noLonger, sent)
-	} else {
-		f.note(src, anything, sent)
-	}
-	f.note(dst, anything, sent)
-	return err
-}
-
 // Free drops the bytes of path from all workers. Names, attributes and the under file system stay. It returns when no
 // live worker holds any of it.
 func (f *FS) Free(ctx context.Context, path string, recursive bool) error {

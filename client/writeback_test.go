@@ -131,3 +131,16 @@ func TestNewDirectoryWithOlderMasters(t *testing.T) {
 		t.Errorf("%+v, made %d times: %v", info, m.made.Load(), err)
 	}
 }
+
+func (m *olderMaster) Rename(context.Context, *pb.RenamePRequest) (*pb.RenamePResponse, error) {
+	m.made.Add(1)
+	return &pb.RenamePResponse{}, nil
+}
+
+func TestRenameFileWithOlderMasters(t *testing.T) {
+	p, m := newPlay(t, 0, 0), &olderMaster{}
+	p.serve("m0", 9200, func(s *grpc.Server) { pb.RegisterFileSystemMasterClientServiceServer(s, m) })
+	if info, err := p.client().RenameFile(t.Context(), "/a", "/b", true); err != nil || info.ID != 0 || m.made.Load() != 1 {
+		t.Errorf("%+v, renamed %d times: %v", info, m.made.Load(), err)
+	}
+}

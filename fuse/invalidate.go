@@ -45,6 +45,11 @@ func (f *invalidator) changed(paths []string, lost bool) {
 		return
 	}
 	f.m.stats.forgotten.Add(int64(len(paths)))
+	f.forget(paths, lost)
+}
+
+// forget makes the mount forget paths now, and the kernel soon: those, or all that it knows.
+func (f *invalidator) forget(paths []string, all bool) {
 	paths, parents := withoutParents(paths)
 	for _, dir := range parents {
 		f.m.dirs.forgetListing(path.Dir(dir)) // which has its time
@@ -60,7 +65,7 @@ func (f *invalidator) changed(paths []string, lost bool) {
 		f.m.mark(dir, at, false)
 	}
 	f.mu.Lock()
-	f.mu.all = f.mu.all || lost
+	f.mu.all = f.mu.all || all
 	for _, p := range paths {
 		f.mu.paths[p] = true
 	}

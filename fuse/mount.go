@@ -30,6 +30,7 @@ type Mounted struct {
 	at          attachment
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
+	invalidator *invalidator
 	owners      *owners
 	writers     writerGroups
 	capacity    capacity
@@ -143,6 +144,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		tree = modeTree{tree}
 	}
 	m := &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
+	m.invalidator = newInvalidator(m)
 	m.capacity.tree, m.prefetcher = tree, prefetcher
 	m.localReads, m.quotas.tree = localReads, quotas
 	m.kept, m.open, m.nodes, m.dirs.most = k, &openFiles{kept: k}, nodes, o.Memory/listingsShare
@@ -253,7 +255,7 @@ func (m *Mounted) start(server *gofuse.Server) {
 	serving, stop := context.WithCancel(context.Background())
 	m.serving = serving
 	var others sync.WaitGroup
-	f := newInvalidator(m)
+	f := m.invalidator
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

@@ -1,7 +1,12 @@
 package fuse
 
 import (
+	"context"
+	"path"
 	"syscall"
+	"time"
+
+	"goosefs/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -17,30 +22,69 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	if errno != 0 {
 		return status(errno)
 	}
+	if in.Flags != 0 && in.Flags != unix.RENAME_NOREPLACE {
+		return gofuse.EINVAL
+	}
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	defer s.m.changes.files.Renaming(ctx)()
-	masters := s.m.changes.fs
-	rename, removed := masters.Replace, func() {}
+	replace, removed := in.Flags == 0, func() {}
 	var err error
-	switch in.Flags {
-	case 0:
+	if replace {
 		removed, err = s.keepOpen(ctx, to, newName)
-	case unix.RENAME_NOREPLACE:
-		rename = masters.Rename
-	default:
-		return gofuse.EINVAL
 	}
+	moved, _ := s.m.nodes.child(from.id, oldName)
+	asked, info := s.m.trust.now(), client.Info{}
 	if err == nil {
-		err = rename(ctx, src, dst)
+		info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
 	}
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.ENOENT) {
+		if moved.kind == syscall.S_IFREG {
+			s.m.mayHaveChanged(src, dst)
+		}
 		return status(s.m.failed("rename", src, err))
 	}
 	removed()
+	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
+		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
+	}
 	s.m.nodes.moveName(from.id, oldName, to.id, newName)
-	s.m.mark(dst, s.m.trust.tick(), false) // it has another time of change
-	from.changed(src)
-	to.changed(dst)
+	if !to.learnRenamed(node{s.m, moved.node}, info, asked) {
+		s.m.mark(dst, s.m.trust.tick(), false) // it has another time of change
+		from.changed(src)
+		to.changed(dst)
+		return gofuse.OK
+	}
+	from.removed(src, info.Changed)
+	to.removed(dst, info.Changed)
 	return gofuse.OK
+}
+
+// rename has the masters rename. Of a file they tell what it is now, and push nothing to this mount.
+func (c *changes) rename(ctx context.Context, src, dst string, replace, file bool) (client.Info, error) {
+	switch {
+	case file:
+		info, err := c.fs.RenameFile(ctx, src, dst, replace)
+		return writableTree{changes: c}.shown(info), err
+	case replace:
+		return client.Info{}, c.fs.Replace(ctx, src, dst)
+	}
+	return client.Info{}, c.fs.Rename(ctx, src, dst)
+}
+
+// learnRenamed takes note of what a file is that this mount has renamed into directory n. It is false if info is not about that file.
+func (n node) learnRenamed(file node, info client.Info, asked moment) bool {
+	if info.ID == 0 || info.Changed.IsZero() || inoOf(info) != file.ino() {
+		return false
+	}
+	file.learn(info, asked, time.Now())
+	if at := n.m.pushes.of(n.id).entries(); asked < at {
+		n.m.pushes.note(file.id, at, false) // it was not there to be told when something in this directory changed
+	}
+	return true
+}
+
+// mayHaveChanged stands in for the push that the masters leave out, after a rename that has failed and may have happened.
+func (m *Mounted) mayHaveChanged(src, dst string) {
+	m.invalidator.forget([]string{src, path.Dir(src), dst, path.Dir(dst)}, false)
 }

@@ -12,11 +12,16 @@ func (s *writesService) MakeDirectory(ctx context.Context, req *pb.CreateDirecto
 	if _, err := s.CreateDirectory(ctx, req); err != nil {
 		return nil, err
 	}
-	r, err := s.store.Resolve(req.GetPath())
-	if err != nil || r.Inode == nil || !r.Inode.Dir {
-		return &pb.GetStatusPResponse{}, nil
+	return s.describeChanged(req.GetPath(), true), nil
+}
+
+// describeChanged tells a caller what its change has left at a path; nothing if another kind of entry, or none, is there by now.
+func (s *writesService) describeChanged(path string, dir bool) *pb.GetStatusPResponse {
+	r, err := s.store.Resolve(path)
+	if err != nil || r.Inode == nil || r.Inode.Dir != dir {
+		return &pb.GetStatusPResponse{}
 	}
 	info := s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)
 	access.AddACL(info)
-	return &pb.GetStatusPResponse{FileInfo: info}, nil
+	return &pb.GetStatusPResponse{FileInfo: info}
 }

@@ -189,7 +189,7 @@ func (s *writesService) nameHashes(dir string) (hashes []uint32, err error) {
 // knowerOf is the client that needs no invalidation for a command, because it has asked for it and said so; empty: all need one.
 func knowerOf(ctx context.Context, c command) string {
 	switch c.(type) {
-	case metastore.CreateDirectory, metastore.Delete, metastore.SetAttribute:
+	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute:
 		if wire.IsQuiet(ctx) {
 			return wire.ClientOf(ctx)
 		}

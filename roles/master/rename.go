@@ -36,6 +36,14 @@ func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.R
 	return &pb.RenamePResponse{}, err
 }
 
+// RenameFile is Rename that answers with the file.
+func (s *writesService) RenameFile(ctx context.Context, req *pb.RenamePRequest) (*pb.GetStatusPResponse, error) {
+	if _, err := s.Rename(ctx, req); err != nil {
+		return nil, err
+	}
+	return s.describeChanged(req.GetDstPath(), false), nil
+}
+
 func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 	wait := s.waitsForStore(ctx, c.Dst)
 	if !s.retryCache.applied(c.OpID, s.now()) {

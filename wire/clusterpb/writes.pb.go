@@ -709,12 +709,14 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\vdirectories\x18\x02 \x03(\v2$.goosefs.cluster.v1.ClaimedDirectoryR\vdirectories\"<\n" +
 	"\x10ClaimedDirectory\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names2\xe8\x04\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names2\xde\x05\n" +
 	"\x06Writes\x12N\n" +
 	"\aReserve\x12\".goosefs.cluster.v1.ReserveRequest\x1a\x1f.goosefs.cluster.v1.ReservedIDs\x12P\n" +
 	"\aPublish\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12W\n" +
 	"\x0ePublishContent\x12\".goosefs.cluster.v1.PublishRequest\x1a!.goosefs.cluster.v1.PublishedFile\x12\x80\x01\n" +
-	"\rMakeDirectory\x129.com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12I\n" +
+	"\rMakeDirectory\x129.com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12t\n" +
+	"\n" +
+	"RenameFile\x120.com.qcloud.cos.goosefs.grpc.file.RenamePRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12I\n" +
 	"\x05Claim\x12 .goosefs.cluster.v1.ClaimRequest\x1a\x1e.goosefs.cluster.v1.ClaimState\x12H\n" +
 	"\tHoldClaim\x12\x1b.goosefs.cluster.v1.ClaimID\x1a\x1e.goosefs.cluster.v1.ClaimState\x12K\n" +
 	"\fReleaseClaim\x12\x1b.goosefs.cluster.v1.ClaimID\x1a\x1e.goosefs.cluster.v1.ClaimStateB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
@@ -746,7 +748,8 @@ var file_cluster_writes_proto_goTypes = []any{
 	(*ClaimedDirectory)(nil),           // 9: goosefs.cluster.v1.ClaimedDirectory
 	(*pb.FileInfo)(nil),                // 10: com.qcloud.cos.goosefs.grpc.file.FileInfo
 	(*pb.CreateDirectoryPRequest)(nil), // 11: com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
-	(*pb.GetStatusPResponse)(nil),      // 12: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	(*pb.RenamePRequest)(nil),          // 12: com.qcloud.cos.goosefs.grpc.file.RenamePRequest
+	(*pb.GetStatusPResponse)(nil),      // 13: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
 }
 var file_cluster_writes_proto_depIdxs = []int32{
 	0,  // 0: goosefs.cluster.v1.PublishRequest.over:type_name -> goosefs.cluster.v1.PublishRequest.Over
@@ -757,18 +760,20 @@ var file_cluster_writes_proto_depIdxs = []int32{
 	3,  // 5: goosefs.cluster.v1.Writes.Publish:input_type -> goosefs.cluster.v1.PublishRequest
 	3,  // 6: goosefs.cluster.v1.Writes.PublishContent:input_type -> goosefs.cluster.v1.PublishRequest
 	11, // 7: goosefs.cluster.v1.Writes.MakeDirectory:input_type -> com.qcloud.cos.goosefs.grpc.file.CreateDirectoryPRequest
-	6,  // 8: goosefs.cluster.v1.Writes.Claim:input_type -> goosefs.cluster.v1.ClaimRequest
-	7,  // 9: goosefs.cluster.v1.Writes.HoldClaim:input_type -> goosefs.cluster.v1.ClaimID
-	7,  // 10: goosefs.cluster.v1.Writes.ReleaseClaim:input_type -> goosefs.cluster.v1.ClaimID
-	2,  // 11: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
-	4,  // 12: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
-	4,  // 13: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
-	12, // 14: goosefs.cluster.v1.Writes.MakeDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	8,  // 15: goosefs.cluster.v1.Writes.Claim:output_type -> goosefs.cluster.v1.ClaimState
-	8,  // 16: goosefs.cluster.v1.Writes.HoldClaim:output_type -> goosefs.cluster.v1.ClaimState
-	8,  // 17: goosefs.cluster.v1.Writes.ReleaseClaim:output_type -> goosefs.cluster.v1.ClaimState
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
+	12, // 8: goosefs.cluster.v1.Writes.RenameFile:input_type -> com.qcloud.cos.goosefs.grpc.file.RenamePRequest
+	6,  // 9: goosefs.cluster.v1.Writes.Claim:input_type -> goosefs.cluster.v1.ClaimRequest
+	7,  // 10: goosefs.cluster.v1.Writes.HoldClaim:input_type -> goosefs.cluster.v1.ClaimID
+	7,  // 11: goosefs.cluster.v1.Writes.ReleaseClaim:input_type -> goosefs.cluster.v1.ClaimID
+	2,  // 12: goosefs.cluster.v1.Writes.Reserve:output_type -> goosefs.cluster.v1.ReservedIDs
+	4,  // 13: goosefs.cluster.v1.Writes.Publish:output_type -> goosefs.cluster.v1.PublishedFile
+	4,  // 14: goosefs.cluster.v1.Writes.PublishContent:output_type -> goosefs.cluster.v1.PublishedFile
+	13, // 15: goosefs.cluster.v1.Writes.MakeDirectory:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	13, // 16: goosefs.cluster.v1.Writes.RenameFile:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	8,  // 17: goosefs.cluster.v1.Writes.Claim:output_type -> goosefs.cluster.v1.ClaimState
+	8,  // 18: goosefs.cluster.v1.Writes.HoldClaim:output_type -> goosefs.cluster.v1.ClaimState
+	8,  // 19: goosefs.cluster.v1.Writes.ReleaseClaim:output_type -> goosefs.cluster.v1.ClaimState
+	12, // [12:20] is the sub-list for method output_type
+	4,  // [4:12] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name

@@ -24,6 +24,7 @@ const (
 	Writes_Publish_FullMethodName        = "/goosefs.cluster.v1.Writes/Publish"
 	Writes_PublishContent_FullMethodName = "/goosefs.cluster.v1.Writes/PublishContent"
 	Writes_MakeDirectory_FullMethodName  = "/goosefs.cluster.v1.Writes/MakeDirectory"
+	Writes_RenameFile_FullMethodName     = "/goosefs.cluster.v1.Writes/RenameFile"
 	Writes_Claim_FullMethodName          = "/goosefs.cluster.v1.Writes/Claim"
 	Writes_HoldClaim_FullMethodName      = "/goosefs.cluster.v1.Writes/HoldClaim"
 	Writes_ReleaseClaim_FullMethodName   = "/goosefs.cluster.v1.Writes/ReleaseClaim"
@@ -43,6 +44,8 @@ type WritesClient interface {
 	PublishContent(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishedFile, error)
 	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
 	MakeDirectory(ctx context.Context, in *pb.CreateDirectoryPRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
+	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
+	RenameFile(ctx context.Context, in *pb.RenamePRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
 	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
 	Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error)
 	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
@@ -99,6 +102,16 @@ func (c *writesClient) MakeDirectory(ctx context.Context, in *pb.CreateDirectory
 	return out, nil
 }
 
+func (c *writesClient) RenameFile(ctx context.Context, in *pb.RenamePRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(pb.GetStatusPResponse)
+	err := c.cc.Invoke(ctx, Writes_RenameFile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *writesClient) Claim(ctx context.Context, in *ClaimRequest, opts ...grpc.CallOption) (*ClaimState, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ClaimState)
@@ -143,6 +156,8 @@ type WritesServer interface {
 	PublishContent(context.Context, *PublishRequest) (*PublishedFile, error)
 	// MakeDirectory is CreateDirectory that answers with the directory, or with nothing if that is gone again.
 	MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error)
+	// RenameFile is Rename of what is not a directory. It answers with what has the new name, or with nothing if that is gone again.
+	RenameFile(context.Context, *pb.RenamePRequest) (*pb.GetStatusPResponse, error)
 	// Claim makes the caller the only client that adds names in a tree. A change by another one recalls the claim, and waits for its end.
 	Claim(context.Context, *ClaimRequest) (*ClaimState, error)
 	// HoldClaim renews a claim. It answers after half a second, or when the claim is recalled. A claim ends 10 s after its last renewal.
@@ -170,6 +185,9 @@ func (UnimplementedWritesServer) PublishContent(context.Context, *PublishRequest
 }
 func (UnimplementedWritesServer) MakeDirectory(context.Context, *pb.CreateDirectoryPRequest) (*pb.GetStatusPResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MakeDirectory not implemented")
+}
+func (UnimplementedWritesServer) RenameFile(context.Context, *pb.RenamePRequest) (*pb.GetStatusPResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenameFile not implemented")
 }
 func (UnimplementedWritesServer) Claim(context.Context, *ClaimRequest) (*ClaimState, error) {
 	return nil, status.Error(codes.Unimplemented, "method Claim not implemented")
@@ -273,6 +291,24 @@ func _Writes_MakeDirectory_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Writes_RenameFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(pb.RenamePRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WritesServer).RenameFile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Writes_RenameFile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WritesServer).RenameFile(ctx, req.(*pb.RenamePRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Writes_Claim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ClaimRequest)
 	if err := dec(in); err != nil {
@@ -349,6 +385,10 @@ var Writes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MakeDirectory",
 			Handler:    _Writes_MakeDirectory_Handler,
+		},
+		{
+			MethodName: "RenameFile",
+			Handler:    _Writes_RenameFile_Handler,
 		},
 		{
 			MethodName: "Claim",

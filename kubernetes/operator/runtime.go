@@ -108,6 +108,11 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 	case runtimeErr != nil:
 		return ctrl.Result{}, o.unbound(ctx, dataset)
 	case !runtime.GetDeletionTimestamp().IsZero():
+		if runtime.GetAnnotations()[heldUntil] != "" { // it waits for pending changes, and these need a leader
+			if _, err := o.heal(ctx, runtime); err != nil {
+				return ctrl.Result{}, err
+			}
+		}
 		return o.remove(ctx, runtime)
 	case datasetErr != nil:
 		o.note(runtime, "NoDataset", "waits for a Dataset %s in namespace %s: create one of this name", r.Name, r.Namespace)

@@ -40,6 +40,9 @@ type Options struct {
 	// that is not mounted. Empty: it does not.
 	Notes string
 
+	// Deprecated: Use SharedFiles. Handouts counts where that is 0.
+	Handouts int
+
 	// Memory are the paths of those directories that a restart of the host empties. Those on tmpfs need not be named.
 	Memory []string
 	// Spool takes durable files if all directories are in memory, see [Cache.CreateDurable]. Without a path there is none. A quota of 0 is

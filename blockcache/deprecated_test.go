@@ -27,3 +27,13 @@ func TestDeprecatedHandouts(t *testing.T) {
 	defer whole.Close()
 	wantBytes(t, whole, info)
 }
+
+func TestDeprecatedLimitOfHandouts(t *testing.T) {
+	for _, c := range []struct{ old, now, want int }{{0, 0, defaultSharedFiles}, {2, 0, 2}, {2, 3, 3}} {
+		o := one(t.TempDir(), mib)
+		o.Handouts, o.SharedFiles = c.old, c.now
+		if o, err := o.withDefaults(); err != nil || o.SharedFiles != c.want {
+			t.Errorf("%+v: %d, %v", c, o.SharedFiles, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package blockcache
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -30,9 +31,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.OpenFiles == 0 {
 		o.OpenFiles = defaultOpenFiles
 	}
-	if o.SharedFiles == 0 {
-		o.SharedFiles = defaultSharedFiles
-	}
+	o.SharedFiles = cmp.Or(o.SharedFiles, o.Handouts, defaultSharedFiles)
 	if o.Policy == "" {
 		o.Policy = LRU
 	}

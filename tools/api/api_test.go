@@ -1,0 +1,141 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const released = `package p
+
+import (
+	"context"
+	"time"
+
+	"m/internal/hidden"
+)
+
+const (
+	Half             = 0.5
+	Whole            = 2.0
+	Letter           = 'a'
+	Wait             = 3 * time.Second
+	Third    float64 = 1.0 / 3
+	Greeting         = "hello"
+)
+
+var Err error
+
+type Name = string
+
+type base struct{ Promoted int }
+
+func (base) Inherited() {}
+
+type T struct {
+	base
+	Field  map[Name][]*hidden.Inner
+	secret int
+}
+
+func (*T) Method(ctx context.Context, more ...int) {}
+
+type Key struct{ id int }
+
+type Source interface{ Read() }
+
+type Set[E comparable] map[E]bool
+
+func (Set[E]) Has(E) bool { return false }
+
+func Map[E ~int | ~string](e E) Set[E] { return nil }
+
+func Bind(docs int) {}
+
+func First(all func(func(int) bool)) int {
+	for n := range all {
+		return n
+	}
+	return 0
+}
+`
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// recorded is a module in the folder m below root, with the record of a release.
+func recorded(t *testing.T) (root, releases string) {
+	root, releases = t.TempDir(), t.TempDir()
+	write(t, root+"/m/go.mod", "module m\n\ngo 1.26\n")
+	write(t, root+"/m/p/p.go", released)
+	write(t, root+"/m/q/q.go", "package q\n\nfunc F() {}\n")
+	write(t, root+"/m/internal/hidden/hidden.go", "package hidden\n\ntype Inner struct{}\n\nfunc Free() {}\n")
+	write(t, filepath.Join(releases, acceptedName), "# nothing\n")
+	if err := record(root, releases+"/v1", []string{"m"}); err != nil {
+		t.Fatal(err)
+	}
+	return root, releases
+}
+
+func wantError(t *testing.T, err error, words string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), words) {
+		t.Errorf("got %v, want %q", err, words)
+	}
+}
+
+func TestCompatibleChanges(t *testing.T) {
+	root, releases := recorded(t)
+	write(t, root+"/m/p/p.go", strings.Replace(released, "secret int", "Added string", 1)+"\nfunc New() {}\n")
+	write(t, root+"/m/internal/hidden/hidden.go", "package hidden\n\ntype Inner struct{}\n")
+	if err := check(root, releases); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestIncompatibleChanges(t *testing.T) {
+	root, releases := recorded(t)
+	write(t, root+"/m/p/p.go", strings.NewReplacer("0.5", "0.6", "var Err", "var Other", "Promoted", "promoted", "Inherited", "inherited", "more ...int", "more int",
+		"id int", "id []int", "Read()", "Read(); Write()", "Has(", "has(", "docs int", "docs, secrets int").Replace(released))
+	if err := os.RemoveAll(root + "/m/q"); err != nil {
+		t.Fatal(err)
+	}
+	err := check(root, releases)
+	for _, words := range []string{"Half: value changed", "since v1: m/p: Err: removed", "T.Promoted: removed", "Inherited", "Method: changed",
+		"Key: old is comparable", "Source.Write: added", "Has: removed", "Bind: changed", "m/q: removed"} {
+		wantError(t, err, words)
+	}
+
+	write(t, filepath.Join(releases, acceptedName), "m/p: *\nm/q: remove\n")
+	if err = check(root, releases); err == nil || !strings.HasPrefix(err.Error(), "since v1: m/q: removed\nprograms") {
+		t.Errorf("with all changes of p accepted: %v", err)
+	}
+}
+
+func TestNothingToCompareIsAnError(t *testing.T) {
+	root, releases := recorded(t)
+	path := releases + "/v1/m/" + recordName
+	for text, words := range map[string]string{
+		"":                                  "it has no package",
+		"-- m/p --\npackage p\nvar V":       "expected",
+		"-- m/p --\npackage p\nvar V Other": "undefined: Other",
+	} {
+		write(t, path, text)
+		wantError(t, check(root, releases), words)
+	}
+	write(t, path, "-- m/q --\npackage q\n")
+	write(t, root+"/m/q/q.go", "package q\n\nvar V Other\n")
+	wantError(t, check(root, releases), "m/q does not compile")
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, check(root, releases), "no record of a release")
+}

@@ -1,15 +1,17 @@
 # make test needs Go and nothing else; what more it can use it installs where it may (as root, on Debian), and
-# otherwise skips, saying why. GOOSEFS_TEST_ALL=1 turns every skip into a failure.
+# otherwise skips. It ends with the list of skips. GOOSEFS_TEST_ALL=1 fails at any that test/skips.txt does not expect.
 
 GO ?= go
 # All but the race detector builds with the same settings, so that each package is compiled once.
 export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 TOOLS := $(CURDIR)/bin
+# How a stage of make test runs tests: it sets TESTFLAGS=-json, and reads the results. check has vetted them.
+TEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 # The longest first, so that none is left alone at the end.
 RACE := ./roles/master ./test/write ./test/mount ./fuse ./blockcache/... ./client/... ./fuse/... ./metastore/... ./raftlog/... ./roles/... ./ufs/... ./wire/...
 
-.PHONY: build packages image test clients check unit race sim mutants writeback chaos write-chaos mount-chaos failover eviction test-clients systemd test-kubernetes upgrade record prepare generate generated tools bench bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build packages image test quick clients check unit race sim mutants writeback chaos write-chaos mount-chaos failover eviction test-clients systemd test-kubernetes upgrade record prepare generate generated tools bench bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -29,7 +31,19 @@ packages:
 image:
 	tools/image $(VERSION)
 
-test: prepare check clients unit race sim test-clients
+# The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
+STEPS = prepare,clients+check unit race sim test-clients
+
+test:
+	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
+	@$(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict) $(STEPS)
+
+# quick is the loop of a contributor: gofmt and the short tests, without root and installations. Go runs only the packages again that a
+# change touches.
+quick:
+	@tools/lint format
+	$(GO) test -short $(TESTFLAGS) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+	cd kubernetes && $(GO) test -short $(TESTFLAGS) ./plan ./cacheruntime
 
 prepare:
 	@tools/prepare
@@ -39,25 +53,24 @@ prepare:
 clients:
 	tools/clients
 
-# What needs no running: format, vet, staticcheck, generated code.
+# What needs no running: format, vet and staticcheck in every module, the released Go names, generated code.
 check: tools generated
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo "run gofmt -w on these"; exit 1; }
-	$(GO) vet ./...
-	$(TOOLS)/staticcheck ./...
+	tools/lint
+	$(TOOLS)/api check test/released/testdata
 
-# check has vetted what unit and race run.
+# unit runs the tests of every module, the longest first. Those that start an API server are left to test-kubernetes where that will run: it
+# has time for them while it waits for pods.
+LATER = $(if $(findstring test-kubernetes,$(STEPS)),$(if $(shell tools/lacks test-kubernetes),,-short))
 unit:
-	$(GO) test -vet=off -count=1 -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients)
-	cd test/cossdk && $(GO) test -vet=off -count=1 ./...
-	cd tools/oci && $(GO) test -vet=off -count=1 .
-	cd kubernetes && $(GO) vet ./plan && $(GO) test -vet=off -count=1 ./plan
+	@$(TEST) -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
+	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) $(LATER) -timeout 20m ./...) || failed=1; done; exit $$failed
 
 race:
-	CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -short -timeout 20m $(RACE)
+	CGO_ENABLED=1 $(TEST) -race -short -timeout 20m $(RACE)
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:
-	$(GO) test -count=1 -timeout 0 $(if $(SEEDS),-v -run 'TestSeeds$$') ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+	$(TEST) -timeout 0 $(if $(SEEDS),-v -run 'TestSeeds$$') ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
 
 mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/sim -mutants
@@ -70,12 +83,12 @@ writeback:
 # test-clients has GooseFS's own clients, the Python package and the Rust crate, and OpenDAL, use clusters of real processes. It
 # installs them below bin/clients.
 test-clients: prepare clients
-	$(GO) test -count=1 -timeout 20m ./test/clients
+	$(TEST) -timeout 20m ./test/clients
 
 # systemd installs the package on four hosts, each a systemd in namespaces of its own, and runs a cluster there; needs root.
 systemd:
 	ARCHES=amd64 $(MAKE) packages
-	$(GO) test -count=1 -timeout 10m -v -run 'TestHosts$$' ./test/hosts -packages $(CURDIR)/dist
+	$(TEST) -timeout 15m -v ./test/hosts -packages $(CURDIR)/dist
 
 # test-kubernetes builds a real Kubernetes and the image, and has kubectl create a cluster there; needs root, and the first time some
 # 20 minutes of processor time.
@@ -90,7 +103,7 @@ test-kubernetes:
 # upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
 # write: some minutes.
 upgrade:
-	$(GO) test -count=1 -timeout 20m -v ./test/upgrade -released '$(or $(RELEASED),fa75545 4efe300)'
+	$(TEST) -timeout 20m -v ./test/upgrade -released '$(or $(RELEASED),fa75545 4efe300)'
 
 # record has what GooseFS's own Python clients say to a cluster, and are answered, written down anew in roles/wiretest/testdata.
 record:
@@ -154,7 +167,7 @@ microbench:
 
 tools:
 	@mkdir -p $(TOOLS)
-	cd tools && $(GO) build -o $(TOOLS)/ tool
+	cd tools && $(GO) build -o $(TOOLS)/ tool ./api
 
 # generate makes the code of the protos anew. generated says whether it is what is checked in.
 generate: tools

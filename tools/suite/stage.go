@@ -1,0 +1,118 @@
+package main
+
+import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A stage is one target of the Makefile, and what came of it.
+type stage struct {
+	name  string
+	lacks string // what the machine lacks, if the stage did not run
+	err   error
+	took  time.Duration
+
+	ran      map[test]bool   // passed or failed
+	skipped  map[test]string // with the test's message
+	failures []string        // the whole output of each
+	other    []string        // lines that are not of a test
+
+	open map[test][]string // the output of tests and packages that have not ended
+}
+
+// A test without a name is its package.
+type test struct{ pkg, name string }
+
+func (a test) compare(b test) int { return strings.Compare(a.pkg+" "+a.name, b.pkg+" "+b.name) }
+
+func newStage(name string) *stage {
+	return &stage{name: name, ran: map[test]bool{}, skipped: map[test]string{}, open: map[test][]string{}}
+}
+
+func (s *stage) failed() bool { return s.err != nil || len(s.failures) > 0 }
+
+// read takes a line of the stage's output, which may be an event of go test -json. It returns what to show at once.
+func (s *stage) read(line string) (show string) {
+	var e struct{ Action, Package, Test, Output string }
+	if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
+		s.other = append(s.other, line)
+		return line
+	}
+	t := test{e.Package, e.Test}
+	output := s.open[t]
+	switch e.Action {
+	case "build-output":
+		s.other = append(s.other, e.Output)
+		return e.Output
+	case "run":
+		s.open[t] = nil
+	case "output":
+		if !strings.HasPrefix(e.Output, "=== ") {
+			s.open[t] = append(output, e.Output)
+		}
+		if strings.HasPrefix(e.Output, "--- FAIL") || t.name == "" && (strings.HasPrefix(e.Output, "ok  \t") || strings.HasPrefix(e.Output, "FAIL\t")) {
+			return e.Output
+		}
+	case "skip":
+		delete(s.open, t)
+		if t.name != "" { // not a package without tests
+			s.skipped[t] = lastMessage(strings.Join(output, ""))
+		}
+	case "pass", "fail":
+		delete(s.open, t)
+		if t.name == "" {
+			s.endPackage(t.pkg, e.Action == "fail")
+		} else {
+			s.ran[t] = true
+		}
+		// A race is reported in the output of whichever test wrote last.
+		if text := strings.Join(output, ""); e.Action == "fail" || strings.Contains(text, "WARNING: DATA RACE") {
+			s.failures = append(s.failures, headingFirst(output))
+		}
+	}
+	return ""
+}
+
+// endPackage keeps the output of the tests that a panic or the time limit has cut short.
+func (s *stage) endPackage(pkg string, failed bool) {
+	for _, t := range slices.SortedFunc(maps.Keys(s.open), test.compare) {
+		if t.pkg != pkg {
+			continue
+		}
+		if output := s.open[t]; failed && len(output) > 0 {
+			s.failures = append(s.failures, "--- did not end: "+t.pkg+" "+t.name+"\n"+strings.Join(output, ""))
+		}
+		delete(s.open, t)
+	}
+}
+
+// end takes the end of the output. A package that is still open was killed with go test.
+func (s *stage) end() {
+	for _, t := range slices.SortedFunc(maps.Keys(s.open), test.compare) {
+		s.endPackage(t.pkg, true)
+	}
+}
+
+// headingFirst puts the line "--- FAIL" above what the test logged, as go test does without -v.
+func headingFirst(output []string) string {
+	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- FAIL") })
+	if i < 0 {
+		return strings.Join(output, "")
+	}
+	return output[i] + strings.Join(output[:i], "") + strings.Join(output[i+1:], "")
+}
+
+var logged = regexp.MustCompile(`(?m)^ +\S+\.go:\d+: (.*(?:\n {8}.*)*)`)
+
+// lastMessage is what a test logged last, on one line.
+func lastMessage(output string) string {
+	all := logged.FindAllStringSubmatch(output, -1)
+	if len(all) == 0 {
+		return "no reason given"
+	}
+	return strings.Join(strings.Fields(all[len(all)-1][1]), " ")
+}

@@ -58,12 +58,10 @@ check: tools generated
 	tools/lint
 	$(TOOLS)/api check test/released/testdata
 
-# unit runs the tests of every module, the longest first. Those that start an API server are left to test-kubernetes where that will run: it
-# has time for them while it waits for pods.
-LATER = $(if $(findstring test-kubernetes,$(STEPS)),$(if $(shell tools/lacks test-kubernetes),,-short))
+# unit runs the tests of every module, the longest first. Those of the operator start API servers, and need no root.
 unit:
 	@$(TEST) -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
-	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) $(LATER) -timeout 20m ./...) || failed=1; done; exit $$failed
+	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
 race:
 	CGO_ENABLED=1 $(TEST) -race -short -timeout 20m $(RACE)
@@ -90,15 +88,10 @@ systemd:
 	ARCHES=amd64 $(MAKE) packages
 	$(TEST) -timeout 15m -v ./test/hosts -packages $(CURDIR)/dist
 
-# test-kubernetes builds a real Kubernetes and the image, and has kubectl create a cluster there; needs root, and the first time some
-# 20 minutes of processor time.
+# test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage of
+# make test it leaves out what unit has run.
 test-kubernetes:
-	kubernetes/test/node/up
-	ARCHES=$$($(GO) env GOARCH) $(MAKE) image
-	$(MAKE) build
-	GOOSEFS_TEST_DRIVER=1 GOOSEFS_TEST_BINARY=$(CURDIR)/goosefs $(GO) test -count=1 -v -run 'TestDriver$$' ./test/e2e
-	cd kubernetes/test/sanity && $(GO) test -count=1 . -program $(CURDIR)/goosefs
-	cd kubernetes && $(GO) vet ./... && $(GO) test -count=1 ./operator && $(GO) test -count=1 -timeout 15m -v ./test -image $(CURDIR)/dist/goosefs-image-$(VERSION).tar
+	TESTFLAGS='$(TESTFLAGS)' kubernetes/test/run $(VERSION) $(if $(filter -json,$(TESTFLAGS)),--after-unit)
 
 # upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
 # write: some minutes.

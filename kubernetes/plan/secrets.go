@@ -6,7 +6,6 @@ import (
 	"goosefs/conf"
 	"goosefs/manifest"
 	"goosefs/manifest/properties"
-	"goosefs/secrets"
 )
 
 // RootOf are the properties that make a mount the root, and the mounts that the operator makes when the masters serve. A root with
@@ -14,7 +13,7 @@ import (
 func RootOf(mounts []manifest.Mount) (root map[string]string, rest []manifest.Mount) {
 	root, rest = properties.OfRoot(mounts)
 	for name, value := range root {
-		if conf.IsSecret(name) || secrets.MaskURI(value) != value {
+		if (conf.Entry{Value: value}).Shown() != value || conf.IsSecret(name) {
 			return nil, mounts
 		}
 	}

@@ -45,6 +45,8 @@ type Config struct {
 	Writes WriteType
 
 	DurableCopies int // workers, on hosts of their own, that hold each block of an [AsyncThrough] file before it is complete; 1 by default
+	// DurableCopiesMin is how many of them have to do while no more workers can be reached; all by default.
+	DurableCopiesMin int
 }
 
 // Defaults of [Config].
@@ -72,6 +74,9 @@ func (c Config) WithDefaults() Config {
 	c.WorkersFor = cmp.Or(c.WorkersFor, defaultWorkersFor)
 	c.ReadAhead = cmp.Or(c.ReadAhead, defaultReadAhead)
 	c.DurableCopies = max(c.DurableCopies, 1)
+	if c.DurableCopiesMin < 1 || c.DurableCopiesMin > c.DurableCopies {
+		c.DurableCopiesMin = c.DurableCopies
+	}
 	c.Umask = cmp.Or(c.Umask, defaultUmask)
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

@@ -24,7 +24,7 @@ type lentBlocks struct {
 
 // CanLend says whether the next block can be written by [Writer.Lend].
 func (w *Writer) CanLend() bool {
-	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.leastCopies() > 1 || w.lent.failed.Load() {
+	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.leastCopies()+w.spareCopies() > 1 || w.lent.failed.Load() {
 		return false
 	}
 	return len(w.fs.workers.here(w.ctx)) > 0

@@ -150,5 +150,5 @@ const contentPause = time.Second // after the masters refused content
 // TakesContent says whether a file of this length is worth publishing with its [Publication.Content]: that is one call instead of many.
 // The masters may still refuse it, with [errors.ErrUnsupported].
 func (f *FS) TakesContent(length int64) bool {
-	return 0 < length && length <= MaxContent && f.cfg.DurableCopies <= 1 && time.Since(time.Unix(0, f.reserved.contentRefused.Load())) > contentPause
+	return 0 < length && length <= MaxContent && f.cfg.DurableCopiesMin <= 1 && time.Since(time.Unix(0, f.reserved.contentRefused.Load())) > contentPause
 }

@@ -41,9 +41,10 @@ type workers struct {
 		listed  time.Time // zero: live is not to be trusted
 		closed  bool
 
-		here      []Location     // those of live that are on this host and hand out descriptors
-		elsewhere map[int64]bool // those that are known to be on other hosts, by id
-		known     bool           // whether there are any here was asked before
+		here      []Location       // those of live that are on this host and hand out descriptors
+		elsewhere map[int64]bool   // those that are known to be on other hosts, by id
+		nodes     map[int64]string // of those that live, by id; it is replaced, never changed
+		known     bool             // whether there are any here was asked before
 	}
 }
 
@@ -232,11 +233,11 @@ func (w *workers) refresh(ctx context.Context) []Location {
 		return w.mu.live
 	}
 	w.mu.live, w.mu.here, w.mu.listed = nil, nil, time.Now()
-	w.mu.elsewhere = make(map[int64]bool)
+	w.mu.elsewhere, w.mu.nodes = make(map[int64]bool), make(map[int64]string)
 	for _, worker := range found {
 		if worker.Live {
 			at := Location{WorkerID: worker.ID, Host: worker.Host, Port: worker.Port}
-			w.mu.live = append(w.mu.live, at)
+			w.mu.live, w.mu.nodes[worker.ID] = append(w.mu.live, at), worker.Node
 			switch at.Socket = worker.Socket; {
 			case worker.Node == "" || w.cfg.Node == "":
 			case worker.Node != w.cfg.Node:

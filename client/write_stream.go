@@ -43,30 +43,34 @@ func (w *Writer) openBlock(block int64, have copies) (copies, error) {
 	if !w.kind.through() && w.most > 1 {
 		n = max(n, min(w.most, hostsOf(w.fs.workers.list(w.ctx))))
 	}
-	if n <= len(have) {
-		return have, nil
+	if n > len(have) {
+		to, err := w.openCopies(block, n-len(have), have.workers())
+		if err != nil {
+			return nil, err
+		}
+		have = append(have, to...)
 	}
-	to, err := w.openCopies(block, n-len(have), have.workers())
-	if err != nil {
-		return nil, err
-	}
-	return append(have, to...), nil
+	return w.openSpares(block, have), nil
 }
 
 // leastCopies is on how many hosts each block is to be when the file is complete.
 func (w *Writer) leastCopies() int {
 	if w.kind == AsyncThrough {
-		return w.fs.cfg.DurableCopies
+		return w.fs.cfg.DurableCopiesMin
 	}
 	return 1
 }
 
 // openCopies opens streams for a block to n workers, on other hosts than those that have it.
 func (w *Writer) openCopies(block int64, n int, have []Location) (copies, error) {
-	return w.open(block, n, have, &pb.WriteRequestCommand{
+	return w.open(block, n, have, w.blockCommand(block))
+}
+
+func (w *Writer) blockCommand(block int64) *pb.WriteRequestCommand {
+	return &pb.WriteRequestCommand{
 		Type: pb.RequestType_GOOSEFS_BLOCK.Enum(), Id: &block, Offset: proto.Int64(0),
 		SpaceToReserve: &w.info.BlockSize, AsyncWrite: proto.Bool(w.kind == AsyncThrough),
-	})
+	}
 }
 
 // openFile opens a stream for the whole file to its under file system.

@@ -117,22 +117,23 @@ func clientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
 	}
 	return client.Config{
 		Masters: c.MasterAddresses(), Source: c.MastersSource(), Network: wire.TCP{Hosts: c.HostTable()}, Host: host, Node: c.Node(), Log: log, Login: login,
-		Umask:          uint32(c.Mode("goosefs.security.authorization.permission.umask")),
-		ConnectTimeout: c.Duration("goosefs.network.connect.timeout"),
-		RetryFor:       max(1, c.Duration("goosefs.user.rpc.retry.max.duration")), // 0 would be the default
-		RetryPause:     c.Duration("goosefs.user.rpc.retry.base.sleep"),
-		RetryPauseMax:  c.Duration("goosefs.user.rpc.retry.max.sleep"),
-		ReadRetryFor:   max(1, c.Duration("goosefs.user.block.read.retry.max.duration")),
-		StreamTimeout:  c.Duration("goosefs.user.streaming.data.timeout"),
-		WorkersFor:     c.Duration("goosefs.user.worker.list.refresh.interval"),
-		ReadAhead:      orNone(c.Bytes("goosefs.user.streaming.readahead.bytes.max")),
-		NoShortCircuit: !c.Bool("goosefs.user.short.circuit.enabled"),
-		NoFill:         !c.Bool("goosefs.user.fill.enabled"),
-		NoNear:         !c.Bool("goosefs.user.file.passive.cache.enabled"),
-		Reads:          namedReads(c),
-		Writes:         chosenWrites(c),
-		NoCache:        c.String(readTypeProperty) == client.NoCache.String(),
-		DurableCopies:  c.Int("goosefs.user.file.replication.durable"),
+		Umask:            uint32(c.Mode("goosefs.security.authorization.permission.umask")),
+		ConnectTimeout:   c.Duration("goosefs.network.connect.timeout"),
+		RetryFor:         max(1, c.Duration("goosefs.user.rpc.retry.max.duration")), // 0 would be the default
+		RetryPause:       c.Duration("goosefs.user.rpc.retry.base.sleep"),
+		RetryPauseMax:    c.Duration("goosefs.user.rpc.retry.max.sleep"),
+		ReadRetryFor:     max(1, c.Duration("goosefs.user.block.read.retry.max.duration")),
+		StreamTimeout:    c.Duration("goosefs.user.streaming.data.timeout"),
+		WorkersFor:       c.Duration("goosefs.user.worker.list.refresh.interval"),
+		ReadAhead:        orNone(c.Bytes("goosefs.user.streaming.readahead.bytes.max")),
+		NoShortCircuit:   !c.Bool("goosefs.user.short.circuit.enabled"),
+		NoFill:           !c.Bool("goosefs.user.fill.enabled"),
+		NoNear:           !c.Bool("goosefs.user.file.passive.cache.enabled"),
+		Reads:            namedReads(c),
+		Writes:           chosenWrites(c),
+		NoCache:          c.String(readTypeProperty) == client.NoCache.String(),
+		DurableCopies:    c.Int("goosefs.user.file.replication.durable"),
+		DurableCopiesMin: c.Int("goosefs.user.file.replication.durable.min"),
 	}, err
 }
 

@@ -17,7 +17,8 @@ func (e Env) workerCommand() *cli.Command {
 		Name:      "worker",
 		Usage:     "run a worker in the foreground",
 		UsageText: "goosefs worker [-Dkey=value]...",
-		Description: "A worker stores cached blocks in the folders of its tiers and serves them.\n\n" +
+		Description: "A worker stores cached blocks in the folders of its tiers and serves them. On SIGTERM it first has other workers\n" +
+			"or the under file system take what only it has. A second signal stops it at once.\n\n" +
 			"Examples:\n" +
 			"  goosefs worker -Dgoosefs.master.hostname=m1\n" +
 			"  goosefs worker -Dgoosefs.worker.tieredstore.level0.alias=SSD -Dgoosefs.worker.tieredstore.level0.dirs.path=/mnt/ssd \\\n" +
@@ -46,10 +47,7 @@ func (e Env) runWorker(ctx context.Context) error {
 			does:   duty{"a master", w.AwaitRegistration, w.Alive},
 			pages:  web.Service{Ready: w.Ready, Leader: w.Leader, Metrics: w.Metrics},
 			reload: w.Reload,
-			stop: func() error {
-				w.Drain()
-				return w.Close()
-			},
+			stop:   func() error { return stopWorker(w, cfg, log) },
 		}, nil
 	})
 }

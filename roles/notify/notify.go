@@ -48,6 +48,11 @@ func (m Manager) Reloading() error {
 // Stopping says that the service ends.
 func (m Manager) Stopping() error { return m.send("STOPPING=1", "STATUS=stopping") }
 
+// StillStopping says what the end of the service waits for, and asks for another minute.
+func (m Manager) StillStopping(waitsFor string) error {
+	return m.send("STATUS=stopping: "+strings.ReplaceAll(waitsFor, "\n", " "), fmt.Sprint("EXTEND_TIMEOUT_USEC=", time.Minute.Microseconds()))
+}
+
 func (m Manager) send(lines ...string) error {
 	if m.socket == "" {
 		return nil

@@ -71,11 +71,12 @@ func (b *builder) worker(i int) Pod {
 		Ports: []int{b.ports.worker, b.ports.workerWeb},
 		Args:  []string{"worker"},
 		Properties: b.properties(name, b.runtime.Worker.Properties, map[string]string{
-			"goosefs.worker.hostname":    name,
-			"goosefs.worker.bind.host":   b.plan.Hosts[name],
-			"goosefs.worker.rpc.port":    strconv.Itoa(b.ports.worker),
-			"goosefs.worker.web.port":    strconv.Itoa(b.ports.workerWeb),
-			"goosefs.worker.data.folder": filepath.Join(state, "worker"),
+			"goosefs.worker.hostname":     name,
+			"goosefs.worker.bind.host":    b.plan.Hosts[name],
+			"goosefs.worker.rpc.port":     strconv.Itoa(b.ports.worker),
+			"goosefs.worker.web.port":     strconv.Itoa(b.ports.workerWeb),
+			"goosefs.worker.data.folder":  filepath.Join(state, "worker"),
+			"goosefs.worker.stop.timeout": "0", // all workers stop together, after the wait for pending changes
 		}, tiers),
 		Env:     b.runtime.Worker.Env,
 		Folders: append([]string{state}, folders...),

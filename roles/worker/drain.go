@@ -23,17 +23,20 @@ const (
 // turned away ask another worker, or this one again when it is back. One that has left the cluster empties its cache.
 func (w *Worker) Drain() {
 	reads, writes := w.activeReads.refuse(), w.activeWrites.refuse()
-	await := func(idle <-chan struct{}, limit time.Duration) {
-		ctx, cancel := context.WithTimeout(w.ctx, limit)
-		defer cancel()
-		select {
-		case <-idle:
-		case <-ctx.Done():
-		}
+	awaitIdle(w.ctx, reads, readsDrainFor)
+	if !w.writesAwaited.Load() {
+		awaitIdle(w.ctx, writes, writesDrainFor)
 	}
-	await(reads, readsDrainFor)
-	await(writes, writesDrainFor)
 	w.emptyIfLeft()
+}
+
+func awaitIdle(ctx context.Context, idle <-chan struct{}, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	select {
+	case <-idle:
+	case <-ctx.Done():
+	}
 }
 
 // activeStreams counts the calls of one kind that are served.

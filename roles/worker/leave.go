@@ -26,6 +26,9 @@ type leaving struct {
 		sync.Mutex
 		how  *clusterpb.Departure // nil: it stays
 		stop context.CancelFunc
+
+		dismissed bool // an administrator told it to leave, so it does not come back for its cache
+		stopping  bool // the process ends, so it cannot stay
 	}
 }
 
@@ -36,17 +39,34 @@ func (l *leaving) departure() *clusterpb.Departure {
 	return proto.CloneOf(l.mu.how)
 }
 
-// leave begins to leave, if that was not begun.
+// leave obeys an order to leave.
 func (w *Worker) leave() {
 	w.leaving.mu.Lock()
 	defer w.leaving.mu.Unlock()
+	w.leaving.mu.dismissed = true
+	w.leaveLocked()
+}
+
+// leaveToStop leaves for as long as the process lives. The channel is closed when no write is served any more.
+func (w *Worker) leaveToStop() (written <-chan struct{}) {
+	w.leaving.mu.Lock()
+	defer w.leaving.mu.Unlock()
+	w.leaving.mu.stopping = true
+	w.leaveLocked()
+	return w.activeWrites.refuse()
+}
+
+// leaveLocked begins to leave, if that was not begun.
+func (w *Worker) leaveLocked() {
 	if w.leaving.mu.how != nil || w.ctx.Err() != nil {
 		return
 	}
 	ctx, stop := context.WithCancel(w.ctx)
 	w.leaving.mu.how, w.leaving.mu.stop = &clusterpb.Departure{}, stop
 	written := w.activeWrites.refuse()
-	w.log.Info("leaving the cluster")
+	if !w.leaving.mu.stopping {
+		w.log.Info("leaving the cluster")
+	}
 	w.wg.Go(func() { w.handOver(ctx, written) })
 }
 
@@ -54,7 +74,7 @@ func (w *Worker) leave() {
 func (w *Worker) stay() {
 	w.leaving.mu.Lock()
 	defer w.leaving.mu.Unlock()
-	if w.leaving.mu.how == nil {
+	if w.leaving.mu.dismissed = false; w.leaving.mu.how == nil || w.leaving.mu.stopping {
 		return
 	}
 	w.leaving.mu.stop()
@@ -68,6 +88,7 @@ const leavingPause = time.Second
 
 // handOver has others copy what only this worker has, until nothing is left and what clients were writing is over.
 func (w *Worker) handOver(ctx context.Context, written <-chan struct{}) {
+	w.reports.flush(ctx) // of two workers that leave at once, at most one may count on the other's copy
 	for limit := time.Now().Add(writesDrainFor); ; pause(ctx, leavingPause) {
 		idle := time.Now().After(limit)
 		select {
@@ -90,7 +111,7 @@ func (w *Worker) tell(ctx context.Context, how *clusterpb.Departure) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	if was := w.leaving.mu.how; how.GetDone() && !was.GetDone() || how.GetProblem() != was.GetProblem() {
+	if was := w.leaving.mu.how; !w.leaving.mu.stopping && (how.GetDone() && !was.GetDone() || how.GetProblem() != was.GetProblem()) {
 		w.log.Info("leaving the cluster", "done", how.GetDone(), "blocks", how.GetBlocks(), "problem", how.GetProblem())
 	}
 	w.leaving.mu.how = how
@@ -144,9 +165,10 @@ func (s *peerService) TakeBlock(ctx context.Context, req *clusterpb.TakeBlockReq
 	if block <= 0 || !isBlock(block) {
 		return nil, invalid(block)
 	}
-	if w.leaving.departure() != nil {
+	if !w.activeWrites.begin() {
 		return nil, errStopping
 	}
+	defer w.activeWrites.end()
 	if w.cache.Kept(block) && w.holds(block) {
 		return &clusterpb.TakeBlockReply{}, nil
 	}
@@ -197,7 +219,10 @@ func (w *Worker) copyBlock(ctx context.Context, from *clusterpb.BlockHolder, blo
 
 // emptyIfLeft drops the whole cache of a worker that has left: nobody comes back for it.
 func (w *Worker) emptyIfLeft() {
-	if !w.leaving.departure().GetDone() {
+	w.leaving.mu.Lock()
+	left := w.leaving.mu.dismissed && w.leaving.mu.how.GetDone()
+	w.leaving.mu.Unlock()
+	if !left {
 		return
 	}
 	for _, id := range w.cachedFiles() {

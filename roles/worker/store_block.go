@@ -22,6 +22,10 @@ func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from 
 	if st, err := from.Stat(); err != nil || !st.Mode().IsRegular() || req.GetWorkerId() != w.ID() {
 		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
 	}
+	if !w.activeWrites.begin() {
+		return errStopping
+	}
+	defer w.activeWrites.end()
 	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), func(ctx context.Context, to sink) error {
 		checked := &checkingWriter{to: to, off: req.GetOffset(), end: req.GetOffset() + req.GetLength(), sums: req.GetChecksums()}
 		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), make([]byte, storeStep))

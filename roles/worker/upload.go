@@ -30,6 +30,12 @@ func (u *uploads) start(ctx context.Context, ticket uint64) context.Context {
 	return ctx
 }
 
+func (u *uploads) any() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.mu.running) > 0
+}
+
 func (u *uploads) stop(tickets []uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -47,6 +47,7 @@ type Worker struct {
 	server          *grpc.Server
 	activeReads     activeStreams
 	activeWrites    activeStreams
+	writesAwaited   atomic.Bool // by [Worker.HandOver]
 	leaving         leaving
 	takes           takes
 	hot             hotFiles

@@ -106,7 +106,7 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 		return nil, err
 	}
 	if m.changes != nil {
-		if err := m.changes.resume(c.Kept, m.opts.DraftDir, m.nodes); err != nil {
+		if err := m.changes.resume(c.Kept, m.opts, m.nodes); err != nil {
 			m.log.Error("files that are being written end with this process", "at", c.Point, "err", err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -55,17 +56,25 @@ func newChanges(tree Tree, o Options) (*changes, error) {
 
 // resume has what is written outlive this process, and goes on with what those before left. kept is the memory that they share: it is the
 // mount's as long as there is one.
-func (c *changes) resume(kept *os.File, dir string, nodes *nodeTable) error {
+func (c *changes) resume(kept *os.File, o Options, nodes *nodeTable) error {
 	var st unix.Statx_t
 	if err := unix.Statx(int(kept.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return err
 	}
 	name := fmt.Sprintf("goosefs-drafts-%d-%d.%09d", st.Ino, st.Btime.Sec, st.Btime.Nsec)
+	if o.DraftDir != "" && o.Backing != nil { // a driver ends its mounts while no process serves them, so their drafts stay
+		left, _ := os.ReadDir(o.DraftDir)
+		for _, e := range left {
+			if e.Name() != name && strings.HasPrefix(e.Name(), "goosefs-drafts-") {
+				os.RemoveAll(filepath.Join(o.DraftDir, e.Name())) // what stays costs only space
+			}
+		}
+	}
 	known := make(map[int64]bool)
 	for _, node := range nodes.nodes() {
 		known[int64(fileIno(node))] = true
 	}
-	return c.files.Resume(filepath.Join(cmp.Or(dir, os.TempDir()), name), known)
+	return c.files.Resume(filepath.Join(cmp.Or(o.DraftDir, os.TempDir()), name), known)
 }
 
 // writableTree shows files that this mount writes, or has written, by the id of the version that it first knew, and as long as they are here.

@@ -180,6 +180,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		Prefetch:     c.Bool("goosefs.fuse.prefetch.enabled"),
 		NoOpen:       c.Bool("goosefs.fuse.no.open.enabled"),
 		WriteType:    configuredWrites(c),
+		DraftDir:     c.String("goosefs.fuse.drafts.folder"),
 		UnmountWait:  orNone(c.Duration("goosefs.fuse.umount.timeout")),
 	}
 	if !c.Bool("goosefs.fuse.passthrough.enabled") {

@@ -10,3 +10,4 @@ resources:
   - chart/operator/rights.yaml
   - chart/operator/deployment.yaml
   - chart/operator/driver.yaml
+  - chart/operator/journals.yaml

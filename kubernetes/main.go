@@ -13,6 +13,7 @@ import (
 
 	"goosefs/kubernetes/cacheruntime"
 	"goosefs/kubernetes/internal/downlevel"
+	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/operator"
 	"goosefs/kubernetes/plan"
 
@@ -39,6 +40,13 @@ func main() {
 	probes := flag.String("probes", ":8081", "where /healthz and /readyz are answered")
 	preferences := flag.String("preferences", ":9443", "where the API server asks which nodes a new pod prefers")
 	flag.Parse()
+	if flag.Arg(0) == prestop.Command { // in the pod of a master
+		if err := prestop.Run(context.Background(), flag.Args()[1:], os.Getenv(prestop.PodUID)); err != nil {
+			fmt.Fprintln(os.Stderr, "goosefs-operator pre-stop:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	if flag.Arg(0) == "cache-runtime" { // in a pod of a CacheRuntimeClass
 		if err := cacheruntime.Run(context.Background(), flag.Args()[1:], os.Getenv, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, "goosefs-operator cache-runtime:", err)

@@ -21,8 +21,14 @@ type claims struct{ *Operator }
 // Reconcile makes the folder of a claim, and the volume that shows it.
 func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
 	var claim corev1.PersistentVolumeClaim
-	if err := c.Get(ctx, r.NamespacedName, &claim); err != nil || !plan.Wants(&claim) || claim.Spec.StorageClassName == nil {
+	if err := c.Get(ctx, r.NamespacedName, &claim); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	if node := plan.NodeForJournal(&claim); node != "" {
+		return ctrl.Result{}, c.provideJournal(ctx, &claim, node)
+	}
+	if !plan.Wants(&claim) || claim.Spec.StorageClassName == nil {
+		return ctrl.Result{}, nil
 	}
 	var class storagev1.StorageClass
 	if err := c.Get(ctx, client.ObjectKey{Name: *claim.Spec.StorageClassName}, &class); err != nil {
@@ -71,6 +77,9 @@ func (v volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 	var volume corev1.PersistentVolume
 	if err := v.Get(ctx, r.NamespacedName, &volume); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	if plan.JournalReleased(&volume) {
+		return ctrl.Result{}, v.deleteExactly(ctx, &volume)
 	}
 	folder, remove := plan.ToRemove(&volume)
 	if !remove {

@@ -22,6 +22,8 @@ const (
 	patience = 50 * time.Second
 	// courtesy is how long pods that use the dataset are waited for.
 	courtesy = 15 * time.Second
+	// stillRuns ends what is left while it is a pod. That gets twice the patience: a worker waits a minute for its masters.
+	stillRuns = " still runs"
 )
 
 // remove takes a cluster away: the volume, the processes once their pending changes are stored, what they cached on the nodes' disks,
@@ -35,7 +37,11 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
-	late := time.Since(removalBegan(runtime)) > patience
+	took := time.Since(removalBegan(runtime))
+	if strings.HasSuffix(left, stillRuns) {
+		took /= 2
+	}
+	late := took > patience
 	if !late && (left != "" || err != nil) {
 		return ctrl.Result{RequeueAfter: soon / 2}, err
 	}
@@ -79,17 +85,8 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 			return left, nil
 		}
 	}
-	if err := o.awaitStored(ctx, runtime); err != nil {
-		return "", err
-	}
-	for _, object := range []client.Object{
-		&appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-fuse", Namespace: namespace}},
-		&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-worker", Namespace: namespace}},
-		&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: name + "-master", Namespace: namespace}},
-	} {
-		if _, err := o.deleteOwn(ctx, runtime, object, client.PropagationPolicy(metav1.DeletePropagationBackground)); err != nil {
-			return "", err
-		}
+	if left, err := o.stopProcesses(ctx, runtime); left != "" || err != nil {
+		return left, err
 	}
 	var pods corev1.PodList
 	if err := o.Fresh.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{"app": "goosefs", "release": name}); err != nil {
@@ -97,10 +94,45 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 	}
 	for _, p := range pods.Items {
 		if p.Labels["role"] != "goosefs-cleaner" {
-			return "pod " + p.Name + " still runs", nil
+			return "pod " + p.Name + stillRuns, nil
 		}
 	}
+	if err := o.dropJournals(ctx, runtime, 0); err != nil {
+		return "", err
+	}
 	return o.clean(ctx, runtime)
+}
+
+// stopProcesses ends the mounts, and then workers and masters if the under file systems have all that was acknowledged.
+func (o *Operator) stopProcesses(ctx context.Context, runtime *unstructured.Unstructured) (left string, err error) {
+	pods, err := o.podsOf(ctx, runtime) // first: the masters' answer is final only if no mount ran by then
+	if err != nil {
+		return "", errors.Join(errUnstored, err)
+	}
+	if err := o.awaitStored(ctx, runtime); err != nil {
+		return "", err
+	}
+	background := client.PropagationPolicy(metav1.DeletePropagationBackground)
+	if _, err := o.deleteOwn(ctx, runtime, &appsv1.DaemonSet{ObjectMeta: setOf(runtime, "-fuse").ObjectMeta}, background); err != nil {
+		return "", err
+	}
+	for _, p := range pods["fuse"] {
+		if p.DeletionTimestamp.IsZero() || time.Now().Before(p.DeletionTimestamp.Time) { // after that its node is gone
+			return "pod " + p.Name + stillRuns, nil
+		}
+	}
+	workers, err := o.findIfOwn(ctx, runtime, setOf(runtime, "-worker"))
+	for _, p := range pods["worker"] { // they have nobody to hand over to
+		if workers != nil && err == nil && metav1.IsControlledBy(&p, workers) {
+			err = o.deleteExactly(ctx, &p, client.GracePeriodSeconds(5))
+		}
+	}
+	for _, suffix := range []string{"-worker", "-master"} {
+		if err == nil {
+			_, err = o.deleteOwn(ctx, runtime, setOf(runtime, suffix), background)
+		}
+	}
+	return "", err
 }
 
 // standIn is a dataset for a runtime whose own may be gone already: only its name matters then.

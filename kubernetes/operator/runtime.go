@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/plan"
 	"goosefs/manifest"
 	"goosefs/roles/apply"
@@ -74,6 +75,8 @@ func (o *Operator) Start(m ctrl.Manager) error {
 		Watches(object("Dataset"), &handler.EnqueueRequestForObject{}). // it has the name of its runtime
 		Complete(o)
 	return errors.Join(err,
+		ctrl.NewControllerManagedBy(m).Named("guard").For(object("GooseFSRuntime")).Owns(&appsv1.StatefulSet{}).
+			WithOptions(controller.Options{MaxConcurrentReconciles: 32}).Complete(guard{o, prestop.Release}),
 		ctrl.NewControllerManagedBy(m).Named("dataload").For(object("DataLoad")).Complete(loads{o}),
 		ctrl.NewControllerManagedBy(m).Named("claim").For(&corev1.PersistentVolumeClaim{}).Complete(claims{o}),
 		ctrl.NewControllerManagedBy(m).Named("volume").For(&corev1.PersistentVolume{}).Complete(volumes{o}))
@@ -102,6 +105,7 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 			return ctrl.Result{RequeueAfter: later}, nil
 		}
 	}
+	holds, _ := holdsOf(runtime)
 	switch {
 	case runtimeErr != nil && datasetErr != nil:
 		return ctrl.Result{}, nil
@@ -114,6 +118,8 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 			}
 		}
 		return o.remove(ctx, runtime)
+	case holds.Ending: // nothing can be made any more, and the guard writes the status
+		return ctrl.Result{}, nil
 	case datasetErr != nil:
 		o.note(runtime, "NoDataset", "waits for a Dataset %s in namespace %s: create one of this name", r.Name, r.Namespace)
 		return ctrl.Result{}, nil
@@ -141,6 +147,9 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	cluster, err := o.read(ctx, runtime, dataset)
 	if err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
+	}
+	if err := o.protect(ctx, runtime, &cluster); err != nil {
+		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	if cluster.Now, err = o.scale(ctx, cluster, runtime); err != nil {
 		return ctrl.Result{}, err

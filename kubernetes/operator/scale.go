@@ -117,6 +117,9 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		if !ok {
 			continue
 		}
+		if !p.DeletionTimestamp.IsZero() && n < wanted { // it hands over because it stops, and cannot stay
+			continue
+		}
 		i := slices.IndexFunc(workers, func(w goosefs.Worker) bool { return w.Live && w.Host == p.Status.PodIP })
 		if i < 0 {
 			young := p.Status.Phase == corev1.PodRunning && time.Since(readySince(p)) < deadAfter
@@ -127,6 +130,14 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		known[n], at[n] = plan.Leaver{Lives: true, Leaves: w.Leaves, Left: w.Left}, net.JoinHostPort(w.Host, strconv.Itoa(w.Port))
 		if w.Stuck != "" {
 			o.warn(runtime, "WorkerCannotLeave", "%s has %d blocks that no other worker has: %s", p.Name, w.OnlyHere, w.Stuck)
+		}
+	}
+	holds, _ := holdsOf(runtime)
+	away := slices.ContainsFunc(workers, func(w goosefs.Worker) bool { return !w.Live && w.Blocks > 0 })
+	for n := wanted; n < running && away && holds.Pending && runtime.GetAnnotations()[discardPending] != "true"; n++ {
+		if !known[n].Lives { // its folders may have the only copy, and its claims would go
+			known[n] = plan.Leaver{Lives: true, Leaves: true}
+			o.warn(runtime, "WorkerCannotLeave", "%s-worker-%d does not run, and stays while changes are pending; %s", runtime.GetName(), n, discardHint(runtime))
 		}
 	}
 	step := plan.NextWorkers(wanted, running, known)

@@ -28,7 +28,11 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 	}
 	namespace, own := c.namespace(), path.Join(c.namespace(), c.name())
 	for _, folder := range c.Recorded().Caches { // each worker has a folder of its pod's name; others may keep files beside them
-		add(folder, fmt.Sprintf("rm -rf %s/%s-worker-[0-9]* %s/%s; rmdir %s %s", own, c.name(), own, fluidCache, own, namespace))
+		written := ""
+		if folder == spoolOnNodes {
+			written = fmt.Sprintf("rm -rf %s %s; ", path.Join(own, journalsFolder), path.Join(own, draftsFolder))
+		}
+		add(folder, written+fmt.Sprintf("rm -rf %s/%s-worker-[0-9]* %s/%s; rmdir %s %s", own, c.name(), own, fluidCache, own, namespace))
 	}
 	// If the driver does not answer, the dataset is still mounted. So only sockets and what is empty go.
 	add(c.NodeFolder, fmt.Sprintf("goosefs csi end --mounts . %[1]s; rm -f %[2]s/* %[3]s/*; rmdir %[2]s %[3]s %[4]s %[1]s %[5]s",

@@ -25,13 +25,16 @@ type Options struct {
 
 // A Cluster is a dataset, and the processes that serve it.
 type Cluster struct {
-	Dataset manifest.Dataset
-	Runtime manifest.Runtime
-	Pods    Pods
-	Native  Native
-	Record  Record
-	Now     Sets                  // 0: as many as the runtime says
-	Owner   metav1.OwnerReference // the GooseFSRuntime
+	Dataset     manifest.Dataset
+	Runtime     manifest.Runtime
+	Pods        Pods
+	Native      Native
+	Record      Record
+	Durable     *Durable // nil: it is read-only, or ran without before
+	Holds       Holds
+	BetaBudgets bool                  // Kubernetes is older than 1.21, and has disruption budgets only in policy/v1beta1
+	Now         Sets                  // 0: as many as the runtime says
+	Owner       metav1.OwnerReference // the GooseFSRuntime
 	Options
 }
 

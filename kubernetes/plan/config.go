@@ -50,6 +50,7 @@ func (c Cluster) ports() (p ports, err error) {
 // site are the properties that all processes share.
 func (c Cluster) site(p ports) (map[string]string, error) {
 	site := map[string]string{"goosefs.work.dir": workFolder}
+	maps.Copy(site, c.copies())
 	maps.Copy(site, c.Runtime.Properties)
 	maps.Copy(site, properties.OfTiers(c.Runtime.Levels))
 	if c.Pods.Hadoop != "" {

@@ -78,7 +78,7 @@ func (c Cluster) caches() (folders []string) {
 			folders = append(folders, path.Dir(path.Dir(own)))
 		}
 	}
-	if c.needsSpool() {
+	if c.needsSpool() || c.Writable() || c.Durable != nil {
 		folders = append(folders, spoolOnNodes)
 	}
 	return folders

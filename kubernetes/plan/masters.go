@@ -18,7 +18,7 @@ func (c Cluster) masterSet(p ports, config string) *appsv1.StatefulSet {
 		ReadinessProbe: readiness(p.masterWeb),
 	}
 	var volumes []corev1.Volume
-	journal, claims := "goosefs-journal", c.Pods.Master.Claims
+	journal, claims := journalName, c.journalClaims()
 	if len(claims) > 0 {
 		journal = claims[0].Name
 	} else {
@@ -33,6 +33,7 @@ func (c Cluster) masterSet(p ports, config string) *appsv1.StatefulSet {
 	if template.Spec.Affinity == nil {
 		template.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: c.apart(roleMaster)}
 	}
+	c.ownJournal(&template.Spec)
 	template.Labels["name"] = c.name() + "-master"
 	set := c.statefulSet("master", roleMaster, cmp.Or(c.Now.Masters, c.Runtime.Master.Replicas), template)
 	set.Spec.MinReadySeconds = 10 // a new member has to get its vote back before the next one may go
@@ -40,6 +41,7 @@ func (c Cluster) masterSet(p ports, config string) *appsv1.StatefulSet {
 		set.Spec.VolumeClaimTemplates = claims
 		set.Spec.PersistentVolumeClaimRetentionPolicy = deleteClaims()
 	}
+	c.holdMasters(set, p)
 	return set
 }
 

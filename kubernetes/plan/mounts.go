@@ -37,7 +37,8 @@ func (c Cluster) mountSet(p ports, config string) *appsv1.DaemonSet {
 			Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 		},
 	}
-	template := c.template(roleFuse, c.Pods.Fuse, c.Runtime.Fuse.Process, config, container, folderOnNode("node", c.nodeFolder()), folderOnNode("driver", driver))
+	volumes := c.addDrafts(&container, []corev1.Volume{folderOnNode("node", c.nodeFolder()), folderOnNode("driver", driver)})
+	template := c.template(roleFuse, c.Pods.Fuse, c.Runtime.Fuse.Process, config, container, volumes...)
 	if len(template.Spec.Tolerations) == 0 {
 		template.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}} // programs may run on any node
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -32,17 +31,8 @@ func (c Cluster) Processes() ([]Object, error) {
 	for i := range max(c.Now.Masters, c.Runtime.Master.Replicas) {
 		objects = append(objects, c.service(i, p))
 	}
-	return append(objects, c.budget("master", roleMaster), c.budget("worker", roleWorker),
+	return append(append(objects, c.Budgets()...),
 		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse."))), c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
-}
-
-// budget lets nodes be emptied of one pod of a role at a time.
-func (c Cluster) budget(name, role string) *policyv1.PodDisruptionBudget {
-	return &policyv1.PodDisruptionBudget{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "policy/v1", Kind: "PodDisruptionBudget"},
-		ObjectMeta: c.meta(c.name()+"-"+name, role),
-		Spec:       policyv1.PodDisruptionBudgetSpec{MaxUnavailable: new(intstr.FromInt32(1)), Selector: selecting(c.selector(role))},
-	}
 }
 
 // service gives a master its name.

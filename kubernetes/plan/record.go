@@ -18,6 +18,7 @@ type Record struct {
 	HostPaths []string          `json:"hostPaths,omitempty"` // that the runtime has been given; it keeps them
 	Caches    []string          `json:"caches,omitempty"`    // folders of nodes below which its workers have had theirs
 	Journal   map[string]string `json:"journal,omitempty"`   // see [Cluster.JournalProperties]; set once the masters have served
+	Durable   *Durable          `json:"durable,omitempty"`
 }
 
 const (
@@ -52,6 +53,7 @@ func RecordIn(m *corev1.ConfigMap, runtime metav1.Object) (r Record, err error) 
 // Recorded is the record with the folders that the cluster is about to get.
 func (c Cluster) Recorded() Record {
 	r := c.Record
+	r.Durable = cmp.Or(r.Durable, c.Durable)
 	r.HostPaths, r.Caches = union(r.HostPaths, c.hostPaths()), union(r.Caches, c.caches())
 	return r
 }

@@ -3,7 +3,7 @@ package plan
 import corev1 "k8s.io/api/core/v1"
 
 // spoolOnNodes is where workers whose tiers are all in memory keep written data until it is persisted. It outlives the pod and a restart
-// of the node.
+// of the node. Journals and the drafts of mounts are there for the same reason.
 const spoolOnNodes = "/var/lib/goosefs"
 
 // needsSpool says whether workers have no disk: all tiers are in memory, and the work folder, which lies on the last, is not on a claim.

@@ -6,6 +6,8 @@ import (
 	"path"
 	"strings"
 
+	"goosefs/manifest"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,7 +16,7 @@ import (
 func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 	container := corev1.Container{
 		Args:           []string{"worker-only", "--no-format"},
-		Env:            append([]corev1.EnvVar{fromPod("GOOSEFS_WORKER_HOSTNAME", "status.podIP"), fromPod("POD", "metadata.name")}, javaOptions("GOOSEFS_WORKER_JAVA_OPTS", c.Runtime.Worker.Process)...),
+		Env:            append([]corev1.EnvVar{fromPod("GOOSEFS_WORKER_HOSTNAME", "status.podIP"), fromPod("POD", "metadata.name")}, javaOptions("GOOSEFS_WORKER_JAVA_OPTS", manifest.Process{Properties: c.patientWorker()})...),
 		Ports:          []corev1.ContainerPort{port("rpc", p.worker), port("web", p.workerWeb)},
 		ReadinessProbe: readiness(p.workerWeb),
 		VolumeMounts:   []corev1.VolumeMount{{Name: socketFolder, MountPath: path.Join(c.nodeFolder(), socketFolder)}},
@@ -45,6 +47,7 @@ func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 		set.Spec.VolumeClaimTemplates = claims
 		set.Spec.PersistentVolumeClaimRetentionPolicy = deleteClaims()
 	}
+	c.holdWorkers(set)
 	return set
 }
 

@@ -48,6 +48,13 @@ rules:
   - apiGroups: [""]
     resources: [pods] # only as a dry run: whether Kubernetes would accept the pods of a runtime
     verbs: [create]
+  # For pending changes: why a pod goes, and a master that has to leave a drained node.
+  - apiGroups: [""]
+    resources: [namespaces, nodes]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [delete]
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch]

@@ -1,0 +1,168 @@
+package operator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"goosefs/kubernetes/internal/prestop"
+	"goosefs/kubernetes/plan"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// holdsNote has the [plan.Holds] of a writable runtime. Only such runtimes are guarded.
+const holdsNote = "goosefs.io/holds"
+
+func holdsOf(runtime client.Object) (h plan.Holds, guarded bool) {
+	return h, json.Unmarshal([]byte(runtime.GetAnnotations()[holdsNote]), &h) == nil
+}
+
+func (o *Operator) annotate(ctx context.Context, runtime client.Object, name, value string) error {
+	if runtime.GetAnnotations()[name] == value {
+		return nil
+	}
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, runtime.GetUID(), name, value)
+	return o.Patch(ctx, runtime, client.RawPatch("application/merge-patch+json", patch))
+}
+
+func (o *Operator) noteHolds(ctx context.Context, runtime client.Object, h plan.Holds) error {
+	text, _ := json.Marshal(h) // booleans cannot fail
+	return o.annotate(ctx, runtime, holdsNote, string(text))
+}
+
+// protect gives a cluster what keeps its acknowledged files: its holds, and what is durable.
+func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) error {
+	record, runs, err := o.recall(ctx, runtime)
+	if err != nil {
+		return err
+	}
+	c.BetaBudgets, c.Durable = o.betaBudgets(), record.Durable
+	switch {
+	case !runs && c.Writable():
+		c.Durable, err = o.chooseDurable(ctx)
+	case runs && c.Durable == nil: // the record may have gone with an earlier installation
+		var masters client.Object
+		if masters, err = o.findIfOwn(ctx, runtime, setOf(runtime, "-master")); masters != nil {
+			c.Durable = plan.DurableOf(masters.(*appsv1.StatefulSet))
+		}
+	}
+	var guarded bool
+	if c.Holds, guarded = holdsOf(runtime); err != nil || guarded || !c.Writable() {
+		return err
+	}
+	c.Holds = plan.Holds{MasterUpdate: runs, WorkerUpdate: runs} // no pod of an earlier operator goes before its masters were asked
+	return o.noteHolds(ctx, runtime, c.Holds)
+}
+
+// betaBudgets says whether Kubernetes is older than 1.21.
+func (o *Operator) betaBudgets() bool {
+	budgets := schema.GroupKind{Group: "policy", Kind: "PodDisruptionBudget"}
+	if _, err := o.RESTMapper().RESTMapping(budgets, "v1"); !meta.IsNoMatchError(err) {
+		return false
+	}
+	_, err := o.RESTMapper().RESTMapping(budgets, "v1beta1")
+	return err == nil
+}
+
+func setOf(runtime client.Object, suffix string) *appsv1.StatefulSet {
+	return &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: runtime.GetNamespace(), Name: runtime.GetName() + suffix}}
+}
+
+// guard follows the pending changes of writable clusters. It has rounds of its own: they are short, and go on while an edit is refused.
+type guard struct {
+	*Operator
+	release func(ctx context.Context, address, uid string) error // see [prestop.Release]
+}
+
+// Reconcile sets the holds of one cluster, and lets deleted masters go that are not needed.
+func (g guard) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, error) {
+	runtime := object("GooseFSRuntime")
+	if err := g.Get(ctx, r.NamespacedName, runtime); err != nil {
+		if client.IgnoreNotFound(err) == nil {
+			g.sessions.forget(podsKey(r.Namespace, r.Name))
+		}
+		return ctrl.Result{}, client.IgnoreNotFound(err)
+	}
+	if _, guarded := holdsOf(runtime); !guarded {
+		return ctrl.Result{}, nil
+	}
+	if err := g.round(ctx, runtime); err != nil { // no back-off: a hold must not come late
+		ctrl.LoggerFrom(ctx).Error(err, "cannot follow the pending changes")
+	}
+	return ctrl.Result{RequeueAfter: soon}, nil
+}
+
+func (g guard) round(ctx context.Context, runtime *unstructured.Unstructured) error {
+	e, left, err := g.exposure(ctx, runtime)
+	if err != nil {
+		return err
+	}
+	last, _ := holdsOf(runtime)
+	holds := plan.NextHolds(last, e)
+	if err := g.noteHolds(ctx, runtime, holds); err != nil { // before the last master goes: it is all that a removal can know then
+		return err
+	}
+	err = g.releaseMasters(ctx, e)
+	switch {
+	case e.Deleted:
+		return err
+	case e.Ending && holds.Pending && !e.Discard: // Kubernetes may delete the runtime only when the pods are gone
+		return errors.Join(err, g.tellWait(ctx, runtime, left))
+	case e.Ending:
+		return err
+	}
+	if holds.Pending && (holds.MasterEviction || holds.WorkerEviction || holds.MasterUpdate || holds.WorkerUpdate) && (left == nil || e.Backlog.Stuck) {
+		g.warn(runtime, "Held", "pods with the only copy of pending changes are not evicted or updated: %s; %s", stuckBy(left), discardHint(runtime))
+	}
+	if holds != last {
+		err = errors.Join(err, g.putBudgets(ctx, runtime, holds))
+	}
+	return errors.Join(err, g.tendJournals(ctx, runtime, e))
+}
+
+// putBudgets changes the budgets that are there.
+func (g guard) putBudgets(ctx context.Context, runtime *unstructured.Unstructured, holds plan.Holds) error {
+	c := plan.Cluster{Holds: holds, BetaBudgets: g.betaBudgets(), Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind())}
+	c.Runtime.Name, c.Runtime.Namespace = runtime.GetName(), runtime.GetNamespace()
+	for _, budget := range c.Budgets() {
+		there, err := g.findIfOwn(ctx, runtime, budget)
+		if there != nil {
+			err = g.apply(ctx, there, budget)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// releaseMasters ends the wait of deleted masters that may stop.
+func (g guard) releaseMasters(ctx context.Context, e plan.Exposure) error {
+	for _, pod := range e.Masters {
+		if pod.DeletionTimestamp.IsZero() || pod.Status.PodIP == "" {
+			continue
+		}
+		var node corev1.Node
+		if err := g.Fresh.Get(ctx, client.ObjectKey{Name: pod.Spec.NodeName}, &node); client.IgnoreNotFound(err) != nil {
+			return err
+		}
+		if e.MayStop(&pod, node.Spec.Unschedulable, time.Now()) {
+			within, cancel := context.WithTimeout(ctx, time.Second)
+			_ = g.release(within, net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(prestop.Port)), string(pod.UID)) // it may not wait yet, or any more
+			cancel()
+		}
+	}
+	return nil
+}

@@ -80,6 +80,8 @@ func StartEmpty(t testing.TB, version string) *Server {
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.2.0.0/16", "--allow-privileged",
 		"--token-auth-file=tokens", "--authorization-mode=RBAC", "--service-account-issuer=https://kubernetes.default.svc",
 		"--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
+		// A webhook is then called at its endpoints, and there are none. Otherwise the call would leave the host.
+		"--enable-aggregator-routing",
 		// These need controllers: one makes service accounts, the other removes the finalizers of claims and volumes.
 		"--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection",
 	}
@@ -176,6 +178,7 @@ func (s *Server) run(t testing.TB, name string, args ...string) <-chan struct{} 
 	check(t, err)
 	defer log.Close()
 	c := exec.Command(filepath.Join(s.Programs, name), args...)
+	c.Env = []string{} // no proxy, and no ETCD_ settings
 	c.Dir, c.Stdout, c.Stderr = s.folder, log, log
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started, ended := make(chan error), make(chan struct{})

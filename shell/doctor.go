@@ -107,6 +107,9 @@ func (s *session) allWell(text string) error {
 func checkMasters(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
 	state, err := leading(ctx, c)
 	if err != nil {
+		if _, refused := c.PlanRecovery(ctx); refused == nil {
+			s.finding("masters", "", "Fewer than a majority of the masters run with their journals.", "Start the others. If their journals are lost for good, run goosefs fsadmin journal recover.", false)
+		}
 		return false, err
 	}
 	if len(state.Problems) == 0 {

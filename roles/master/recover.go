@@ -105,12 +105,12 @@ func (m *Master) finishRecovery() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var order recoveryOrder
-	if err == nil {
-		err = json.Unmarshal(text, &order)
-	}
 	if err != nil {
-		return fmt.Errorf("read the order to recover, %s: %w", path, err)
+		return err
+	}
+	var order recoveryOrder
+	if err := json.Unmarshal(text, &order); err != nil {
+		return &raftError{fmt.Sprintf("%s is damaged (%v): remove it, start this master, and run goosefs fsadmin journal recover if no master leads", path, err), syscall.EBADMSG}
 	}
 	store, err := metastore.Open(o.MetaDir, o.storeOptions())
 	if err != nil {

@@ -38,6 +38,7 @@ func TestOperator(t *testing.T) {
 			{"Fluid", func(t *testing.T, n node) { adopt(t, n, sums) }},
 			{"Heal", heal},
 			{"Claim", claim},
+			{"Tenant", tenant},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {
 			t.Run(part.name, func(t *testing.T) {

@@ -27,7 +27,7 @@ func report(w io.Writer, stages []*stage, expected []expectation) (failed []stri
 		} else if s.lacks != "" {
 			result = "skipped"
 		}
-		fmt.Fprintf(w, "%-16s %-7s %7s %6d tests\n", s.name, result, s.took.Round(time.Second), len(s.ran))
+		fmt.Fprintf(w, "%-16s %-7s %7s, CPU %7s, %5d tests\n", s.name, result, s.took.Round(time.Second), s.cpu.Round(time.Second), len(s.ran))
 	}
 	skips := skipsOf(stages, expected)
 	var reasons []string

@@ -75,6 +75,9 @@ func (r *runner) runStage(ctx context.Context, s *stage) {
 	}
 	s.end()
 	s.took = time.Since(began)
+	if ended := cmd.ProcessState; ended != nil {
+		s.cpu = ended.UserTime() + ended.SystemTime()
+	}
 }
 
 func (r *runner) print(text string) {

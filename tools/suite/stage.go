@@ -15,6 +15,7 @@ type stage struct {
 	lacks string // what the machine lacks, if the stage did not run
 	err   error
 	took  time.Duration
+	cpu   time.Duration // of the processes that were waited for: a stage with little can run beside another
 
 	ran      map[test]bool   // passed or failed
 	skipped  map[test]string // with the test's message

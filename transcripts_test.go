@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -9,11 +10,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"goosefs/accounts"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
 	"goosefs/test/program"
@@ -227,6 +230,11 @@ func (p *process) end(by syscall.Signal) {
 // same is output without what differs from one run to the next.
 func (s *scene) same(out string) string {
 	out = strings.NewReplacer(s.dir, "$DIR", s.host, "$HOST").Replace(out)
+	// The files of whoever runs the test are listed as root's. A number without a name is printed as it is.
+	owner, group := strconv.Itoa(os.Geteuid()), strconv.Itoa(os.Getegid())
+	ownerName, _ := accounts.UserName(owner)
+	groupName, _ := accounts.GroupName(group)
+	out = strings.ReplaceAll(out, fmt.Sprintf("%-15s%-15s", cmp.Or(ownerName, owner), cmp.Or(groupName, group)), fmt.Sprintf("%-15s%-15s", "root", "root"))
 	for _, r := range []struct{ pattern, with string }{
 		{`time=\S+ `, ""},
 		{`facts\.version=.*`, "…"},

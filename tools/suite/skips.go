@@ -51,8 +51,8 @@ func skipsOf(stages []*stage, expected []expectation) (skips []skip) {
 		if s.lacks != "" {
 			messages[test{"make", s.name}] = []string{s.lacks}
 		}
-		for t, message := range s.skipped {
-			messages[t] = append(messages[t], message)
+		for t, said := range s.skipped {
+			messages[t] = append(messages[t], said...)
 		}
 	}
 	for _, t := range slices.SortedFunc(maps.Keys(messages), test.compare) {

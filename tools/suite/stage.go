@@ -17,10 +17,10 @@ type stage struct {
 	took  time.Duration
 	cpu   time.Duration // of the processes that were waited for: a stage with little can run beside another
 
-	ran      map[test]bool   // passed or failed
-	skipped  map[test]string // with the test's message
-	failures []string        // the whole output of each
-	other    []string        // lines that are not of a test
+	ran      map[test]bool     // passed or failed
+	skipped  map[test][]string // with the test's messages
+	failures []string          // the whole output of each
+	other    []string          // lines that are not of a test
 
 	open map[test][]string // the output of tests and packages that have not ended
 }
@@ -31,7 +31,7 @@ type test struct{ pkg, name string }
 func (a test) compare(b test) int { return strings.Compare(a.pkg+" "+a.name, b.pkg+" "+b.name) }
 
 func newStage(name string) *stage {
-	return &stage{name: name, ran: map[test]bool{}, skipped: map[test]string{}, open: map[test][]string{}}
+	return &stage{name: name, ran: map[test]bool{}, skipped: map[test][]string{}, open: map[test][]string{}}
 }
 
 func (s *stage) failed() bool { return s.err != nil || len(s.failures) > 0 }
@@ -61,7 +61,7 @@ func (s *stage) read(line string) (show string) {
 	case "skip":
 		delete(s.open, t)
 		if t.name != "" { // not a package without tests
-			s.skipped[t] = lastMessage(strings.Join(output, ""))
+			s.skipped[t] = messagesOf(strings.Join(output, ""))
 		}
 	case "pass", "fail":
 		delete(s.open, t)
@@ -109,11 +109,13 @@ func headingFirst(output []string) string {
 
 var logged = regexp.MustCompile(`(?m)^ +\S+\.go:\d+: (.*(?:\n {8}.*)*)`)
 
-// lastMessage is what a test logged last, on one line.
-func lastMessage(output string) string {
-	all := logged.FindAllStringSubmatch(output, -1)
-	if len(all) == 0 {
-		return "no reason given"
+// messagesOf are what a test has logged, each on one line, the last first. A cleanup may log after t.Skip, so each may be the reason.
+func messagesOf(output string) (messages []string) {
+	for _, m := range slices.Backward(logged.FindAllStringSubmatch(output, -1)) {
+		messages = append(messages, strings.Join(strings.Fields(m[1]), " "))
 	}
-	return strings.Join(strings.Fields(all[len(all)-1][1]), " ")
+	if messages == nil {
+		return []string{"no reason given"}
+	}
+	return messages
 }

@@ -33,7 +33,7 @@ func project(t *testing.T) {
 		"good/p_test.go": head + `
 func TestPasses(t *testing.T) { t.Log("chatter") }
 func TestLong(t *testing.T) { if testing.Short() { t.Skip("make long runs it") } }
-func TestSpeed(t *testing.T) { t.Skip("make bench runs it") }
+func TestSpeed(t *testing.T) { defer t.Log("cleaning up"); t.Skip("make bench runs it") }
 func TestServer(t *testing.T) { t.Run("nginx", func(t *testing.T) { t.Log("looking"); t.Skip("there is\nno nginx") }) }`,
 		"bad/p_test.go":    head + `func TestFails(t *testing.T) { t.Log("first"); t.Error("second") }`,
 		"dies/p_test.go":   head + `func TestDies(t *testing.T) { t.Log("last words"); go panic("boom"); select {} }`,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
+	"goosefs/test/program"
 )
 
 // lines is a log.
@@ -49,6 +51,9 @@ func TestStatsOnSignal(t *testing.T) {
 
 // A mount that waits for masters which nobody starts ends when it is told to, and says for whom it waited.
 func TestStoppedWhileItWaits(t *testing.T) {
+	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
+	program.Need(t, err)
+	device.Close()
 	e := Env{Version: "test", Properties: []string{
 		"goosefs.work.dir=" + t.TempDir(), "goosefs.master.rpc.addresses=127.0.0.1:1",
 	}}

@@ -38,11 +38,12 @@ test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
 	@$(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict) $(STEPS)
 
-# quick is the loop of a contributor: gofmt and the short tests, without root and installations. Go runs only the packages again that a
-# change touches.
+# quick is the loop of a contributor: gofmt and the short tests, without root and installations. It leaves out the packages whose tests are
+# mostly whole clusters. Go runs only those packages again that a change touches.
+CLUSTERS = ^goosefs/(test/.*|roles/master|roles/wiretest|ufs/hdfs)$$
 quick:
 	@tools/lint format
-	$(GO) test -short $(TESTFLAGS) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+	@$(GO) test -short $(TESTFLAGS) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -Ev '$(CLUSTERS)')
 	cd kubernetes && $(GO) test -short $(TESTFLAGS) ./plan ./cacheruntime
 
 prepare:

@@ -287,7 +287,7 @@ func deletedNamespace(t *testing.T, i *installation) {
 	for _, kind := range []client.Object{&appsv1.StatefulSet{}, &corev1.Pod{}, &corev1.ConfigMap{}, object("Dataset")} {
 		n.must(n.admin.DeleteAllOf(t.Context(), kind, client.InNamespace(n.namespace)))
 	}
-	if folders := plan.HostPathsOf(n.remove()); !slices.Equal(folders, []string{"/mnt/first", "/mnt/second", "/run/goosefs"}) || n.has(record) {
+	if folders := plan.HostPathsOf(n.remove()); !slices.Equal(folders, []string{"/mnt/first", "/mnt/second", "/var/lib/goosefs", "/run/goosefs"}) || n.has(record) {
 		t.Errorf("the cleaner had %v, or the record stays", folders)
 	}
 }

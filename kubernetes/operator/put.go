@@ -101,7 +101,12 @@ func (o *Operator) apply(ctx context.Context, there, wanted client.Object, optio
 		wanted.SetUID(there.GetUID())
 		options = append(options, client.ForceOwnership)
 	}
-	return o.Patch(ctx, wanted, client.Apply, append(options, client.FieldOwner(owner))...)
+	err := o.Patch(ctx, wanted, client.Apply, append(options, client.FieldOwner(owner))...)
+	if there == nil && err != nil && strings.Contains(err.Error(), "resourceVersion should not be set") { // a Service, on old servers such as 1.18
+		wanted.SetResourceVersion("")
+		return o.Create(ctx, wanted, &client.CreateOptions{FieldManager: owner, DryRun: new(client.PatchOptions).ApplyOptions(options).DryRun})
+	}
+	return err
 }
 
 // validate asks whether an object could be created once its name is free. The API server looks at the name last.

@@ -77,6 +77,7 @@ $`).FindStringSubmatch(info)
 func (n node) read(claim, sums string) {
 	n.t.Helper()
 	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: ` + claim + `-reader}, spec: {
+  nodeSelector: {kubernetes.io/hostname: n2}, # Seed replaces the driver there, while others replace mounts on n1
   containers: [{name: reader, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: data, mountPath: /data}],
     resources: {limits: {memory: 32Mi}}}], # too little for the kernel to keep the files
   volumes: [{name: data, persistentVolumeClaim: {claimName: ` + claim + `}}]}}`)

@@ -40,11 +40,11 @@ func (o *Operator) clean(ctx context.Context, runtime *unstructured.Unstructured
 		return "", err
 	}
 	if running == nil {
-		return "the cache on the nodes", o.apply(ctx, nil, cleaner)
+		return cacheOn + "the nodes", o.apply(ctx, nil, cleaner)
 	}
 	s := running.(*appsv1.DaemonSet).Status
 	if s.ObservedGeneration == 0 || s.NumberReady < s.DesiredNumberScheduled {
-		return "the cache on some nodes", nil
+		return cacheOn + "some nodes", nil
 	}
 	return "", o.deleteExactly(ctx, running, client.PropagationPolicy(metav1.DeletePropagationBackground))
 }

@@ -22,8 +22,10 @@ const (
 	patience = 50 * time.Second
 	// courtesy is how long pods that use the dataset are waited for.
 	courtesy = 15 * time.Second
-	// stillRuns ends what is left while it is a pod. That gets twice the patience: a worker waits a minute for its masters.
+	// stillRuns ends what is left while it is a pod. That gets four times the patience: mounts, workers and masters stop in turn.
 	stillRuns = " still runs"
+	// cacheOn begins what is left while the cleaner runs. That gets six times the patience, because it starts after the last pod.
+	cacheOn = "the cache on "
 )
 
 // remove takes a cluster away: the volume, the processes once their pending changes are stored, what they cached on the nodes' disks,
@@ -38,10 +40,8 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 	}
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
 	took := time.Since(removalBegan(runtime))
-	if strings.HasSuffix(left, stillRuns) {
-		took /= 2
-	}
-	late := took > patience
+	limit := patienceFor(left)
+	late := took > limit
 	if !late && (left != "" || err != nil) {
 		return ctrl.Result{RequeueAfter: soon / 2}, err
 	}
@@ -50,7 +50,7 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 		if err != nil {
 			left = strings.TrimSpace(left + " " + err.Error())
 		}
-		o.warn(runtime, "NotRemoved", "gave up after %s: %s", patience, left)
+		o.warn(runtime, "NotRemoved", "gave up after %s: %s", limit, left)
 	}
 	if err := o.dropRecord(ctx, runtime); err != nil {
 		return ctrl.Result{}, err
@@ -61,6 +61,17 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 		return ctrl.Result{}, client.IgnoreNotFound(o.Update(ctx, runtime))
 	}
 	return ctrl.Result{}, nil
+}
+
+// patienceFor is how long after the start of a removal the operator gives up on what is left.
+func patienceFor(left string) time.Duration {
+	switch {
+	case strings.HasSuffix(left, stillRuns):
+		return 4 * patience
+	case strings.HasPrefix(left, cacheOn):
+		return 6 * patience
+	}
+	return patience
 }
 
 // removeNext does what can be done now, and says what is left. Programs lose their files if it goes on at all costs.

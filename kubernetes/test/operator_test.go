@@ -54,6 +54,7 @@ func TestOperator(t *testing.T) {
 // install gives the nodes the image under a tag, and installs or upgrades the operator as kubectl apply -k does.
 func (n node) install(tag string) {
 	n.t.Helper()
+	n.namespace = ""
 	n.run("node/load", n.folder, *image, "localhost/goosefs:"+tag)
 	n.apply(strings.ReplaceAll(n.kubectl("kustomize", ".."), "goosefs:0.1.0", "localhost/goosefs:"+tag))
 	for _, what := range []string{"deployment/goosefs-operator", "daemonset/goosefs-csi"} {

@@ -13,6 +13,7 @@ import (
 	"goosefs/kubernetes/plan"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -25,12 +26,27 @@ import (
 
 type parkedMaster struct {
 	clusterpb.UnimplementedWritebackServer
+	pb.UnimplementedFileSystemMasterClientServiceServer
+	clusterpb.UnimplementedClusterServer
 	parked atomic.Int64
+	old    atomic.Bool // it has no write-back log
 }
 
-func (m *parkedMaster) Backlog(context.Context, *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+func (m *parkedMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
+	return &pb.CheckPersistenceDonePResponse{Done: new(m.parked.Load() == 0)}, nil
+}
+
+func (m *parkedMaster) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	if m.old.Load() {
+		return m.UnimplementedWritebackServer.Backlog(ctx, req)
+	}
 	n := m.parked.Load()
 	return &clusterpb.BacklogReport{Mounts: []*clusterpb.MountBacklog{{Path: "/data", Changes: n, Bytes: n << 20, Parked: n, Reason: "a conflict"}}}, nil
+}
+
+// ListWorkers tells of one that is down, and has a block.
+func (m *parkedMaster) ListWorkers(context.Context, *clusterpb.ListWorkersRequest) (*clusterpb.WorkerList, error) {
+	return &clusterpb.WorkerList{Workers: []*clusterpb.WorkerStatus{{Host: "down", Blocks: 1}}}, nil
 }
 
 // writing is a bench whose dataset is writable.
@@ -94,6 +110,8 @@ func withParked(t *testing.T) (w *writing, master *corev1.Pod) {
 	w.must(err)
 	server := wire.NewServer(slog.New(slog.DiscardHandler))
 	clusterpb.RegisterWritebackServer(server, &w.master)
+	pb.RegisterFileSystemMasterClientServiceServer(server, &w.master)
+	clusterpb.RegisterClusterServer(server, &w.master)
 	go server.Serve(l)
 	t.Cleanup(server.Stop)
 	fs, err := goosefs.New(goosefs.Config{Masters: masters, Network: net.Host("operator")})
@@ -200,6 +218,34 @@ func TestBudgetsFollowPendingChanges(t *testing.T) {
 		w.applied = nil
 		if holds := w.guardRound(); holds.WorkerEviction != (parked > 0) || holds.MasterEviction != (parked > 0) || !slices.Contains(w.applied, "PodDisruptionBudget d-worker") {
 			t.Errorf("%d parked: %+v, and %v were written", parked, holds, w.applied)
+		}
+	}
+}
+
+// The pods of an earlier operator are replaced only when their masters have nothing left to persist.
+func TestUpgradeWaitsForEarlierPods(t *testing.T) {
+	w, _ := withParked(t)
+	w.master.old.Store(true)
+	worker := &corev1.Pod{ObjectMeta: at("d-worker-0")}
+	w.reread(worker)
+	worker.Spec.TerminationGracePeriodSeconds = new(int64(45))
+	w.must(w.Update(t.Context(), worker))
+	for _, parked := range []int64{1, 0} {
+		w.master.parked.Store(parked)
+		if holds := w.guardRound(); holds.WorkerUpdate != (parked > 0) {
+			t.Errorf("%d pending: %+v", parked, holds)
+		}
+	}
+}
+
+// A worker that is down may have the only copy, so scaling does not take its claims while changes are pending.
+func TestScalingKeepsAWorkerThatIsDown(t *testing.T) {
+	w, _ := withParked(t)
+	for parked, want := range map[int64]int{1: 2, 0: 1} {
+		w.master.parked.Store(parked)
+		w.guardRound()
+		if size, err := w.scaleWorkers(t.Context(), w.sessions.all[podsKey("ns", "d")], 1, 2, w.runtime); size != want || err != nil {
+			t.Errorf("%d pending: %d workers stay: %v", parked, size, err)
 		}
 	}
 }

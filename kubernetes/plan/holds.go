@@ -43,7 +43,7 @@ func NextHolds(last Holds, e Exposure) Holds {
 	switch b := e.Backlog; {
 	case b != nil:
 		alone, abrupt := Serving(e.Workers) < 2, false
-		for _, p := range e.Workers { // those of earlier operators stop without handing over
+		for _, p := range e.Workers { // those of earlier operators stop without handing over, and their masters tell no bytes
 			grace := p.Spec.TerminationGracePeriodSeconds
 			abrupt = abrupt || grace == nil || *grace < int64(stopWithin.Seconds())
 		}
@@ -56,8 +56,8 @@ func NextHolds(last Holds, e Exposure) Holds {
 			Pending:        pending,
 			MasterEviction: single && pending || !single && joining,
 			MasterUpdate:   single && pending && len(e.Masters) > 0 && !journalOutlives(&e.Masters[0]),
-			WorkerEviction: b.Bytes > 0 && (alone || abrupt),
-			WorkerUpdate:   b.Bytes > 0 && (alone && b.Stuck || abrupt),
+			WorkerEviction: pending && abrupt || b.Bytes > 0 && alone,
+			WorkerUpdate:   pending && abrupt || b.Bytes > 0 && alone && b.Stuck,
 		}
 	case !last.Pending && Serving(e.Masters) == 0: // an update may be what they need
 		h = Holds{}

@@ -107,7 +107,7 @@ func (w *stopWait) next(s stopState, patience time.Duration) error {
 	case s.masters != nil:
 		cause, patience = errNoMaster, min(patience, mastersBackWithin)
 	case b == nil || s.refusal == "": // other workers may be copying
-	case b.Bytes == 0:
+	case b.Changes == 0: // masters without the write-back log tell no bytes
 		cause, patience = errNotPending, publishWithin
 	case b.Failing > 0, !s.uploading && (b.Parked > 0 || b.Stopped):
 		cause = errStuck

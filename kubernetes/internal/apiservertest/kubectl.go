@@ -22,9 +22,10 @@ func (s *Server) Kubectl(input string, args ...string) (string, error) {
 	if _, err := exec.LookPath(program); err != nil {
 		program = "kubectl" // the build from source has none
 	}
+	// Its own limit for the schema is 32 s, which a new server on a busy machine exceeds.
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	c := exec.CommandContext(ctx, program, append([]string{"--kubeconfig=" + s.Kubeconfig()}, args...)...)
+	c := exec.CommandContext(ctx, program, append([]string{"--kubeconfig=" + s.Kubeconfig(), "--request-timeout=3m"}, args...)...)
 	c.Env = append(c.Environ(), "HOME="+s.folder) // for its cache
 	c.Stdin = strings.NewReader(input)
 	out, err := c.CombinedOutput()

@@ -38,6 +38,9 @@ func TestOperator(t *testing.T) {
 			{"Fluid", func(t *testing.T, n node) { adopt(t, n, sums) }},
 			{"Heal", heal},
 			{"Claim", claim},
+			{"DeleteRuntime", func(_ *testing.T, n node) { deleteRuntime(n) }},
+			{"DeleteNamespace", func(_ *testing.T, n node) { deleteNamespace(n) }},
+			{"DiscardPending", func(_ *testing.T, n node) { discardPending(n) }},
 			{"Tenant", tenant},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {

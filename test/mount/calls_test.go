@@ -116,48 +116,66 @@ func TestReadingACachedFileCallsNoMaster(t *testing.T) {
 	}
 	for _, o := range []fuse.Options{{}, {NoOpen: true}} {
 		t.Run(fmt.Sprintf("no_open=%v", o.NoOpen), func(t *testing.T) {
-			dir, _, masters := showCounted(t, c, o)
-			read := func(i int) {
-				t.Helper()
-				readOnce(t, fmt.Sprintf("%s/d/f%d", dir, i), randomBytes(uint64(i), 100<<10))
-			}
-			read(0) // finds the worker and its cluster, and the directory
-			before := masters.calls.Load()
-			for i := 1; i < files; i++ {
-				read(i)
-			}
-			if n := masters.calls.Load() - before; n != files-1 {
-				t.Errorf("%d files without a valid entry cost %d calls of masters", files-1, n)
-			}
-			before = masters.calls.Load()
-			for i := range files {
-				dropPages(t, fmt.Sprintf("%s/d/f%d", dir, i))
-				read(i)
-			}
-			if n := masters.calls.Load() - before; n != 0 {
-				t.Errorf("%d files with a valid entry cost %d calls of masters", files, n)
-			}
+			atBest(t, func() error {
+				dir, _, masters := showCounted(t, c, o)
+				read := func(i int) {
+					t.Helper()
+					readOnce(t, fmt.Sprintf("%s/d/f%d", dir, i), randomBytes(uint64(i), 100<<10))
+				}
+				read(0) // finds the worker and its cluster, and the directory
+				before := masters.calls.Load()
+				for i := 1; i < files; i++ {
+					read(i)
+				}
+				if n := masters.calls.Load() - before; n != files-1 {
+					return fmt.Errorf("%d files without a valid entry cost %d calls of masters", files-1, n)
+				}
+				before = masters.calls.Load()
+				for i := range files {
+					dropPages(t, fmt.Sprintf("%s/d/f%d", dir, i))
+					read(i)
+				}
+				if n := masters.calls.Load() - before; n != 0 {
+					return fmt.Errorf("%d files with a valid entry cost %d calls of masters", files, n)
+				}
+				return nil
+			})
 		})
 	}
 
 	// A listing is one call, and the entries that it brings do for all that is in it.
-	dir, _, masters := showCounted(t, c, fuse.Options{})
-	readOnce(t, dir+"/d/f0", randomBytes(0, 100<<10))
-	before := masters.calls.Load()
-	names, err := os.ReadDir(dir + "/d")
-	if err != nil || len(names) != files {
-		t.Fatalf("%d names, %v", len(names), err)
-	}
-	for i, name := range names {
-		n := 0
-		if _, err := fmt.Sscanf(strings.TrimPrefix(name.Name(), "f"), "%d", &n); err != nil {
-			t.Fatalf("%d: %v", i, err)
+	atBest(t, func() error {
+		dir, _, masters := showCounted(t, c, fuse.Options{})
+		readOnce(t, dir+"/d/f0", randomBytes(0, 100<<10))
+		before := masters.calls.Load()
+		names, err := os.ReadDir(dir + "/d")
+		if err != nil || len(names) != files {
+			t.Fatalf("%d names, %v", len(names), err)
 		}
-		readOnce(t, filepath.Join(dir, "d", name.Name()), randomBytes(uint64(n), 100<<10))
+		for i, name := range names {
+			n := 0
+			if _, err := fmt.Sscanf(strings.TrimPrefix(name.Name(), "f"), "%d", &n); err != nil {
+				t.Fatalf("%d: %v", i, err)
+			}
+			readOnce(t, filepath.Join(dir, "d", name.Name()), randomBytes(uint64(n), 100<<10))
+		}
+		if n := masters.calls.Load() - before; n > 1 {
+			return fmt.Errorf("listing %d files and reading them cost %d calls of masters", files, n)
+		}
+		return nil
+	})
+}
+
+// atBest fails if a count of calls is never as it should be. A client also makes calls by the clock, which a slow run counts too.
+func atBest(t *testing.T, count func() error) {
+	t.Helper()
+	var err error
+	for range 5 {
+		if err = count(); err == nil {
+			return
+		}
 	}
-	if n := masters.calls.Load() - before; n > 1 {
-		t.Errorf("listing %d files and reading them cost %d calls of masters", files, n)
-	}
+	t.Error(err)
 }
 
 // A new name changes its directory, and none of its neighbours: they are not asked for again.

@@ -72,15 +72,7 @@ func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) err
 	same := false
 	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		info, err := u.Stat(ctx, r.Rel)
-		if same = err == nil && entryOf(info).Same(r.Inode); err != nil || same || !sameButVersion(r.Inode, info) {
-			return err
-		}
-		if changer := ufs.ChangerOf(u); changer.Copies() { // a copy that was made when its directory moved has another token
-			if _, err = changer.Moved(ctx, r.Rel, ufs.Version(r.Inode.Version)); errnoOf(err) == syscall.ESTALE {
-				return nil
-			}
-			same = err == nil
-		}
+		same = err == nil && (entryOf(info).Same(r.Inode) || isCopy(ctx, u, r, info))
 		return err
 	})
 	if err != nil && errnoOf(err) != syscall.ENOENT {
@@ -90,6 +82,14 @@ func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) err
 		return c.add(r.Path)
 	}
 	return nil
+}
+
+// isCopy says whether an object of a bucket only got another token when its directory was moved.
+func isCopy(ctx context.Context, u ufs.UFS, r metastore.Resolution, now ufs.Info) bool {
+	_, bucket := u.(ufs.Flat)
+	comparer, able := u.(ufs.Comparer)
+	old := ufs.Info{Size: r.Inode.Length, Version: ufs.Version(r.Inode.Version)}
+	return bucket && able && sameButVersion(r.Inode, now) && comparer.Unchanged(ctx, r.Rel, old, now)
 }
 
 // directory compares what is known of a directory with its listing, and then what is below it.

@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"slices"
-	"syscall"
 	"testing"
 
 	"goosefs/ufs"
@@ -16,12 +15,7 @@ type copying struct {
 	name string
 }
 
-func (b copying) Moved(ctx context.Context, to string, _ ufs.Version) (ufs.Info, error) {
-	if to != b.name {
-		return ufs.Info{}, syscall.ESTALE
-	}
-	return b.Stat(ctx, to)
-}
+func (b copying) Unchanged(_ context.Context, name string, _, _ ufs.Info) bool { return name == b.name }
 
 // The copy of a large object has another token, and is the same file.
 func TestCopyOfAMoveIsConsistent(t *testing.T) {

@@ -31,10 +31,10 @@ func main() {
 	flag.StringVar(&o.Image, "image", "", "the image of the processes; that of the operator's own pod by default")
 	flag.StringVar(&o.PullPolicy, "pull-policy", "", "when nodes pull it: Always, IfNotPresent or Never")
 	flag.StringVar(&o.NodeFolder, "node-folder", "/run/goosefs", "the folder on nodes where mounts appear; one that a restart of the node empties")
-	o.Namespace, o.HostPaths = cmp.Or(os.Getenv("POD_NAMESPACE"), "goosefs-system"), []string{"/mnt", "/dev/shm"}
+	o.Namespace, o.HostPaths = cmp.Or(os.Getenv("POD_NAMESPACE"), "goosefs-system"), &[]string{"/mnt", "/dev/shm"}
 	flag.Func("host-paths", "the `folders` of nodes, with commas, below which runtimes may have caches, sources and volumes; {namespace} stands for the runtime's (default /mnt,/dev/shm)",
 		func(list string) (err error) {
-			o.HostPaths, err = plan.ParseHostPaths(list)
+			*o.HostPaths, err = plan.ParseHostPaths(list)
 			return err
 		})
 	probes := flag.String("probes", ":8081", "where /healthz and /readyz are answered")

@@ -243,7 +243,7 @@ func hostPaths(t *testing.T, i *installation) {
 	n.refused("the folder /etc of the nodes is not below")
 	n.dataset(`mounts: [{name: data, mountPoint: "local:///mnt/data"}]`)
 	n.runs()
-	n.Options.HostPaths = []string{"/srv/{namespace}"}
+	n.Options.HostPaths = &[]string{"/srv/{namespace}"}
 	n.runs()
 	n.dataset(`mounts: [{name: data, mountPoint: "local:///srv/other"}]`)
 	n.refused("the folder /srv/other of the nodes is not below")

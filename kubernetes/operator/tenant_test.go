@@ -75,7 +75,7 @@ func (i *installation) tenantIn(t *testing.T, namespace, name string) *tenant {
 		n.deleted = true
 		return n.afterDelete()
 	}})
-	n.Operator = &Operator{Client: c, Fresh: c, Events: n.events, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs", HostPaths: []string{"/mnt", "/dev/shm"}}}
+	n.Operator = &Operator{Client: c, Fresh: c, Events: n.events, Options: plan.Options{Image: "goosefs", NodeFolder: "/run/goosefs", HostPaths: &[]string{"/mnt", "/dev/shm"}}}
 	n.dataset(`mounts: [{name: data, mountPoint: "https://example.org/data/"}]`)
 	return n
 }

@@ -20,7 +20,8 @@ type Options struct {
 	NodeFolder string // where mounts appear on nodes. It has to be gone after a restart of the node, like all in /run
 	Namespace  string // the operator's own; goosefs-system by default
 	// HostPaths are the folders of nodes below which runtimes may choose theirs; {namespace} stands for the runtime's. nil allows all.
-	HostPaths []string
+	// It is a pointer so that options can be compared.
+	HostPaths *[]string
 }
 
 // A Cluster is a dataset, and the processes that serve it.

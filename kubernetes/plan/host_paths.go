@@ -64,7 +64,7 @@ func (c Cluster) mayHave(folder string) bool {
 }
 
 func (c Cluster) allowed() (folders []string) {
-	for _, folder := range c.HostPaths {
+	for _, folder := range *c.HostPaths {
 		folders = append(folders, strings.ReplaceAll(folder, "{namespace}", c.namespace()))
 	}
 	return folders

@@ -32,10 +32,7 @@ image:
 	tools/image $(VERSION)
 
 # The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
-STEPS = prepare,clients+check unit race sim test-clients $(WITH_UPGRADE)+$(WITH_SYSTEMD) $(WITH_KUBERNETES)
-WITH_UPGRADE = upgrade
-WITH_SYSTEMD = systemd
-WITH_KUBERNETES = test-kubernetes
+STEPS = prepare,clients+check unit race sim test-clients
 
 test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite

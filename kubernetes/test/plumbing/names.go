@@ -6,9 +6,11 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	core "k8s.io/client-go/kubernetes/typed/core/v1"
+	discovery "k8s.io/client-go/kubernetes/typed/discovery/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 )
@@ -23,12 +25,17 @@ func answerNames(address, kubeconfig string) error {
 	if err != nil {
 		return err
 	}
-	watch := func(resource string, example runtime.Object) cache.Store {
+	discover, err := discovery.NewForConfig(config)
+	if err != nil {
+		return err
+	}
+	watch := func(from cache.Getter, resource string, example runtime.Object) cache.Store {
 		store := cache.NewStore(cache.MetaNamespaceKeyFunc)
-		go cache.NewReflector(cache.NewListWatchFromClient(api.RESTClient(), resource, "", fields.Everything()), example, store, 0).Run(nil)
+		go cache.NewReflector(cache.NewListWatchFromClient(from, resource, "", fields.Everything()), example, store, 0).Run(nil)
 		return store
 	}
-	services, endpoints := watch("services", &corev1.Service{}), watch("endpoints", &corev1.Endpoints{})
+	services := watch(api.RESTClient(), "services", &corev1.Service{})
+	endpoints := watch(discover.RESTClient(), "endpointslices", &discoveryv1.EndpointSlice{})
 
 	// lookup takes [POD.]SERVICE.NAMESPACE.svc.cluster.local.
 	lookup := func(name string) (addresses []string) {
@@ -49,15 +56,14 @@ func answerNames(address, kubeconfig string) error {
 		if pod == "" && s.Spec.ClusterIP != "None" {
 			return []string{s.Spec.ClusterIP}
 		}
-		item, _, _ = endpoints.GetByKey(namespace + "/" + service)
-		e, known := item.(*corev1.Endpoints)
-		if !known {
-			return nil
-		}
-		for _, subset := range e.Subsets {
-			for _, a := range subset.Addresses {
-				if pod == "" || a.Hostname == pod {
-					addresses = append(addresses, a.IP)
+		for _, item := range endpoints.List() {
+			slice := item.(*discoveryv1.EndpointSlice)
+			if slice.Namespace != namespace || slice.Labels[discoveryv1.LabelServiceName] != service {
+				continue
+			}
+			for _, e := range slice.Endpoints {
+				if (e.Conditions.Ready == nil || *e.Conditions.Ready) && (pod == "" || e.Hostname != nil && *e.Hostname == pod) {
+					addresses = append(addresses, e.Addresses...)
 				}
 			}
 		}

@@ -37,6 +37,9 @@ func (n *notifier) attributes(node uint64, kind uint32) (known bool) {
 	return n.InodeNotify(node, from, 0) != gofuse.ENOENT
 }
 
+// pages has the kernel drop those of a file.
+func (n *notifier) pages(node uint64) { n.InodeNotify(node, 0, 0) }
+
 // expire has the kernel ask for a name again. Kernels before 6.2 drop the entry.
 func (n *notifier) expire(dir uint64, name string) {
 	n.send(invalidation(dir, name, gofuse.EXPIRE_ONLY))

@@ -160,21 +160,30 @@ func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 	if s.m.handles.removeWriter(in.Fh) != nil {
 		defer s.m.stats.openNow.Add(-1)
 	}
-	if f == nil || s.m.kept.carriedOut(in.Unique) {
+	n := node{s.m, in.NodeId}
+	if s.m.kept.carriedOut(in.Unique) {
 		return
 	}
-	n := node{s.m, in.NodeId}
+	if f == nil { // what an earlier process had of it is gone
+		n.forgetWritten()
+		return
+	}
 	err := n.publish(f, func(ctx context.Context, path string) error {
 		return f.Release(ctx, path, func() { s.m.kept.carryOut(in.Unique) })
 	})
 	if err != nil {
-		at := n.path()
-		s.m.log.Error("lost what was written to a file after it was closed", "path", at, "err", err)
-		if at != "" { // the kernel believes in what was written
-			s.m.mark(at, s.m.trust.tick(), false)
-			s.m.notify(at)
-		}
+		s.m.log.Error("lost what was written to a file after it was closed", "path", n.path(), "err", err)
+		n.forgetWritten()
 	}
+}
+
+// forgetWritten has the kernel forget the length and the pages of writes that are lost: it would mix them with the version that stays.
+func (n node) forgetWritten() {
+	if at := n.path(); at != "" {
+		n.m.mark(at, n.m.trust.tick(), false)
+		n.m.notify(at)
+	}
+	n.m.notifier.pages(n.id)
 }
 
 // readDraft reads what is written here, whether others see it yet or not.

@@ -1,12 +1,15 @@
 package mount
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/client"
+	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 )
 
@@ -33,6 +36,32 @@ func TestOverwrittenFileStaysUntilClose(t *testing.T) {
 			t.Errorf("others see %d bytes after close, want %d", now.Length, len(next))
 		}
 	}
+}
+
+// A write that fails at close leaves the version before, also in the kernel's pages.
+func TestFailedOverwriteLeavesNoPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits twice for a worker")
+	}
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	old, next := randomBytes(1, 300_000), randomBytes(2, 300_000)
+	write(t, c, "f", old)
+	impatient := c.ClientOn(0, func(cfg *client.Config) { cfg.ReadRetryFor, cfg.NoShortCircuit = 100*time.Millisecond, true })
+	dir, m := showAs(t, impatient, fuse.Options{Writable: true, UID: -1, GID: -1})
+	stat(t, impatient, "/f")
+	c.StopWorker(0)
+	if err := os.WriteFile(dir+"/f", next, 0o644); err == nil {
+		t.Fatal("a file is written without a worker")
+	}
+	eventually(t, "the file is released", func() bool { return m.Stats().Open == 0 })
+	c.StartWorker(0)
+	eventually(t, "the mount shows the version before", func() bool {
+		got, err := os.ReadFile(dir + "/f")
+		if err == nil && !bytes.Equal(got, old) {
+			t.Fatalf("the mount shows %d bytes of neither version, or of the lost one", len(got))
+		}
+		return err == nil
+	})
 }
 
 // The mode of an open file is changed and changed back: only what changes nothing is kept from the masters.

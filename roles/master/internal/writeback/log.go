@@ -7,6 +7,7 @@
 //	try.go        one try: claim, perform, and say what came of it
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	doubt.go      what a failed request of a waiting caller has done
+//	late.go       removals that a store may still carry out after they have failed
 //	send.go       the bytes of files, which workers send
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a

@@ -92,6 +92,7 @@ type entry struct {
 	try     *try // that runs
 	aside   bool // somebody decides about it: no try starts
 	unsure  bool // a try may have had its effect
+	late    lateness
 
 	failures int
 	failure  error
@@ -380,7 +381,7 @@ func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metast
 		if e.try = t; e.began.IsZero() {
 			e.began = time.Now()
 		}
-		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, failures: e.failures, err: e.withdraw})
+		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, late: e.late, failures: e.failures, err: e.withdraw})
 	}
 	q.tries[n][t] = true
 	l.running.Go(func() {
@@ -398,7 +399,7 @@ func (l *Log) endLocked(t *try, q *queue) {
 	for _, k := range t.tasks {
 		e := l.mu.entries[k.Seq]
 		e.try, e.urgent, e.retrying, e.withdraw = nil, false, false, nil
-		e.putOff = k.err != nil && k.verdict == later
+		e.putOff, e.late = k.err != nil && k.verdict == later, k.late
 		l.mu.again = append(l.mu.again, k.Seq)
 		if k.Doubted {
 			e.askedAt = l.mu.now()
@@ -411,6 +412,9 @@ func (l *Log) endLocked(t *try, q *queue) {
 			delete(l.mu.waits, k.File)
 		case k.verdict == later:
 			e.failure, e.next, e.unsure = k.err, now.Add(min(l.Every, l.Retry)), e.unsure || k.asked
+			if end := k.late.answered.Add(lateLimit); end.After(e.next) {
+				e.next = end
+			}
 		default:
 			e.next = now.Add(min(l.Retry<<min(e.failures, 16), mostPause))
 			e.failures, e.failure, e.failedAt = e.failures+1, k.err, l.mu.now()

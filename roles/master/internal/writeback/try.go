@@ -30,9 +30,11 @@ type task struct {
 	failures int  // so far
 	first    bool // the store has not been asked about it before
 
-	upload  string // that is to be canceled if the task fails
-	asked   bool   // the store was asked to change
-	skipped bool   // it was not its turn after all
+	upload  string    // that is to be canceled if the task fails
+	asked   bool      // the store was asked to change
+	skipped bool      // it was not its turn after all
+	askedAt time.Time // for the last time
+	late    lateness
 	settled metastore.Step
 	err     error
 	verdict verdict
@@ -55,7 +57,8 @@ func (t *try) run() {
 	}
 	var list []metastore.Step
 	for _, k := range t.tasks {
-		if step := t.conclude(k); step.Kind != 0 {
+		step, now := t.conclude(k), time.Now()
+		if k.noteHang(now); step.Kind != 0 && !k.outwaits(step, now) {
 			step.Seq, step.Token = k.Seq, k.Token
 			list = append(list, step)
 		}
@@ -108,7 +111,7 @@ func (t *try) confirm(tasks ...*task) error {
 		return judged{err, later}
 	}
 	for _, k := range tasks {
-		k.asked = true
+		k.asked, k.askedAt = true, time.Now()
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ChangerOf is u itself if it is a [Changer], and else one that is made of the calls that every UFS has. That one always compares
-// first and changes then, and keeps neither times nor links.
+// first and changes then, keeps neither times nor links, and cannot cancel an upload without its handle.
 func ChangerOf(u UFS) Changer {
 	if c, able := u.(Changer); able {
 		return c

@@ -1,8 +1,8 @@
 package e2e_test
 
 import (
+	"crypto/rand"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -24,7 +24,7 @@ func newLAN(t testing.TB, hosts ...string) *lan {
 		_, err := exec.LookPath(tool)
 		need(t, err)
 	}
-	l := &lan{t: t, prefix: fmt.Sprintf("goosefs-e2e-%d-", os.Getpid()), addresses: map[string]string{}}
+	l := &lan{t: t, prefix: "goosefs-e2e-" + rand.Text()[:8] + "-", addresses: map[string]string{}}
 	l.add("switch")
 	for _, command := range []string{"link add switch type bridge", "link set switch up"} {
 		need(t, l.ip("switch", command))

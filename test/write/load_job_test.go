@@ -41,11 +41,12 @@ func newTollgate(free int) *tollgate {
 // open opens under file systems behind the gate.
 func (g *tollgate) open(uri string, options map[string]string) (ufs.UFS, string, error) {
 	u, kind, err := scheme.Open(uri, options)
-	return &gated{u, g}, kind, err
+	return &gated{u, ufs.ChangerOf(u), g}, kind, err
 }
 
 type gated struct {
 	ufs.UFS
+	ufs.Changer
 	gate *tollgate
 }
 
@@ -69,32 +70,34 @@ func (u *gated) Open(ctx context.Context, name string, v ufs.Version, off, n int
 	return u.UFS.Open(ctx, name, v, off, n)
 }
 
-func (u *gated) Remove(ctx context.Context, name string) error {
-	g := u.gate
-	if g.keep != nil && strings.HasPrefix(path.Base(name), "f") {
-		g.mu.Lock()
-		g.leave--
-		free := g.leave >= 0
-		g.mu.Unlock()
-		if !free {
-			select {
-			case <-g.keep:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
+func (u *gated) RemoveFiles(ctx context.Context, files []ufs.Object) (errs []error) {
+	for _, o := range files {
+		err := u.gate.mayRemove(ctx, o.Name)
+		if err == nil {
+			err = u.Changer.RemoveFiles(ctx, []ufs.Object{o})[0]
 		}
+		errs = append(errs, err)
 	}
-	return u.UFS.Remove(ctx, name)
+	return errs
 }
 
-// Move implements [ufs.Mover], as folders do.
-func (u *gated) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Info, error) {
-	return u.UFS.(ufs.Mover).Move(ctx, from, to, v)
-}
-
-// Moved implements [ufs.Mover].
-func (u *gated) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, error) {
-	return u.UFS.(ufs.Mover).Moved(ctx, to, v)
+func (g *tollgate) mayRemove(ctx context.Context, name string) error {
+	if g.keep == nil || !strings.HasPrefix(path.Base(name), "f") {
+		return nil
+	}
+	g.mu.Lock()
+	g.leave--
+	free := g.leave >= 0
+	g.mu.Unlock()
+	if free {
+		return nil
+	}
+	select {
+	case <-g.keep:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (g *tollgate) count() (files int) {

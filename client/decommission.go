@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"syscall"
 	"time"
 
@@ -22,7 +23,7 @@ func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
 
 // HandOver has another worker than the given one copy a block that only that has.
 func (f *FS) HandOver(ctx context.Context, from, block int64) error {
-	err := fmt.Errorf("no other worker is there to take what only this one has: %w", syscall.ENOENT)
+	err := error(&unreachableError{text: "no other worker is there to take what only this one has", at: &fs.PathError{Op: "hand over", Err: syscall.ENOENT}})
 	f.workers.expireOlder(time.Second) // one may just have been started for it
 	for at := range f.workers.candidates(ctx, byRank(f.workers.list(ctx), block)) {
 		if at.WorkerID == from {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -201,7 +202,8 @@ func TestConnectionsAreLimited(t *testing.T) {
 			if path == "good" && (err != nil || text != "/good") || path != "good" && err == nil {
 				t.Errorf("%s: %q, %v", path, text, err)
 			}
-			if path == "silent" && !errors.Is(err, context.DeadlineExceeded) {
+			// A dial that meets the deadline has an error of its own.
+			if path == "silent" && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("%s: %v", path, err)
 			}
 		})

@@ -66,6 +66,7 @@ func (c CompleteFile) plan(t *tree) (*Record, error) {
 	n := *f.inode
 	n.Length, n.ModTime = c.Length, t.header.Time
 	r := t.putRecord(f.path, &n, t.stored(&n))
+	r.Placed = n.Version // a leader of format 7 notes it before it gives the file its name
 	if u := t.log().recordOf(n.ID, Upload); u != nil && u.Name == r.Name && u.Receipt != "" {
 		r.Token, r.Upload, r.Receipt = u.Token, u.Upload, u.Receipt
 		r.ModTime = cmp.Or(u.ModTime, r.ModTime) // of an earlier try, whose work a folder knows by it

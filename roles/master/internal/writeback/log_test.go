@@ -92,6 +92,7 @@ func (s *stand) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do
 func (s *stand) Lost(*metastore.Record) bool                         { return true }
 func (s *stand) Uploaders() map[int64]bool                           { return nil }
 func (s *stand) CacheOn(*clusterpb.FileSource)                       {}
+func (s *stand) MarkPersisted([]int64)                               {}
 
 func (s *stand) Describe(metastore.Mount, *metastore.Record) (*clusterpb.UploadOrder, error) {
 	return nil, syscall.ENOSYS
@@ -257,5 +258,22 @@ func BenchmarkBacklog(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*all), "µs/record")
 		})
+	}
+}
+
+// A leader of format 7 has given a staged file its name, and has not lived to complete it.
+func TestFileThatAnOlderLeaderHasPlaced(t *testing.T) {
+	store := mem.New()
+	store.Put("f", []byte("whole"))
+	s := newStand(t, store)
+	placed, err := store.Stat(s.ctx, "f")
+	s.must(nil, err)
+	s.must(s.Propose(s.ctx, metastore.CreateFile{Header: s.Header(), Path: "/f", Persisted: true}))
+	s.must(s.Propose(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
+	s.must(s.Apply(s.ctx, Change{Path: "/f", Header: s.Header(), Wait: true, Command: func(h metastore.Header) Command {
+		return metastore.CompleteFile{Header: h, Path: "/f", Length: placed.Size}
+	}}))
+	if r, err := s.store.Resolve("/f"); err != nil || !r.Inode.Completed || r.Inode.Persistence != metastore.Persisted {
+		t.Errorf("%+v, %v", r.Inode, err)
 	}
 }

@@ -25,6 +25,7 @@ func (w *world) meddle() {
 		case w.store[name] == directory || w.belowFile(name):
 		case w.store[name] != absent && chance(r, 5):
 			w.note("outsider: remove %s", name)
+			w.giveUp(name)
 			w.mem.Delete(name)
 		default:
 			w.writeOutside(name)
@@ -34,7 +35,15 @@ func (w *world) meddle() {
 	}
 }
 
+// giveUp notes that the outsider itself takes a version away. A move in a bucket may still have to remove it under its old name.
+func (w *world) giveUp(name string) {
+	if v := w.versions[w.store[name]]; v != nil && v.area != nil {
+		v.given = true
+	}
+}
+
 func (w *world) writeOutside(name string) {
+	w.giveUp(name)
 	c := w.newVersion(outside + len(w.versions) + 1)
 	w.versions[c].area = w.areaOf(name)
 	w.note("outsider: write %s %v", name, c)

@@ -3,7 +3,8 @@
 // What there is to do is in the metastore: its records ([metastore.Record]), their order and their merging. A [Log] carries them out
 // for one leadership:
 //
-//	schedule.go   which record starts when
+//	schedule.go   which record starts when; delay.go has the waits that writers ask for
+//	dispatch.go   starts and stops tries, within the limits of their lanes
 //	try.go        one try: claim, perform, and say what came of it
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	doubt.go      what a failed request of a waiting caller has done

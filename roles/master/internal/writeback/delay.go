@@ -1,0 +1,43 @@
+package writeback
+
+import (
+	"maps"
+	"time"
+
+	"goosefs/metastore"
+)
+
+// Delay has the put of a file wait so long. It is called before the put is logged. Another leader does not know of it.
+func (l *Log) Delay(file int64, d time.Duration) {
+	l.setWait(file, wait{until: time.Now().Add(d), given: time.Now()})
+}
+
+// Open says that another version of a file follows soon, and Closed that none does.
+func (l *Log) Open(file int64) { l.setWait(file, wait{given: time.Now()}) }
+
+// Closed ends the wait of [Log.Open] or [Log.Delay].
+func (l *Log) Closed(file int64) { l.setWait(file, wait{}) }
+
+func (l *Log) setWait(file int64, w wait) {
+	r := l.Store.RecordOf(file, metastore.Put)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.waits[file] = w; w.given.IsZero() {
+		delete(l.mu.waits, file)
+	}
+	if len(l.mu.waits) > 2*len(l.mu.entries)+1024 { // versions were replaced before their turn
+		maps.DeleteFunc(l.mu.waits, func(id int64, w wait) bool {
+			return time.Since(w.given) > burstEnd && l.Store.RecordOf(id, metastore.Put) == nil
+		})
+	}
+	if r == nil {
+		return
+	}
+	if e := l.mu.entry(r); !w.until.IsZero() && e.failures > 0 { // the caller may have mended what it failed of
+		e.next = w.until
+	} else if w.given.IsZero() {
+		e.closed = time.Now()
+	}
+	l.mu.again = append(l.mu.again, r.Seq)
+	l.wake()
+}

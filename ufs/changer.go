@@ -37,7 +37,8 @@ type Draft struct {
 //  3. A replacement is one step. Writing needs no right to delete.
 //  4. Every call can be repeated after a lost answer, also by another process. It then finds its own work, and succeeds.
 //  5. Directories above a target are made if they are missing. A directory stays when its last entry goes.
-//  6. No request begins after the context has ended.
+//  6. No request begins after the context has ended, which [Proceed] tells. A hidden file gets its name only after it has asked again.
+//  7. When a call has found that the draft has landed, nothing hidden is left of it.
 type Changer interface {
 	// PutFile writes a small file. A file with the same bytes under that name counts as the result of an earlier try.
 	PutFile(ctx context.Context, d Draft, content []byte) (Info, error)

@@ -25,7 +25,7 @@ func (u *UFS) change(ctx context.Context, op, name string, f func(root *os.Root,
 	if err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil {
+	if err := ufs.Proceed(ctx); err != nil {
 		return ufs.Ended(op, u.path(name), err)
 	}
 	u.mu.RLock()

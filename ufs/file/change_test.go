@@ -2,6 +2,7 @@ package file_test
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -133,5 +134,49 @@ func TestNoChangeOfAFolderThatIsGone(t *testing.T) {
 	must(t, os.Rename(dir, dir+".away"))
 	if err := u.RemoveFiles(t.Context(), []ufs.Object{{Name: "g", Version: "1:1:1:1"}})[0]; !ufs.Retryable(err) {
 		t.Errorf("%v", err)
+	}
+}
+
+// A process may die when it has swapped the two names, and has not removed the old file yet.
+func TestNothingHiddenStaysOfWhatHasLanded(t *testing.T) {
+	dir, ctx := t.TempDir(), t.Context()
+	u := mount(t, dir)
+	put(t, dir+"/f", "old")
+	old, err := u.Stat(ctx, "f")
+	must(t, err)
+	d := ufstest.Draft("f", old.Version)
+	upload, err := u.Begin(ctx, d)
+	must(t, err)
+	w, err := u.Fill(ctx, "f", upload)
+	must(t, err)
+	_, err = w.Write([]byte("the new one"))
+	must(t, err)
+	receipt, err := w.Finish(ctx)
+	must(t, err)
+	hidden, err := ufs.StagedFor(d)
+	must(t, err)
+	must(t, os.Rename(dir+"/f", dir+"/aside"))
+	must(t, os.Rename(dir+"/"+hidden, dir+"/f"))
+	must(t, os.Rename(dir+"/aside", dir+"/"+hidden))
+
+	_, err = u.Landed(ctx, d, receipt)
+	must(t, err)
+	if left, _ := os.ReadDir(dir); len(left) != 1 {
+		t.Errorf("left: %v", left)
+	}
+}
+
+// A writer that is paused with its hidden file written finds out that its time is over, and takes that file away.
+func TestGuardIsAskedWhenTheHiddenFileIsThere(t *testing.T) {
+	dir := t.TempDir()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := mount(t, dir).PutFile(ufs.WithGuard(ctx, func() {
+		if made, _ := os.ReadDir(dir); len(made) > 0 {
+			cancel()
+		}
+	}), ufstest.Draft("f", ""), []byte("late"))
+	if left, _ := os.ReadDir(dir); !errors.Is(err, context.Canceled) || len(left) > 0 {
+		t.Errorf("%v; left: %v", err, left)
 	}
 }

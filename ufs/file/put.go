@@ -80,7 +80,7 @@ func (u *UFS) put(ctx context.Context, d ufs.Draft, same func(*os.Root, string, 
 			info, err = u.place(ctx, root, hidden, d)
 		}
 		if err != nil && ufs.Errno(err) != syscall.EAGAIN { // EAGAIN: the name is another try's
-			_ = root.Remove(hidden) // or Cancel does
+			_ = discard(root, hidden) // or Cancel does
 		}
 		return err
 	})
@@ -112,6 +112,14 @@ func makeRoom(root *os.Root, hidden string) error {
 	return nil
 }
 
+// discard removes a hidden file for good: a power cut does not bring it back.
+func discard(root *os.Root, hidden string) error {
+	if err := root.Remove(hidden); err != nil {
+		return err
+	}
+	return syncParent(root, hidden)
+}
+
 // dress gives a file the permissions and the time of a draft.
 func dress(root *os.Root, name string, d ufs.Draft) error {
 	if err := root.Chmod(name, d.Mode.Perm()); err != nil {
@@ -135,7 +143,7 @@ func (u *UFS) place(ctx context.Context, root *os.Root, hidden string, d ufs.Dra
 	found, err := look(root, d.Name)
 	switch {
 	case err != nil:
-	case ctx.Err() != nil:
+	case ufs.Proceed(ctx) != nil: // else the next try, which begins by removing the hidden file, has not begun
 		err = &fs.PathError{Op: "rename", Path: u.path(d.Name), Err: &ufs.Reason{Errno: syscall.ECANCELED, Cause: ctx.Err()}}
 	case found == nil:
 		err = renameIn(root, hidden, d.Name, unix.RENAME_NOREPLACE)
@@ -153,7 +161,7 @@ func (u *UFS) place(ctx context.Context, root *os.Root, hidden string, d ufs.Dra
 // exchange puts a hidden file in the place of the one that was found. Where the file system can swap two names, it looks at what it
 // has taken away, and puts that back if another program was quicker.
 func (u *UFS) exchange(root *os.Root, hidden, name string, found fs.FileInfo) error {
-	switch err := renameIn(root, hidden, name, unix.RENAME_EXCHANGE); err {
+	switch err := renameUnsynced(root, hidden, name, unix.RENAME_EXCHANGE); err {
 	case nil:
 	case unix.EINVAL, unix.ENOSYS, unix.EOPNOTSUPP:
 		return renameIn(root, hidden, name, 0)
@@ -164,7 +172,7 @@ func (u *UFS) exchange(root *os.Root, hidden, name string, found fs.FileInfo) er
 	}
 	if taken, err := root.Lstat(hidden); err != nil || u.equal(versionOf(taken), versionOf(found)) {
 		_ = root.Remove(hidden) // or Sweep does
-		return nil
+		return syncRename(root, hidden, name)
 	}
 	if err := renameIn(root, hidden, name, unix.RENAME_EXCHANGE); err != nil {
 		return err

@@ -76,7 +76,7 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (handle string, err error)
 			err = f.Close()
 		}
 		if err != nil {
-			_ = root.Remove(up.hidden) // or Cancel does
+			_ = discard(root, up.hidden) // or Cancel does
 			return err
 		}
 		up.inode = inode(info)
@@ -183,11 +183,9 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 			return err
 		}
 		if err != nil || !u.retimed(versionOf(found), ufs.Version(receipt), d.ModTime) {
-			if info, err = u.landed(root, d, receipt); err != nil {
-				return err
-			}
 			u.removeReplaced(root, path.Join(ufs.Parent(name), ufs.Base(up.hidden)), d.Over)
-			return syncParent(root, name)
+			info, err = u.landed(root, d, receipt)
+			return err
 		}
 		if err := makeDirs(root, ufs.Parent(name), 0o755); err != nil {
 			return err
@@ -219,7 +217,7 @@ func reopen(root *os.Root, name string, found fs.FileInfo) (fs.FileInfo, error) 
 // removeReplaced removes the version that an exchange has put under a hidden name, if its process died then.
 func (u *UFS) removeReplaced(root *os.Root, hidden string, over ufs.Version) {
 	if found, _ := look(root, hidden); found != nil && u.is(root, hidden, found, over) {
-		_ = root.Remove(hidden) // or Sweep does
+		_ = discard(root, hidden) // or Sweep does
 	}
 }
 
@@ -233,6 +231,7 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (info ufs
 	return info, err
 }
 
+// landed also does what the process that placed the file may not have lived to do.
 func (u *UFS) landed(root *os.Root, d ufs.Draft, receipt string) (ufs.Info, error) {
 	found, err := look(root, d.Name)
 	if err != nil {
@@ -244,7 +243,10 @@ func (u *UFS) landed(root *os.Root, d ufs.Draft, receipt string) (ufs.Info, erro
 	if u.equal(versionOf(found), d.Over) { // without inodes, the old file may look like the new one
 		return ufs.Info{}, syscall.ENOENT
 	}
-	return u.describeEntry(d.Name, found), nil
+	if hidden, err := ufs.StagedFor(d); err == nil {
+		u.removeReplaced(root, hidden, d.Over)
+	}
+	return u.describeEntry(d.Name, found), syncParent(root, d.Name)
 }
 
 // retimed says whether a version is an earlier one, as it was or with its time set to modified.
@@ -274,7 +276,7 @@ func (u *UFS) Cancel(ctx context.Context, d ufs.Draft, handle string) error {
 			}
 		}
 		if err == nil {
-			err = root.Remove(hidden)
+			err = discard(root, hidden)
 		}
 		if missing(err) {
 			return nil

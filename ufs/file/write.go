@@ -211,6 +211,20 @@ func (u *UFS) rename(ctx context.Context, from, to string, flags uint) error {
 
 // renameIn renames with the flags of renameat2, and flushes the folders.
 func renameIn(root *os.Root, from, to string, flags uint) error {
+	if err := renameUnsynced(root, from, to, flags); err != nil {
+		return err
+	}
+	return syncRename(root, from, to)
+}
+
+func syncRename(root *os.Root, from, to string) error {
+	if err := syncParent(root, to); err != nil || ufs.Parent(from) == ufs.Parent(to) {
+		return err
+	}
+	return syncParent(root, from)
+}
+
+func renameUnsynced(root *os.Root, from, to string, flags uint) error {
 	source, err := root.Open(localParent(from))
 	if err != nil {
 		return err
@@ -227,13 +241,7 @@ func renameIn(root *os.Root, from, to string, flags uint) error {
 	if flags == unix.RENAME_NOREPLACE && (err == unix.EINVAL || err == unix.ENOSYS) {
 		err = renameSlowly(root, from, to, err)
 	}
-	if err != nil {
-		return err
-	}
-	if err := target.Sync(); err != nil || ufs.Parent(from) == ufs.Parent(to) {
-		return err
-	}
-	return source.Sync()
+	return err
 }
 
 // Move is Rename for a file, whose version has the time of the last change of its attributes in it: a rename is one.

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/ufs"
+
 	"github.com/colinmarc/hdfs/v2"
 )
 
@@ -39,7 +41,7 @@ type session struct {
 
 // get takes an idle session, or makes one.
 func (p *pool) get(ctx context.Context) (*session, error) {
-	if err := ctx.Err(); err != nil {
+	if err := ufs.Proceed(ctx); err != nil {
 		return nil, err
 	}
 	p.mu.Lock()

@@ -85,13 +85,16 @@ func (s store) write(ctx context.Context, hidden string, content []byte) (ufs.In
 }
 
 // place gives a hidden file the attributes and the name of a draft.
-func (s store) place(up upload, d ufs.Draft) (ufs.Info, error) {
+func (s store) place(ctx context.Context, up upload, d ufs.Draft) (ufs.Info, error) {
 	if err := s.set(up.hidden, &d.Mode, d.ModTime); err != nil {
 		return ufs.Info{}, err
 	}
 	info, err := s.u.look(s.c, up.hidden)
 	if err == nil && uploadOf(up.hidden, info) != up {
 		err = &ufs.Reason{Errno: syscall.EAGAIN, Text: "another try of this write took its place", Temporary: true}
+	}
+	if err == nil {
+		err = ufs.Proceed(ctx)
 	}
 	if err == nil {
 		err = s.renameOver(up.hidden, ufs.Object{Name: d.Name, Version: d.Over})
@@ -145,12 +148,14 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (info uf
 		}
 		wrote = true
 		if info, err = s.write(ctx, hidden, content); err == nil {
-			info, err = s.place(uploadOf(hidden, info), d)
+			info, err = s.place(ctx, uploadOf(hidden, info), d)
 		}
 		return err
 	})
 	if err != nil {
 		if wrote {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), u.config.silence)
+			defer cancel()
 			_ = u.Cancel(ctx, d, "") // or the caller does
 		}
 		return ufs.Info{}, err
@@ -293,7 +298,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, handle, receipt string)
 		case target != nil && !is(target, d.Over): // before its time is set back, which would make it look abandoned
 			err = refusal(syscall.EEXIST)
 		default:
-			info, err = s.place(up, d)
+			info, err = s.place(ctx, up, d)
 		}
 		return err
 	})

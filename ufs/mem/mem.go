@@ -90,7 +90,7 @@ func (u *UFS) putLocked(name string, data []byte, mode fs.FileMode) node {
 
 // enter checks a call's context and name, and takes the lock if both are good.
 func (u *UFS) enter(ctx context.Context, op, name string) (string, error) {
-	if err := ctx.Err(); err != nil {
+	if err := ufs.Proceed(ctx); err != nil {
 		return "", ufs.Ended(op, "mem:/"+name, err)
 	}
 	name, err := ufs.CleanName(name)

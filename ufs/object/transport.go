@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/ufs"
 	"goosefs/ufs/address"
 	"goosefs/ufs/limit"
 
@@ -99,7 +100,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.timer.Stop()
 	// The store is silent from when it has the request: waiting for our turn or for a connection is our own affair.
 	r = r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { w.timer.Reset(idle) }}))
-	if err := t.amend(r, c); err != nil {
+	err := t.amend(r, c)
+	if err == nil && r.Method != http.MethodGet && r.Method != http.MethodHead {
+		err = ufs.Proceed(ctx)
+	}
+	if err != nil {
 		w.end()
 		return nil, err
 	}

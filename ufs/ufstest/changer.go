@@ -356,19 +356,32 @@ func (s scene) attributes() {
 
 func (s scene) ended() {
 	f := s.put("d/f", "", "x")
-	ctx, cancel := context.WithCancel(s.ctx)
-	cancel()
-	_, put := s.c.PutFile(ctx, Draft("d/f", f.Version), []byte("new"))
-	_, begin := s.c.Begin(ctx, Draft("d/g", ""))
-	_, move := s.c.MoveFile(ctx, f, ufs.Object{Name: "g"})
-	for i, err := range []error{
-		put, begin, move, s.c.PutDir(ctx, "g", 0o755), s.c.MoveDir(ctx, "d", "g", nil),
-		s.c.RemoveFiles(ctx, []ufs.Object{f})[0], s.c.RemoveDirs(ctx, []string{"d"})[0],
+	must(s.t, s.c.PutDir(s.ctx, "empty", 0o755))
+	d := Draft("d/f", f.Version)
+	upload, receipt := s.fill(d, "uploaded")
+	for name, call := range map[string]func(context.Context) error{
+		"PutFile": func(ctx context.Context) error {
+			return errorOf(s.c.PutFile(ctx, Draft("d/f", f.Version), []byte("new")))
+		},
+		"Begin":       func(ctx context.Context) error { return errorOf(s.c.Begin(ctx, Draft("d/g", ""))) },
+		"Complete":    func(ctx context.Context) error { return errorOf(s.c.Complete(ctx, d, upload, receipt)) },
+		"MoveFile":    func(ctx context.Context) error { return errorOf(s.c.MoveFile(ctx, f, ufs.Object{Name: "g"})) },
+		"PutDir":      func(ctx context.Context) error { return s.c.PutDir(ctx, "g", 0o755) },
+		"MoveDir":     func(ctx context.Context) error { return s.c.MoveDir(ctx, "d", "g", nil) },
+		"RemoveFiles": func(ctx context.Context) error { return s.c.RemoveFiles(ctx, []ufs.Object{f})[0] },
+		"RemoveDirs":  func(ctx context.Context) error { return s.c.RemoveDirs(ctx, []string{"empty"})[0] },
 	} {
-		if !errors.Is(err, context.Canceled) {
-			s.t.Errorf("call %d: %v", i, err)
+		ctx, cancel := context.WithCancel(s.ctx)
+		if err := call(ufs.WithGuard(ctx, cancel)); !errors.Is(err, context.Canceled) {
+			s.t.Errorf("%s, ended by its guard: %v", name, err)
+		}
+		if cancel(); !errors.Is(call(ctx), context.Canceled) {
+			s.t.Errorf("%s goes on after its end", name)
 		}
 	}
+	must(s.t, s.c.Cancel(s.ctx, d, upload))
 	s.want("d/f", "x")
 	s.wantGone("g")
 }
+
+func errorOf[T any](_ T, err error) error { return err }

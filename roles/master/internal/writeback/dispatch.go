@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/ufs"
 )
 
 // dispatchLocked starts the records of a mount that are ready, as far as their lanes have room.
@@ -69,7 +70,7 @@ func (l *Log) takeLocked(seq uint64) *metastore.Record {
 
 func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metastore.Record) {
 	t := &try{Log: l, mount: m, over: make(chan struct{})}
-	t.ctx, t.cancel = context.WithCancelCause(l.ctx)
+	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(l.ctx, t.guard))
 	for _, r := range records {
 		e := l.mu.entries[r.Seq]
 		if e.try = t; e.began.IsZero() {

@@ -6,6 +6,7 @@
 //	schedule.go   which record starts when; delay.go has the waits that writers ask for
 //	dispatch.go   starts and stops tries, within the limits of their lanes
 //	try.go        one try: claim, perform, and say what came of it
+//	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	doubt.go      what a failed request of a waiting caller has done
 //	late.go       removals that a store may still carry out after they have failed

@@ -157,6 +157,33 @@ func TestDeposedLeaderCommitsNothing(t *testing.T) {
 	})
 }
 
+// pausing is a store before whose writes its caller is held up.
+type pausing struct {
+	*mem.UFS
+	meanwhile func()
+}
+
+func (p *pausing) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	p.meanwhile()
+	return p.UFS.PutFile(ctx, d, content)
+}
+
+// The next leader may have written and removed the file by the time that a paused one goes on.
+func TestPausedLeaderCommitsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &pausing{UFS: mem.New()}
+		s := newStand(t, store)
+		store.meanwhile = func() {
+			time.Sleep(3 * time.Second)
+			s.deposed.Store(true)
+		}
+		s.publish("/f", "x", false)
+		if time.Sleep(time.Minute); s.has("f") || !s.deposed.Load() {
+			t.Errorf("it was written, or never tried")
+		}
+	})
+}
+
 // away is a store that does not answer.
 func away(ops ...string) *ufstest.FaultyUFS {
 	var plan []ufstest.Fault

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"goosefs/metastore"
@@ -17,6 +18,8 @@ type try struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	over   chan struct{}
+
+	confirmed atomic.Pointer[time.Time] // when a quorum was last asked, and has said that this master leads
 
 	// older is set while the log is closed: nothing is noted, and it is called right before the store is changed.
 	older func() error
@@ -93,27 +96,6 @@ func (t *try) claim() (claimed []*task) {
 		}
 	}
 	return claimed
-}
-
-// confirm is called right before a request that changes the store. The log cannot undo that.
-func (t *try) confirm(tasks ...*task) error {
-	err := context.Cause(t.ctx)
-	if err == nil && t.older != nil {
-		err = t.older()
-	}
-	if err == nil {
-		err = t.Leader.Confirm(t.ctx)
-	}
-	if err == nil {
-		err = stopped(t.mountOf(t.mount.ID))
-	}
-	if err != nil {
-		return judged{err, later}
-	}
-	for _, k := range tasks {
-		k.asked, k.askedAt = true, time.Now()
-	}
-	return nil
 }
 
 // refusalsToPark is how often in a row a store has to refuse a record. Credentials that are just being renewed look the same.

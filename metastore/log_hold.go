@@ -210,6 +210,12 @@ func (t *tree) markUnverified(p string) {
 	}
 }
 
+// unverified says whether a path that is marked can be looked up in the UFS.
+func (t *tree) unverified(p string) bool {
+	r := t.resolve(p)
+	return !r.Pending && r.Inode.Persistence == Persisted
+}
+
 // unheld is what is left of a held record that does not go on: the upload, which its writer may try to complete again, or a look at what has
 // happened.
 func (r *Record) unheld() *Record {

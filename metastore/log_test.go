@@ -236,6 +236,19 @@ func TestLogHoldsCommands(t *testing.T) {
 	}
 }
 
+// A rename that has waited for a removal which failed halfway is not logged before its source has been looked up.
+func TestRenameAfterAHalfRemoval(t *testing.T) {
+	s := newLogScene(t)
+	seq := s.must(Delete{Header: Header{OpID: OpID{1}, Wait: true}, Path: "/d", Recursive: true}).Held
+	s.must(Advance{Steps: []Step{{Seq: seq, Kind: Drop, Token: s.first("d").Token, Stale: true}}})
+	rename := Rename{Header: s.h, Src: "/d/old", Dst: "/new"}
+	if err, _ := s.try(rename).(error); !errors.Is(err, syscall.ESTALE) || s.String() != "" {
+		t.Errorf("%v; log %s", err, s)
+	}
+	s.must(LoadEntries{Header: Header{Time: 1}, Dir: "/d", DirID: s.at("/d").Inode.ID, Entries: []Entry{{Name: "old", Length: 1, Version: "d0"}}})
+	s.must(rename)
+}
+
 // The old checkpoint does not go because the new one is given up.
 func TestDroppedPutParksRemovals(t *testing.T) {
 	s := newLogScene(t)

@@ -168,6 +168,8 @@ func (c Rename) allowed(t *tree, src found, dst string) error {
 	switch {
 	case c.IfID != 0 && c.IfID != src.inode.ID:
 		return errStale(c.name(), src.path, src.inode.ID, c.IfID)
+	case src.inode.SyncTime == Unverified && !t.settling && t.unverified(src.path):
+		return errorf(c.name(), src.path, syscall.ESTALE, "Cannot rename %s: a removal that failed may have taken it", src.path)
 	case src.inode.ID == RootID:
 		return errorf(c.name(), src.path, syscall.EINVAL, "Cannot rename the root directory to %s", dst)
 	case dst != src.path && inside(dst, src.path):

@@ -4,7 +4,7 @@ package blockcache
 // anything is acquired. An id means nothing in another cluster, nor after the
 // masters were formatted: what directories hold from before is dropped, and
 // handles from before find nothing and keep nothing. dropped is how many bytes
-// that was.
+// that was. Kept files on disks are set aside until their cluster is named again.
 func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 	c.running.RLock()
 	defer c.running.RUnlock()
@@ -22,12 +22,28 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 	if len(other) == 0 {
 		return 0, nil
 	}
+	aside := map[*dir]int64{}
 	for _, e := range c.entries() {
 		e.mu.Lock()
 		b := e.mu.body
 		e.mu.Unlock()
-		if b == nil || other[b.dir] {
+		switch {
+		case b != nil && !other[b.dir]:
+		case b != nil && b.kept.Load() && b.dir.cluster != "" && c.onDisk(b.dir):
+			if err := b.setAside(); err != nil {
+				return dropped, err
+			}
+			c.expel(e)
+			aside[b.dir] += e.info.Length
+		default:
 			dropped += c.expel(e)
+		}
+	}
+	for d, bytes := range aside {
+		c.log.Warn("set aside data of another cluster that no under file system has; remove the folder if that cluster does not come back",
+			"path", d.asidePath(), "bytes", bytes)
+		if err := syncUpwards(d.asidePath()); err != nil {
+			return dropped, err
 		}
 	}
 	for d := range other {
@@ -42,6 +58,9 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 			continue
 		}
 		d.cluster = cluster
+		if err := c.takeBack(d); err != nil {
+			c.log.Error("cannot take back all data that was set aside; restart the worker to try again", "path", d.asidePath(), "err", err)
+		}
 	}
 	if dropped > 0 {
 		c.log.Info("dropped the cached data of another cluster", "bytes", dropped, "cluster", cluster)

@@ -28,6 +28,7 @@
 //	DIR/blocks/XX/ID.N.new      a file that is being written, see Create
 //	DIR/blocks/XX/ID.B.SEAL.new a small file without an index, see sealed.go
 //	DIR/quarantine/             unknown files that were found there; bounded
+//	DIR/aside/cluster-ID/       kept files of an earlier cluster, see aside.go
 //
 // Data is present or absent by the chunk (64 KiB) and evicted by the block (the
 // caller's block size, a multiple of the chunk). A chunk's record holds the
@@ -52,7 +53,7 @@
 // that is kept is the only copy of its bytes: it is synced first and never
 // evicted, also after a restart, until LetGo says that there is another copy.
 // CreateDurable keeps it out of memory, too: it goes to a tier on a disk, or to
-// the spool (spool.go). No kept file ever moves.
+// the spool (spool.go). No kept file moves to another directory.
 //
 // # Space
 //

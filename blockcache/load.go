@@ -86,6 +86,9 @@ func (c *Cache) install(b *body) {
 
 // loadDir reads back one directory. What is not ours is moved out of the way.
 func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
+	if _, err := d.bringBack(); err != nil { // a crash has interrupted that
+		return nil, err
+	}
 	root := filepath.Join(d.path, "blocks")
 	shards, err := os.ReadDir(root)
 	if err != nil {

@@ -110,7 +110,8 @@ func TestForeignMember(t *testing.T) {
 		t.Errorf("the new cluster is %q, the old one was %q", id, old)
 	}
 	q.start(2, nil, 0, 1, 2) // the forgotten one
-	foreign := "Master q2:9202 belongs to another cluster (" + old + "). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again."
+	foreign := "Master q2:9202 belongs to another cluster (" + old + "). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again." +
+		" That erases its journal: if it is the last one with your files, stop and empty the other masters instead, and run goosefs fsadmin journal recover."
 	q.awaitProblem(f, foreign)
 	must(t, f.Mkdir(t.Context(), "/new", client.MkdirOptions{CacheOnly: true}))
 	_, err := f.Stat(t.Context(), "/old", client.StatOptions{})

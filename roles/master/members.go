@@ -202,7 +202,8 @@ func (m *Master) problems() (lines []string) {
 		say("Two processes run as master %s: its folder was copied. Stop the copy.", m.journalAddress(id))
 	}
 	for _, addr := range slices.Sorted(maps.Keys(strangers)) {
-		say("Master %s belongs to another cluster (%s). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again.", addr, clusterName(strangers[addr]))
+		say("Master %s belongs to another cluster (%s). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again."+
+			" That erases its journal: if it is the last one with your files, stop and empty the other masters instead, and run goosefs fsadmin journal recover.", addr, clusterName(strangers[addr]))
 	}
 	if status.Removed || m.removed.Load() {
 		say("Master %s was removed from the cluster. To bring it back, stop it, run goosefs fsadmin journal rejoin there, and start it again.", m.self.Journal)

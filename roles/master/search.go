@@ -11,7 +11,7 @@ import (
 const silentElections = 5
 
 // search is what a master with an empty folder has learned so far. A silent master may be the only one with the journal, and workers
-// drop all their data when a new cluster leads. So one unanswered call must not be enough to found a cluster.
+// drop their caches when a new cluster leads. So one unanswered call must not be enough to found a cluster.
 type search struct {
 	holders map[string]bool // by journal address: the master had a journal when it last answered
 	able    time.Time       // since when a cluster could be founded; zero: it cannot

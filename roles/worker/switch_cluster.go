@@ -46,6 +46,7 @@ func (w *Worker) switchCluster(cluster string) error {
 	err := w.fills.restart(w.ctx, func() (err error) {
 		w.sources.forgetAll()
 		dropped, err = w.cache.SetCluster(cluster)
+		w.writtenBlocks.find(w.cache) // those that were set aside for this cluster
 		return err
 	})
 	if err == nil {

@@ -22,12 +22,16 @@ type writtenBlocks struct {
 func newWrittenBlocks(cache *blockcache.Cache) *writtenBlocks {
 	w := &writtenBlocks{}
 	w.mu.blocks = make(map[int64][]int64)
+	w.find(cache)
+	return w
+}
+
+func (w *writtenBlocks) find(cache *blockcache.Cache) {
 	for b := range cache.Blocks() {
 		if isBlock(b.FileID) {
 			w.add(b.FileID)
 		}
 	}
-	return w
 }
 
 // isBlock reports whether the id of a cached file is a block id.

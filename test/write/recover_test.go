@@ -120,6 +120,34 @@ func TestRecoverKeepsPendingFiles(t *testing.T) {
 	same(t, c.Client(), "/cached", data)
 }
 
+// Two masters come back with empty folders while the third is down, and found a cluster. The worker joins that, and loses no pending file.
+func TestRecoverAfterAClusterWasFoundedByMistake(t *testing.T) {
+	t.Parallel()
+	c, sick := startMoody(t, rolestest.Options{Workers: 1, BlockSize: blockSize})
+	data := randomBytes(1, 2*blockSize+5)
+	sick.Store(true)
+	put(t, c.Client(), "/pending", data, client.CreateOptions{Type: client.AsyncThrough})
+	stopCurrent(t, c, 1)
+	c.StopMaster(0)
+	c.StopMaster(2)
+	startEmpty(t, c, 0, 2)
+	c.WaitForWorkers(1)
+	put(t, c.Client(), "/mistake", randomBytes(2, 2*blockSize+5), client.CreateOptions{Type: client.MustCache})
+
+	c.StopMaster(0)
+	c.StopMaster(2)
+	c.StartMaster(1)
+	startEmpty(t, c, 0, 2)
+	recovers(t, c, false)
+	c.WaitForVotes()
+	c.WaitForWorkers(1)
+	f := c.Client()
+	same(t, f, "/pending", data)
+	sick.Store(false)
+	eventually(t, "the pending file is stored", func() bool { return stat(t, f, "/pending").Persistence == "PERSISTED" })
+	inFolder(t, c, "/pending", data)
+}
+
 // The survivor lacks the end of the journal. The store has followed that end, and a client holds ids of it.
 func TestRecoverWithLostTail(t *testing.T) {
 	t.Parallel()

@@ -53,6 +53,9 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 		for i := range 2 {
 			dir := fmt.Sprintf("%s/%s-%d", store, name, i)
 			p, err := workload.Start(filepath.Join(s.point, dir), rng.Uint64())
+			if err == nil {
+				err = p.WriteCheckpoints()
+			}
 			if err != nil {
 				return err
 			}

@@ -55,14 +55,21 @@ func TestUpgradeWithPendingWrites(t *testing.T) {
 			defer p.Stop()
 			programs[name] = p
 		}
-		c.writersGoOn(programs)
-		for _, h := range c.hosts {
+		c.writersGoOn(programs, "before the upgrade")
+		for i, h := range c.hosts {
 			c.replace(now, h)
-			c.writersGoOn(programs)
+			c.writersGoOn(programs, "with the upgrade of "+h)
+			if i == 0 {
+				c.elect(now, h)
+				for _, p := range programs { // not before: a leader of 4efe300 loses track of files whose directory is renamed
+					must(t, p.WriteCheckpoints())
+				}
+				c.writersGoOn(programs, "under a new leader of old masters")
+			}
 		}
 		install(t, now, installed)
 		c.replaceServer()
-		c.writersGoOn(programs)
+		c.writersGoOn(programs, "with the upgrade of the mount")
 
 		left := map[string]workload.Tree{"held": held}
 		for name, p := range programs {
@@ -128,19 +135,27 @@ func (c *cluster) leavePending(closed *atomic.Bool, store string) workload.Tree 
 }
 
 // writersGoOn returns when each program has made some more steps.
-func (c *cluster) writersGoOn(programs map[string]*workload.Program) {
+func (c *cluster) writersGoOn(programs map[string]*workload.Program, when string) {
 	c.t.Helper()
 	for name, p := range programs {
 		before, _ := p.Report()
 		c.eventually("the program in the "+name+" goes on", func() bool {
 			now, err := p.Report()
 			must(c.t, err)
-			if now.Failed > before.Failed+20 {
-				c.t.Fatal(now.Failure)
+			if now.Failed > 0 {
+				c.t.Fatalf("%s, %d calls failed in the %s, the last: %s", when, now.Failed, name, now.Failure)
 			}
 			return now.Steps > before.Steps+30
 		})
 	}
+}
+
+// elect makes the master of a host lead.
+func (c *cluster) elect(program, host string) {
+	c.eventually(host+" leads", func() bool {
+		_, err := c.run(program, "fsadmin", "journal", "quorum", "elect", "-address", host+":9202")
+		return err == nil
+	})
 }
 
 // install puts a program at a path, as a package does.

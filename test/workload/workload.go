@@ -27,12 +27,14 @@ func Main() {
 		return
 	}
 	seed, _ := strconv.ParseUint(os.Args[2], 10, 64)
-	stop := make(chan struct{})
+	w, stop := newWriter(os.Args[1], seed), make(chan struct{})
 	go func() {
-		io.Copy(io.Discard, os.Stdin)
+		for orders := bufio.NewScanner(os.Stdin); orders.Scan(); {
+			w.mayCheckpoint.Store(true)
+		}
 		close(stop)
 	}()
-	if err := newWriter(os.Args[1], seed).run(stop, json.NewEncoder(os.Stdout)); err != nil {
+	if err := w.run(stop, json.NewEncoder(os.Stdout)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -50,7 +52,7 @@ type Report struct {
 // Program is a running program.
 type Program struct {
 	cmd   *exec.Cmd
-	stop  io.Closer
+	stop  io.WriteCloser
 	said  program.Output
 	ended chan struct{}
 
@@ -92,6 +94,12 @@ func (p *Program) listen(out io.Reader) {
 		p.report = r
 		p.mu.Unlock()
 	}
+}
+
+// WriteCheckpoints has the program also write directories under a temporary name, rename them, and remove the older ones.
+func (p *Program) WriteCheckpoints() error {
+	_, err := fmt.Fprintln(p.stop, "checkpoints")
+	return err
 }
 
 // Report is the latest report. The error says that the program has given up.

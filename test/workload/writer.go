@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,8 +27,11 @@ type writer struct {
 	r           *rand.Rand
 	tree        Tree
 	report      Report
+	out         *json.Encoder
 	checkpoints int
 	err         error // why it has given up
+
+	mayCheckpoint atomic.Bool
 }
 
 func newWriter(dir string, seed uint64) *writer {
@@ -35,6 +39,7 @@ func newWriter(dir string, seed uint64) *writer {
 }
 
 func (w *writer) run(stop <-chan struct{}, out *json.Encoder) error {
+	w.out = out
 	for w.mkdir("."); w.err == nil; w.report.Steps++ {
 		select {
 		case <-stop:
@@ -73,7 +78,9 @@ func (w *writer) step() {
 		w.rename(old, fresh)
 		w.write(old)
 	case 7:
-		w.checkpoint()
+		if w.mayCheckpoint.Load() {
+			w.checkpoint()
+		}
 	default:
 		w.remove(old)
 	}
@@ -106,6 +113,7 @@ func (w *writer) insist(call func(again bool) error) {
 			return
 		}
 		w.report.Failed, w.report.Failure = w.report.Failed+1, err.Error()
+		_ = w.out.Encode(w.report) // the next report has the same error
 		if time.Now().After(until) {
 			w.err = fmt.Errorf("for %s: %w", patience, err)
 		}

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"syscall"
@@ -113,7 +114,8 @@ func (l *Log) await(ctx context.Context, seq uint64) error {
 // stays in the log.
 func (l *Log) AwaitFile(ctx context.Context, file int64) error {
 	if open, _ := l.Store.LogState(); !open {
-		if err := l.persistOlder(ctx); err != nil {
+		_, at, _ := l.Store.Get(file) // one that is gone has nothing to wait for
+		if err := l.persistOlder(ctx, l.Store.MountAt(cmp.Or(at, "/")).ID); err != nil {
 			return err
 		}
 	}

@@ -100,10 +100,10 @@ const openBatch = 1000
 
 // open opens the log. Meanwhile nothing changes the namespace that a store would have to follow.
 func (l *Log) open(ctx context.Context) error {
-	if err := l.olderPuts.Acquire(ctx, 1); err != nil {
+	if err := l.olderPuts.Acquire(ctx, whole); err != nil {
 		return err
 	}
-	defer l.olderPuts.Release(1)
+	defer l.olderPuts.Release(whole)
 	if err := l.gate.Acquire(ctx, whole); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (l *Log) open(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.olderFailed = nil
+	clear(l.mu.olderFailed)
 	return err
 }
 

@@ -15,7 +15,8 @@
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
 // former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
 //
-// While a master of an older version is in the cluster, the log is closed, and older.go makes the same requests directly.
+// While a master of an older version is in the cluster, the log is closed, and older.go and older_put.go make the same requests
+// directly.
 package writeback
 
 import (
@@ -90,9 +91,9 @@ type Log struct {
 	steps   chan *steps
 	senders senders
 
-	// Locks are taken in this order: olderPuts, gate, mu, that of the metastore.
+	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the metastore.
 
-	// olderPuts is held while the files of a closed log are persisted.
+	// olderPuts is held in part while files of a closed log are persisted, and whole while the log opens.
 	olderPuts *semaphore.Weighted
 	// gate is held whole while the namespace learns of a change in a store, and in part by what must not overlap with that.
 	gate *semaphore.Weighted
@@ -100,10 +101,11 @@ type Log struct {
 		sync.Mutex
 		schedule
 		looks       map[*Look]bool
-		refusals    map[uint64]refusal  // of held records, for their callers
-		landed      map[int64]time.Time // files that doubted records have completed, likewise
-		olderFailed map[int64]error     // by file, while the log is closed
-		changed     chan struct{}       // closed and replaced when a record has come further
+		refusals    map[uint64]refusal    // of held records, for their callers
+		landed      map[int64]time.Time   // files that doubted records have completed, likewise
+		olderFailed map[int64]error       // by file, while the log is closed
+		older       map[int64]*olderMount // by id, likewise
+		changed     chan struct{}         // closed and replaced when a record has come further
 	}
 }
 
@@ -114,13 +116,13 @@ const whole = 1 << 30
 func New(ctx context.Context, o Options) *Log {
 	l := &Log{
 		Options: o, ctx: ctx, waking: make(chan struct{}, 1), steps: make(chan *steps),
-		olderPuts: semaphore.NewWeighted(1), gate: semaphore.NewWeighted(whole),
+		olderPuts: semaphore.NewWeighted(whole), gate: semaphore.NewWeighted(whole),
 	}
 	l.senders.mu.orders = map[uint64]*order{}
 	l.mu.schedule = newSchedule()
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.looks, l.mu.refusals, l.mu.changed = map[*Look]bool{}, map[uint64]refusal{}, make(chan struct{})
-	l.mu.landed = map[int64]time.Time{}
+	l.mu.landed, l.mu.olderFailed, l.mu.older = map[int64]time.Time{}, map[int64]error{}, map[int64]*olderMount{}
 	return l
 }
 

@@ -27,6 +27,7 @@ type stand struct {
 	store   *metastore.Store
 	ufs     ufs.UFS
 	deposed atomic.Bool
+	older   atomic.Bool // another master does not know the log
 
 	mu         sync.Mutex
 	index      uint64
@@ -87,7 +88,7 @@ func (s *stand) Confirm(context.Context) error {
 	return nil
 }
 
-func (s *stand) KnowsLog(context.Context) bool                       { return true }
+func (s *stand) KnowsLog(context.Context) bool                       { return !s.older.Load() }
 func (s *stand) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
 func (s *stand) Lost(*metastore.Record) bool                         { return true }
 func (s *stand) Uploaders() map[int64]bool                           { return nil }

@@ -6,14 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"sync"
 	"syscall"
-	"time"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // While a master does not know the log, or is down and may not, the leader uses the commands of format 7. It makes the same requests
@@ -22,106 +17,6 @@ import (
 
 // errOpened says that the log has opened meanwhile.
 var errOpened = errors.New("the log is open")
-
-// olderAtOnce is how many files are persisted at once.
-const olderAtOnce = 16
-
-// runOlder persists files while the log is closed, and opens it when it can and there is something to do.
-func (l *Log) runOlder() {
-	tick := time.NewTicker(l.Every)
-	defer tick.Stop()
-	for open := false; !open; open, _ = l.Store.LogState() {
-		if err := l.persistOlder(l.ctx); err != nil && l.ctx.Err() == nil {
-			l.Logger.Warn("cannot open the write-back log; will retry", "err", err)
-		}
-		select {
-		case <-tick.C:
-		case <-l.ctx.Done():
-			return
-		}
-	}
-}
-
-// persistOlder tries once to persist all files that are to be, or opens the log for them.
-func (l *Log) persistOlder(ctx context.Context) error {
-	records, err := l.Store.Unlogged(ctx)
-	if err != nil || len(records) == 0 && l.Store.LastRecord() == 0 {
-		return err
-	}
-	if l.Leader.KnowsLog(ctx) {
-		return l.open(ctx)
-	}
-	if err := l.olderPuts.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer l.olderPuts.Release(1)
-	if records, err = l.Store.Unlogged(ctx); err != nil {
-		return err
-	}
-	failed, mu := map[int64]error{}, sync.Mutex{}
-	for _, markers := range []bool{false, true} {
-		var group errgroup.Group
-		group.SetLimit(olderAtOnce)
-		for _, r := range records {
-			if r.Kind != metastore.Put || markers != (r.Length == 0 || path.Base(r.Name) == ufs.Marker) {
-				continue
-			}
-			group.Go(func() error {
-				if err := l.putOlder(r); err != nil {
-					mu.Lock()
-					defer mu.Unlock()
-					failed[r.File] = err
-				}
-				return nil
-			})
-		}
-		_ = group.Wait() // each keeps its own error
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.olderFailed = failed
-	return nil
-}
-
-// putOlder persists one file. It takes the gate when the bytes are about to get their name.
-func (l *Log) putOlder(r *metastore.Record) error {
-	m := l.mountOf(r.Mount)
-	at := path.Join(m.Path, r.Name)
-	if err := errors.Join(stopped(m), followed(m, at)); err != nil {
-		return err
-	}
-	r.Token, r.Tried = fmt.Sprintf("%s-file-%x", l.Cluster, r.File), true
-	k, held := &task{Record: r, repeated: true}, false
-	defer func() {
-		if held {
-			l.gate.Release(whole)
-		}
-	}()
-	err := l.performOlder(l.ctx, m, k, func() error {
-		if !held {
-			if err := l.gate.Acquire(l.ctx, whole); err != nil {
-				return err
-			}
-			held = true
-		}
-		if n, p, err := l.Store.Get(r.File); err != nil || p != at || n.Outdated != r.Over.Version {
-			return errorf(at, syscall.ESTALE, "%s was moved or replaced", at)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if held {
-		defer l.tellLooks(outcome{paths: []string{at}})
-	}
-	set := metastore.SetAttribute{Header: l.Leader.Header(), Path: at, IfID: r.File, Persistence: new(metastore.Persisted), Version: &k.settled.Version}
-	if _, err := l.Leader.Propose(l.ctx, set); err != nil {
-		return err
-	}
-	l.Workers.MarkPersisted([]int64{r.File})
-	return nil
-}
 
 func (l *Log) performOlder(ctx context.Context, m metastore.Mount, k *task, before func() error) error {
 	t := &try{Log: l, mount: m, tasks: []*task{k}, ctx: ctx, older: before}
@@ -168,7 +63,7 @@ func (l *Log) applyOlder(ctx context.Context, m metastore.Mount, c Change, store
 	if stores {
 		weight = whole
 		if r, _ := l.Store.Plan(c.Command(c.Header)); r != nil && r.Destructive() { // what was written before arrives first
-			if err := l.persistOlder(ctx); err != nil {
+			if err := l.persistOlder(ctx, m.ID); err != nil {
 				return nil, err
 			}
 		}

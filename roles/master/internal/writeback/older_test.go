@@ -1,0 +1,58 @@
+package writeback
+
+import (
+	"context"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/ufs"
+	"goosefs/ufs/mem"
+)
+
+// deafTo is a store that fails slowly for one name.
+type deafTo struct {
+	*mem.UFS
+	name  string
+	asked atomic.Int32
+}
+
+func (s *deafTo) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if d.Name != s.name {
+		return s.UFS.Landed(ctx, d, receipt)
+	}
+	s.asked.Add(1)
+	select {
+	case <-time.After(10 * time.Second):
+	case <-ctx.Done():
+	}
+	return ufs.Info{}, syscall.ETIMEDOUT
+}
+
+// During an upgrade a store that is down holds up no other one, and is asked ever less often.
+func TestClosedLogWithAStoreDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &deafTo{UFS: mem.New(), name: "stuck"}
+		s := newStand(t, store)
+		s.older.Store(true)
+		s.must(s.Propose(s.ctx, metastore.AddMount{Path: "/down", UFS: "mem://down"}))
+		s.publish("/down/stuck", "x", false)
+		s.publish("/a", "x", false)
+		time.Sleep(2 * time.Second)
+
+		began := time.Now()
+		s.must(s.Apply(s.ctx, Change{Path: "/b", Header: s.Header(), Command: func(h metastore.Header) Command {
+			return metastore.Rename{Header: h, Src: "/a", Dst: "/b"}
+		}}))
+		if !s.has("b") || time.Since(began) > 0 {
+			t.Errorf("the rename has reached the store: %v, after %s of simulated time", s.has("b"), time.Since(began))
+		}
+		time.Sleep(10 * time.Minute)
+		if open, _ := s.store.LogState(); open || store.asked.Load() < 5 || store.asked.Load() > 20 {
+			t.Errorf("the log is open: %v; the store was asked %d times", open, store.asked.Load())
+		}
+	})
+}

@@ -44,7 +44,8 @@ func (t Tree) Compare(dir string) error {
 		delete(missing, name)
 		switch f, known := t[name]; {
 		case !known || f.Dir != d.IsDir():
-			wrong = append(wrong, fmt.Errorf("%s is left over", path))
+			info, _ := d.Info()
+			wrong = append(wrong, fmt.Errorf("%s is left over: %s", path, describe(info)))
 		case !f.Dir:
 			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, f.Bytes()) {
 				wrong = append(wrong, fmt.Errorf("%s reads wrong: %d bytes, of %d; %v", path, len(got), f.Length, err))
@@ -56,4 +57,11 @@ func (t Tree) Compare(dir string) error {
 		wrong = append(wrong, fmt.Errorf("%s/%s is missing", dir, name))
 	}
 	return errors.Join(append(wrong[:min(len(wrong), 20)], err)...)
+}
+
+func describe(info fs.FileInfo) string {
+	if info == nil {
+		return "it was there for a moment"
+	}
+	return fmt.Sprintf("%s, %d bytes, of %s", info.Mode(), info.Size(), info.ModTime().Format("15:04:05.000"))
 }

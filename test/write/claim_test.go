@@ -113,3 +113,22 @@ func TestExclusiveFileAfterItsClaim(t *testing.T) {
 	}
 	same(t, other, path, nil)
 }
+
+// A default access control list narrows the mode of a new file, and not that which a program gives it before the masters have heard of it.
+func TestModeThatIsSetBeforeTheAnnouncement(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	number, path, dir := promised(t, c)
+	f, ctx := c.Client(), t.Context()
+	succeeds(t, f.SetACL(ctx, filepath.Dir(path), client.ACLModify, []client.ACLEntry{{Kind: client.ACLOther, Default: true}}, false))
+	next := draft.New(f, draft.Options{})
+	succeeds(t, next.Resume(dir, map[int64]bool{number: true}))
+	d := next.Number(number)
+	if mode := uint32(0o666); !d.SetAttributes(client.Attributes{Mode: &mode}) {
+		t.Skip("the file was announced after all")
+	}
+	succeeds(t, d.Publish(ctx, path))
+	if mode := stat(t, f, path).Mode; mode != 0o666 {
+		t.Errorf("the mode is %o", mode)
+	}
+}

@@ -89,6 +89,7 @@ type TierUsage struct {
 	Alias       string
 	Dirs        []DirUsage
 	Quota, Used int64
+	Evictable   int64 // of Used: what gives way to new data
 }
 
 // DirUsage is a directory's use. Used counts allocated bytes, indexes,

@@ -46,6 +46,7 @@ type body struct {
 	writing int         // claims that are being written
 	shared  atomic.Bool // a descriptor was handed out and may be open, see shared.go
 	kept    atomic.Bool // the only copy: never evicted, see create.go
+	counted atomic.Bool // in the keptBytes of its directory
 	pinned  atomic.Bool // never evicted until somebody says so, see pin.go
 	// witness stays open from the unlink on, to notice a holder elsewhere.
 	witness *pair

@@ -316,6 +316,7 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	if alive {
 		b.pinned.Store(w.replaces != nil && w.replaces.pinned.Load())
 		e.mu.body = b
+		b.countKept(w.kept)
 	} else {
 		b.gone = true
 	}
@@ -362,6 +363,17 @@ func (w *Writer) diskFailed(op string, err error) error {
 	return because(w.failure(op, syscall.EIO), "%v", err)
 }
 
+// countKept has a body count among the kept bytes of its directory, or no longer.
+func (b *body) countKept(kept bool) {
+	switch length := b.entry.info.Length; {
+	case b.counted.Swap(kept) == kept:
+	case kept:
+		b.dir.keptBytes.Add(length)
+	default:
+		b.dir.keptBytes.Add(-length)
+	}
+}
+
 // Kept reports whether a file is the only copy of its bytes, see [Cache.Create].
 func (c *Cache) Kept(id int64) bool {
 	e := c.lookup(id)
@@ -401,6 +413,7 @@ func (c *Cache) LetGo(id int64) {
 		return // it is kept until somebody says so again
 	}
 	b.kept.Store(false)
+	b.countKept(false)
 	b.dir.touch(k, c.touches.Add(1))
 	if b.dir == c.spool {
 		c.wakeSpool()

@@ -36,6 +36,7 @@ type dir struct {
 	evicting   sync.Mutex   // one at a time frees space here
 	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
 	readErrors atomic.Int32 // in a row; see maxReadErrors
+	keptBytes  atomic.Int64 // of its bodies that are kept, see [body.countKept]
 
 	mu struct {
 		sync.Mutex

@@ -330,6 +330,7 @@ func (b *body) detachLocked() (keys []blockKey, idle bool) {
 		b.entry.mu.body = nil
 	}
 	b.gone = true
+	b.countKept(false)
 	for _, k := range b.blocks {
 		b.dir.retire(k)
 		keys = append(keys, blockKey{b.entry.info.ID, k.index})

@@ -74,6 +74,7 @@ func (c *Cache) install(b *body) {
 	}
 	c.files.byID[e.info.ID] = e
 	e.mu.body = b
+	b.countKept(b.kept.Load())
 	blocks := make([]*block, 0, len(b.blocks))
 	for _, k := range b.blocks {
 		blocks = append(blocks, k)

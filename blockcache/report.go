@@ -21,6 +21,9 @@ func (c *Cache) Usage() []TierUsage {
 			if du.Failed == nil {
 				u.Quota += du.Quota
 				u.Used += max(0, du.Used-folders)
+				if c.evicts {
+					u.Evictable += max(0, du.Used-folders-d.keptBytes.Load())
+				}
 			}
 		}
 		all = append(all, u)

@@ -116,7 +116,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			Since: millis(max(w.GetStartTimeMs(), w.GetCounters().GetSinceMs())),
 		}
 		for _, t := range w.GetTiers() {
-			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Failed: t.GetFailed()})
+			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed()})
 		}
 		workers = append(workers, worker)
 	}

@@ -107,6 +107,7 @@ type Tier struct {
 	Alias       string // MEM, SSD, HDD
 	Quota, Used int64  // bytes
 	Failed      []string
+	Evictable   int64 // of Used: what gives way to new data
 }
 
 // Cluster is what one master says about all of them.

@@ -325,7 +325,7 @@ func TestStatfs(t *testing.T) {
 	tree := newMemTree()
 	tree.workers = []client.Worker{
 		{Live: true, Blocks: 3, Tiers: []client.Tier{{Quota: 1 << 30, Used: 1 << 28}, {Quota: 1 << 30, Used: 1 << 31}}},
-		{Live: true, Tiers: []client.Tier{{Quota: 2 << 30}}},
+		{Live: true, Tiers: []client.Tier{{Quota: 2 << 30, Used: 1 << 30, Evictable: 1 << 30}}},
 		{Live: false, Blocks: 99, Tiers: []client.Tier{{Quota: 1 << 40, Used: 1 << 30}}},
 	}
 	dir, m := mounted(t, tree, Options{})

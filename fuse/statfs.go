@@ -18,7 +18,7 @@ const (
 
 // cacheUsage is what df shows of the cluster's cache.
 type cacheUsage struct {
-	total, used int64 // bytes, of live workers
+	total, used int64 // bytes, of live workers; what they may evict is not used
 	blocks      int64 // held by them
 }
 
@@ -32,7 +32,7 @@ func cacheUsageOf(workers []client.Worker) cacheUsage {
 		r.blocks += w.Blocks
 		for _, t := range w.Tiers {
 			r.total += t.Quota
-			r.used += min(t.Used, t.Quota)
+			r.used += min(t.Used-t.Evictable, t.Quota)
 		}
 	}
 	return r

@@ -232,7 +232,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 		Departure: w.leaving.departure(), Takes: true, Uploads: true,
 	}
 	for _, t := range w.cache.Usage() {
-		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used}
+		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable}
 		for _, d := range t.Dirs {
 			if d.Failed != nil {
 				usage.Failed = append(usage.Failed, d.Path)

@@ -1088,10 +1088,11 @@ func (x *Departure) GetDone() bool {
 
 type TierUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Alias         string                 `protobuf:"bytes,1,opt,name=alias,proto3" json:"alias,omitempty"`   // MEM, SSD, HDD
-	Quota         int64                  `protobuf:"varint,2,opt,name=quota,proto3" json:"quota,omitempty"`  // bytes
-	Used          int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`    // bytes
-	Failed        []string               `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"` // directories out of service
+	Alias         string                 `protobuf:"bytes,1,opt,name=alias,proto3" json:"alias,omitempty"`          // MEM, SSD, HDD
+	Quota         int64                  `protobuf:"varint,2,opt,name=quota,proto3" json:"quota,omitempty"`         // bytes
+	Used          int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`           // bytes
+	Failed        []string               `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`        // directories out of service
+	Evictable     int64                  `protobuf:"varint,5,opt,name=evictable,proto3" json:"evictable,omitempty"` // bytes of used that give way to new data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1152,6 +1153,13 @@ func (x *TierUsage) GetFailed() []string {
 		return x.Failed
 	}
 	return nil
+}
+
+func (x *TierUsage) GetEvictable() int64 {
+	if x != nil {
+		return x.Evictable
+	}
+	return 0
 }
 
 type BlockChange struct {
@@ -5723,12 +5731,13 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"c\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\x81\x01\n" +
 	"\tTierUsage\x12\x14\n" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x14\n" +
 	"\x05quota\x18\x02 \x01(\x03R\x05quota\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x12\x16\n" +
-	"\x06failed\x18\x04 \x03(\tR\x06failed\"f\n" +
+	"\x06failed\x18\x04 \x03(\tR\x06failed\x12\x1c\n" +
+	"\tevictable\x18\x05 \x01(\x03R\tevictable\"f\n" +
 	"\vBlockChange\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +

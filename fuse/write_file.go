@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"syscall"
+	"time"
 
 	"goosefs/client"
 	"goosefs/draft"
@@ -34,9 +35,24 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 			f.Close()
 			return s.m.failed("open", n.path(), err)
 		}
+		if info.Length == 0 {
+			n.touchEmpty(ctx, f)
+		}
 	}
 	s.openWriter(f, in.Flags, out)
 	return 0
+}
+
+// touchEmpty gives the present time to a file that was empty before it was truncated. That makes no new version of it. Masters that
+// enforce permissions let only the owner do it.
+func (n node) touchEmpty(ctx context.Context, f *draft.File) {
+	now := time.Now().Truncate(time.Millisecond)
+	if f.SetTime(now) {
+		return
+	}
+	if err := n.setAttributes(ctx, n.path(), client.Attributes{Modified: &now}); err != nil {
+		n.m.log.Debug("cannot set the time of an empty file", "path", n.path(), "err", err)
+	}
 }
 
 // openDraft opens a file for a request, once: an earlier process may have done so, and died before it answered.

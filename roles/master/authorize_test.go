@@ -239,3 +239,21 @@ func TestSuperusersOnly(t *testing.T) {
 	_, err = rpc(t, c, "alice").StartSync(ctx, &pb.StartSyncPRequest{})
 	denied(t, wire.FromStatus("", "", err), syscall.EPERM, "user=alice is not a superuser, and StartSync is for those")
 }
+
+// cp and git make a read-only file, and write it through the descriptor that made it.
+func TestOwnerFillsAReadOnlyFile(t *testing.T) {
+	t.Parallel()
+	c, ctx := company(t, 1), t.Context()
+	must(t, c.Client().Mkdir(ctx, "/shared", client.MkdirOptions{}))
+	must(t, c.Client().Chmod(ctx, "/shared", 0o777))
+	alice, bob := c.ClientOf("alice"), c.ClientOf("bob")
+	made, err := alice.Publish(ctx, client.Publication{Path: "/shared/f", Mode: 0o444, Unfinished: true})
+	must(t, err)
+	fill := client.Publication{Path: "/shared/f", Over: client.OverThisFile, Replaces: made.ID}
+	_, err = bob.Publish(ctx, fill)
+	denied(t, err, syscall.EACCES, "user=bob")
+	_, err = alice.Publish(ctx, client.Publication{Path: "/shared/f", Over: client.OverAnyFile})
+	denied(t, err, syscall.EACCES, "user=alice")
+	_, err = alice.Publish(ctx, fill)
+	must(t, err)
+}

@@ -24,8 +24,11 @@ func requiredPermissions(req any) ([]requirement, bool) {
 	case *pb.CreateFilePRequest:
 		return one("create", r.GetPath(), toMake)
 	case *clusterpb.PublishRequest:
-		if r.GetOver() == clusterpb.PublishRequest_NOTHING {
+		switch r.GetOver() {
+		case clusterpb.PublishRequest_NOTHING:
 			return one("publish", r.GetPath(), toMake)
+		case clusterpb.PublishRequest_THIS_FILE: // its owner may have made it read-only, and have it open still
+			return one("publish", r.GetPath(), toFill)
 		}
 		return one("publish", r.GetPath(), toWrite)
 	case *clusterpb.ClaimRequest:

@@ -241,11 +241,13 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 	} else {
 		server, err = gofuse.NewServer(raw, "/dev/fd/"+strconv.Itoa(fd), o)
 	}
+	if err == nil {
+		err = holdPages(server, m.changes != nil)
+	}
 	if err != nil {
 		m.notifier.close()
 		return nil, &fs.PathError{Op: "mount", Path: m.at.point, Err: fmt.Errorf("%w (%v)", syscall.EIO, err)}
 	}
-	holdPages(server, m.changes != nil)
 	return server, nil
 }
 
@@ -393,7 +395,7 @@ func (m *Mounted) hide(ctx context.Context) error {
 func (m *Mounted) failed(op, path string, err error) syscall.Errno {
 	errno := errnoOf(err)
 	switch errno {
-	case syscall.ENOENT, syscall.ESTALE, syscall.EINTR:
+	case syscall.ENOENT, syscall.ESTALE, syscall.EINTR, syscall.EEXIST, syscall.ENOTEMPTY, syscall.ENOTDIR, syscall.EISDIR, syscall.EXDEV: // programs expect them
 		m.log.Debug("request failed", "op", op, "path", path, "errno", errno, "err", err)
 	default:
 		m.stats.failed.Add(1)

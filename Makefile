@@ -6,8 +6,10 @@ GO ?= go
 export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 TOOLS := $(CURDIR)/bin
+# Compilers and linters take a fifth less time with this. Tests run with the default.
+test: export GOGC = 400
 # How a stage of make test runs tests: it sets TESTFLAGS=-json, and reads the results. check has vetted them.
-TEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
+TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # The longest first, so that none is left alone at the end.
 RACE := ./roles/master ./test/write ./test/mount ./fuse ./blockcache/... ./client/... ./fuse/... ./metastore/... ./raftlog/... ./roles/... ./ufs/... ./wire/...
 
@@ -32,7 +34,7 @@ image:
 	tools/image $(VERSION)
 
 # The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
-STEPS = prepare,clients+check unit race sim test-clients
+STEPS = prepare,clients+check unit race sim,test-clients+upgrade,systemd test-kubernetes
 
 test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite

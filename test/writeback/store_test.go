@@ -70,7 +70,7 @@ func (w *world) travel(ctx context.Context) {
 // serve carries a request out. One that was sent takes effect also if its caller gives up meanwhile.
 func (s store) serve(ctx context.Context, r request, do func(context.Context) error) error {
 	w := s.w
-	if err := ctx.Err(); err != nil {
+	if err := ufs.Proceed(ctx); err != nil {
 		return ufs.Ended("request", r.name, err)
 	}
 	w.travel(ctx)
@@ -84,7 +84,7 @@ func (s store) serve(ctx context.Context, r request, do func(context.Context) er
 		}
 	}
 	if err == nil {
-		err = do(context.WithoutCancel(ctx))
+		err = do(context.Background())
 	}
 	w.note("        store: %s: %s", r.what, outcome(err))
 	if r.needs != toRead {

@@ -22,7 +22,11 @@ func TestCheckpoints(t *testing.T) {
 	n.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: d}, spec: {replicas: 2, master: {replicas: 3},
   tieredstore: {levels: [{mediumtype: HDD, path: /mnt/disk1, quota: 1G}]}}}`)
 	w.awaitCluster()
+	if on := n.kubectl("get", "pods", "-l", "role=goosefs-worker", "-o", "jsonpath={.items[*].spec.nodeName}"); on != "n1 n2" && on != "n2 n1" {
+		t.Fatalf("the workers are on %s", on)
+	}
 	w.startWriter()
+	defer n.says("uncordon", "n1", "n2") // for the next test
 
 	step := func(what string, do func()) {
 		t.Helper()
@@ -51,8 +55,7 @@ func TestCheckpoints(t *testing.T) {
 		w.awaitCluster()
 	})
 	step("delete the runtime", func() {
-		n.kubectl("delete", "deployment", "writer", "--cascade=foreground", "--timeout=180s")
-		n.kubectl("delete", "goosefsruntime/d", "dataset/d", "--timeout=300s")
+		n.kubectl("delete", "goosefsruntime/d", "dataset/d", "deployment/writer", "--timeout=300s")
 	})
 
 	acknowledged := w.acknowledged()

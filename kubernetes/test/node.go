@@ -3,7 +3,8 @@ package test
 
 import (
 	"context"
-	"flag"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,27 +22,13 @@ type node struct {
 	namespace string
 }
 
-// running is the folder of a node that node/up has started, to try things out.
-var running = flag.String("node", "", "the folder of a Kubernetes that runs already; empty: the test starts one")
-
-// start starts one, which ends with the test.
-func start(t *testing.T) node {
-	t.Helper()
-	if *running != "" {
-		n := node{t: t, folder: *running}
-		t.Cleanup(func() {
-			if t.Failed() {
-				n.explain()
-			}
-		})
-		return n
-	}
+// start starts a Kubernetes. end ends it, and so does the death of the test's process.
+func start() (folder string, end func() error, err error) {
 	parent, err := os.MkdirTemp("", "goosefs-kube-") // short, for the paths of sockets
 	if err != nil {
-		t.Fatal(err)
+		return "", nil, err
 	}
-	n := node{t: t, folder: filepath.Join(parent, "k")}
-	// This ends the cluster when its input is closed, even by the death of the test's process.
+	folder = filepath.Join(parent, "k")
 	var said strings.Builder
 	down := exec.Command("sh", "-c", `cat; node/down "$0/k" && rmdir "$0"`, parent)
 	down.Stderr, down.SysProcAttr = &said, &syscall.SysProcAttr{Setpgid: true}
@@ -50,19 +37,19 @@ func start(t *testing.T) node {
 		err = down.Start()
 	}
 	if err != nil {
-		t.Fatal(err)
+		return "", nil, err
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			n.explain()
-		}
+	end = func() error {
 		input.Close()
 		if err := down.Wait(); err != nil {
-			t.Errorf("end the nodes: %v: %s", err, &said)
+			return fmt.Errorf("end the nodes: %w: %s", err, &said)
 		}
-	})
-	n.run("node/up", n.folder)
-	return n
+		return nil
+	}
+	if out, err := exec.Command("node/up", folder).CombinedOutput(); err != nil {
+		return "", nil, errors.Join(fmt.Errorf("start the nodes: %w\n%s", err, out), end())
+	}
+	return folder, end, nil
 }
 
 // of is the same node for a part of the test.

@@ -2,23 +2,48 @@ package test
 
 import (
 	"flag"
+	"log"
+	"os"
 	"strings"
 	"testing"
 )
 
-var image = flag.String("image", "", "the archive that make image has written, or \"installed\" with -node; empty: no Kubernetes is started")
+var (
+	image   = flag.String("image", "", "the archive that make image has written; empty: no Kubernetes is started")
+	running = flag.String("node", "", "the folder of a Kubernetes that node/up has started; empty: the tests start one")
+)
 
-// installed starts a Kubernetes with the operator, beside those of other tests.
+// TestMain starts one Kubernetes for all tests: a second one would cost more than the tests themselves.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *image == "" || *running != "" {
+		os.Exit(m.Run())
+	}
+	folder, end, err := start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	*running = folder
+	status := m.Run()
+	if err := end(); err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(status)
+}
+
+// installed returns the Kubernetes, with the operator.
 func installed(t *testing.T) node {
 	t.Helper()
 	if *image == "" {
 		t.Skip("make test-kubernetes runs this")
 	}
-	if *running == "" {
-		t.Parallel()
-	}
-	n := start(t)
-	if *image != "installed" {
+	n := node{t: t, folder: *running}
+	t.Cleanup(func() {
+		if t.Failed() {
+			n.explain()
+		}
+	})
+	if n.kubectl("get", "csidriver", "csi.goosefs.io", "--ignore-not-found") == "" {
 		n.install("first")
 	}
 	return n

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -10,14 +11,17 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"math/big"
 	"net/http"
+	"slices"
 	"time"
 
 	"goosefs/kubernetes/plan"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
@@ -34,7 +38,7 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 	if err := json.Unmarshal(r.Object.Raw, &pod); err != nil {
 		return admission.Errored(http.StatusBadRequest, err)
 	}
-	var labels []string
+	var labels, warnings []string
 	for _, v := range pod.Spec.Volumes {
 		if v.PersistentVolumeClaim == nil {
 			continue
@@ -47,13 +51,38 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 		}
 		if namespace, dataset, ok := plan.DatasetOf(&volume); ok {
 			labels = append(labels, plan.CacheLabel(namespace, dataset))
+			warnings = append(warnings, p.warnWriter(ctx, r, &pod, v, &claim, client.ObjectKey{Namespace: namespace, Name: dataset})...)
 		}
 	}
 	patch, changed := preferencePatch(&pod, labels)
 	if !changed {
-		return admission.Allowed("")
+		return admission.Allowed("").WithWarnings(warnings...)
 	}
-	return admission.Patched("", patch...)
+	return admission.Patched("", patch...).WithWarnings(warnings...)
+}
+
+// warnWriter tells why a pod may be unable to write to a dataset: all that it would hear itself is "Permission denied". kubectl prints
+// the warnings. The event is for pods that controllers make.
+func (p prefers) warnWriter(ctx context.Context, r admission.Request, pod *corev1.Pod, v corev1.Volume, claim *corev1.PersistentVolumeClaim, key client.ObjectKey) []string {
+	users := plan.WritersWithoutGroup(pod, v, claim)
+	dataset := object("Dataset")
+	if len(users) == 0 || p.Get(ctx, key, dataset) != nil {
+		return nil
+	}
+	owner, owned, _ := unstructured.NestedInt64(dataset.Object, "spec", "owner", "uid")
+	if owned && !slices.ContainsFunc(users, func(user int64) bool { return user != owner }) {
+		return nil
+	}
+	text := fmt.Sprintf("pod %s is not root and has no fsGroup, so it can write to the claim %s only where owners and modes allow that: set spec.securityContext.fsGroup of the pod",
+		cmp.Or(pod.GenerateName, pod.Name), claim.Name)
+	if r.DryRun == nil || !*r.DryRun {
+		var about client.Object = dataset
+		if key.Namespace != claim.Namespace {
+			about = claim
+		}
+		p.warn(about, "NoFSGroup", "%s", text)
+	}
+	return []string{text}
 }
 
 // preferencePatch adds the preferences and touches nothing else: the pod may have fields that this program does not know.

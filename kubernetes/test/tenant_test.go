@@ -49,6 +49,12 @@ func tenant(t *testing.T, n node) {
 		t.Errorf("the root does not have its secret: %s", said)
 	}
 
+	n.await(time.Minute, "a pod without a group hears why it could not write", func() (string, bool) { // the webhook has a second only
+		said := n.says("run", "alone", "--dry-run=server", "--image=localhost/busybox:1", `--overrides={"spec": {"securityContext": {"runAsUser": 1234},
+  "containers": [{"name": "c", "image": "localhost/busybox:1", "volumeMounts": [{"name": "d", "mountPath": "/data"}]}],
+  "volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "d"}}]}}`)
+		return said, strings.Contains(said, "Warning: pod alone is not root and has no fsGroup")
+	})
 	n.apply(`{apiVersion: v1, kind: Pod, metadata: {name: writer}, spec: {` + here + `, terminationGracePeriodSeconds: 0, securityContext: {runAsUser: 1234, fsGroup: 3000},
   containers: [{name: writer, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: data, mountPath: /data}]}],
   volumes: [{name: data, persistentVolumeClaim: {claimName: d}}]}}`)

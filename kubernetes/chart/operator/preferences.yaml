@@ -13,7 +13,7 @@ metadata: {name: goosefs-operator}
 webhooks:
   - name: prefer.goosefs.io
     admissionReviewVersions: [v1]
-    sideEffects: None
+    sideEffects: NoneOnDryRun # an event about a writer without an fsGroup
     failurePolicy: Ignore
     timeoutSeconds: 1
     clientConfig: {service: {name: goosefs-operator, namespace: goosefs-system, path: /prefer}}

@@ -11,3 +11,5 @@ resources:
   - chart/operator/deployment.yaml
   - chart/operator/driver.yaml
   - chart/operator/journals.yaml
+# With Kubernetes 1.19 and kubectl 1.21 or newer, add:
+# patches: [{path: seccomp.yaml}]

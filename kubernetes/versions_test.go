@@ -11,8 +11,11 @@ import (
 	"testing"
 
 	"goosefs/kubernetes/internal/apiservertest"
+	"goosefs/kubernetes/plan"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -39,6 +42,9 @@ func TestVersions(t *testing.T) {
 			}
 			s.AwaitCRDs(t)
 			t.Run("Reconcile", func(t *testing.T) { reconcile(t, s, version) })
+			if version != apiservertest.Oldest {
+				t.Run("PodSecurity", func(t *testing.T) { podSecurity(t, s) })
+			}
 			t.Run("Chart", func(t *testing.T) { chart(t, s, version) })
 		})
 	}
@@ -91,6 +97,44 @@ func reconcile(t *testing.T, s *apiservertest.Server, version string) {
 		}
 		return nil
 	})
+}
+
+// The namespace has the level that the driver needs, whatever the default is. With the line that kustomization.yaml offers, the
+// operator's pod meets the strictest one.
+func podSecurity(t *testing.T, s *apiservertest.Server) {
+	const label = "pod-security.kubernetes.io/enforce"
+	level := s.Must(t, "get", "namespace", "goosefs-system", "-o", `go-template={{index .metadata.labels "`+label+`"}}`)
+	for _, level := range []string{level, "restricted"} {
+		s.Apply(t, fmt.Sprintf(`{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {%s: %[1]s}}}`, level, label))
+	}
+	admit := func(object plan.Object, name, level string) error {
+		if err := s.Client.Get(t.Context(), client.ObjectKey{Namespace: "goosefs-system", Name: name}, object); err != nil {
+			t.Fatal(err)
+		}
+		template := plan.TemplateOf(object)
+		if d, ok := object.(*appsv1.Deployment); ok {
+			template = &d.Spec.Template
+		}
+		return s.Client.Create(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: level, Name: name}, Spec: template.Spec}, client.DryRunAll)
+	}
+	if err := errors.Join(admit(&appsv1.DaemonSet{}, "goosefs-csi", level), admit(&appsv1.Deployment{}, "goosefs-operator", level)); err != nil {
+		t.Error(err)
+	}
+	if err := admit(&appsv1.Deployment{}, "goosefs-operator", "restricted"); err == nil || !strings.Contains(err.Error(), "seccompProfile") {
+		t.Errorf("without the profile: %v", err)
+	}
+
+	folder := t.TempDir()
+	text, err := os.ReadFile("kustomization.yaml")
+	err = errors.Join(err, os.WriteFile(filepath.Join(folder, "kustomization.yaml"), []byte(strings.Replace(string(text), "# patches:", "patches:", 1)), 0o644),
+		exec.Command("cp", "-r", "chart", "namespace.yaml", "seccomp.yaml", folder).Run())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Must(t, "apply", "-k", folder)
+	if err := admit(&appsv1.Deployment{}, "goosefs-operator", "restricted"); err != nil {
+		t.Error(err)
+	}
 }
 
 // actAsControllers does what the controllers of a Kubernetes without nodes would: it ends deletions, and observes DaemonSets.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 
 	"goosefs/kubernetes/plan"
 
@@ -46,7 +47,7 @@ func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Re
 	at := func(suffix string) metav1.ObjectMeta {
 		return metav1.ObjectMeta{Namespace: namespace, Name: name + suffix}
 	}
-	r.Volume = plan.UniqueVolumeName(namespace, name)
+	r.Volume, r.Bounds = plan.UniqueVolumeName(namespace, name), map[string]string{}
 	for _, like := range []plan.Object{
 		&appsv1.StatefulSet{ObjectMeta: at("-master")}, &appsv1.StatefulSet{ObjectMeta: at("-worker")}, &appsv1.DaemonSet{ObjectMeta: at("-fuse")},
 		volumeNamed(plan.VolumeName(namespace, name)), &corev1.PersistentVolumeClaim{ObjectMeta: at("")},
@@ -58,6 +59,7 @@ func (o *Operator) recall(ctx context.Context, runtime client.Object) (r plan.Re
 		switch there := there.(type) {
 		case *appsv1.StatefulSet, *appsv1.DaemonSet:
 			r.HostPaths, runs = append(r.HostPaths, plan.HostPathsOf(there)...), true
+			maps.Copy(r.Bounds, plan.BoundsOf(there))
 		case *corev1.PersistentVolume:
 			r.Volume = there.Name
 		case *corev1.PersistentVolumeClaim:

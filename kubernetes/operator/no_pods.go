@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -66,6 +67,10 @@ func (o *Operator) explainPods(ctx context.Context, runtime client.Object, objec
 			if c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable {
 				o.note(runtime, "NotScheduled", "pod %s waits for a node: %s", pod.Name, c.Message)
 			}
+		}
+		if why := plan.WhyNoFolder(&pod); why != "" {
+			o.warn(runtime, "NoFolder", "%s", why)
+			refused = cmp.Or(refused, why)
 		}
 	}
 	return refused, nil

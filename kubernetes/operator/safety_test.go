@@ -26,7 +26,7 @@ func TestSafety(t *testing.T) {
 		{"TakenNames", takenNames}, {"NameTakenMeanwhile", nameTakenMeanwhile}, {"VolumeNames", volumeNames}, {"OtherRuntime", otherRuntime},
 		{"DeletedClaim", deletedClaim}, {"LargerJournal", largerJournal}, {"InterruptedResize", interruptedResize}, {"RefusedEdits", refusedEdits},
 		{"ImpossibleNames", impossibleNames}, {"LateSecret", lateSecret}, {"PodSecurity", podSecurity}, {"HostPaths", hostPaths},
-		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace},
+		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace}, {"JournalOnVolume", journalOnVolume}, {"Bounds", bounds},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -166,6 +166,9 @@ func refusedEdits(t *testing.T, i *installation) {
 		{"master: {" + journal + ", priorityClassName: none}", "no PriorityClass with name none"},
 		{"master: {" + journal + "}, volumes: [{name: config, emptyDir: {}}]", "duplicate entries"},
 		{"master: {" + journal + ", properties: {goosefs.master.journal.folder: /tmp}}", "goosefs.master.journal.folder was not set"},
+		{"master: {" + journal + ", env: {GOOSEFS_JAVA_OPTS: -Dgoosefs.work.dir=/tmp}}", "goosefs.work.dir was /var/lib/goosefs"},
+		{"master: {" + journal + ", env: {GOOSEFS_CONF_DIR: /tmp}}", "variable GOOSEFS_CONF_DIR was not set"},
+		{"master: {" + journal + ", volumeMounts: [{name: v, mountPath: /var/lib/goosefs/journal}]}, volumes: [{name: v, emptyDir: {}}]", "volume at the journal was not set"},
 	} {
 		n.runtime(c[0] + ", properties: {goosefs.user.block.size.bytes.default: 16MB}")
 		n.refused(c[1])
@@ -174,6 +177,24 @@ func refusedEdits(t *testing.T, i *installation) {
 	n.runtime("master: {" + journal + ", labels: {team: ml}}")
 	n.runs()
 	n.keeps(before)
+}
+
+// The journal is on a volume of the runtime, as people had it under Fluid.
+func journalOnVolume(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	const mount, other = "{name: j, mountPath: /journal}", "{name: other, mountPath: /other}"
+	edit := func(mounts, claim string) {
+		n.runtime(fmt.Sprintf(`properties: {goosefs.master.journal.folder: /journal/d}, master: {volumeMounts: [%s]},
+  volumes: [{name: other, emptyDir: {}}, {name: j, persistentVolumeClaim: {claimName: %s}}]`, mounts, claim))
+	}
+	edit(mount, "mine")
+	n.runs()
+	for _, c := range [][2]string{{other, "mine"}, {mount, "another"}, {"{name: j, mountPath: /journal, subPath: a}", "mine"}} {
+		edit(c[0], c[1])
+		n.refused("was the claim mine at /journal")
+	}
+	edit(other+", "+mount, "mine")
+	n.runs()
 }
 
 func impossibleNames(t *testing.T, i *installation) {
@@ -251,6 +272,49 @@ func hostPaths(t *testing.T, i *installation) {
 	n.runs()
 }
 
+// folders are the folders of nodes that the process of a role mounts below /mnt, as VOLUME:SUBPATH.
+func (n *tenant) folders(role string) string {
+	var found []string
+	pod := n.set(role).Spec.Template.Spec
+	for _, m := range pod.Containers[0].VolumeMounts {
+		for _, v := range pod.Volumes {
+			if v.Name == m.Name && v.HostPath != nil && strings.HasPrefix(v.HostPath.Path, "/mnt") {
+				found = append(found, v.HostPath.Path+":"+m.SubPath+m.SubPathExpr)
+			}
+		}
+	}
+	return strings.ReplaceAll(strings.Join(found, " "), n.namespace, "NS")
+}
+
+// New folders are subPaths of the outermost allowed one, also after the record is lost or the folder is no longer allowed. Those that the
+// runtime had before stay as they are.
+func bounds(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.Options.HostPaths = nil
+	n.runtime(tierAt("/mnt/old"))
+	n.runs()
+	n.Options.HostPaths = &[]string{"/mnt/a", "/mnt"}
+	n.dataset(`mounts: [{name: data, mountPoint: "local:///mnt/a/data"}]`)
+	volume := func(kind string) {
+		n.runtime(tierAt("/mnt/old") + `, worker: {volumeMounts: [{name: v, mountPath: /v, subPathExpr: $(POD)}]}, volumes: [{name: v, hostPath: {path: /mnt/$(POD), type: ` + kind + `}}]`)
+	}
+	volume("FileOrCreate")
+	n.refused("take the type File")
+	volume("Directory")
+	for _, change := range []func(){
+		func() {},
+		func() { n.must(n.dropRecord(t.Context(), n.get("GooseFSRuntime"))) },
+		func() { n.Options.HostPaths = &[]string{} },
+	} {
+		change()
+		n.runs()
+		want := "/mnt:a/data, /mnt/old/NS/d:$(POD)/cache /mnt/old/NS/d:$(POD)/state /mnt:a/data /mnt:$$(POD)/$(POD)"
+		if got := n.folders("master") + ", " + n.folders("worker"); got != want {
+			t.Fatalf("the pods have %s", got)
+		}
+	}
+}
+
 // A runtime of an operator without records keeps its volume and its folders.
 func earlierRuntime(t *testing.T, i *installation) {
 	n := i.tenant(t)
@@ -287,7 +351,13 @@ func deletedNamespace(t *testing.T, i *installation) {
 	for _, kind := range []client.Object{&appsv1.StatefulSet{}, &corev1.Pod{}, &corev1.ConfigMap{}, object("Dataset")} {
 		n.must(n.admin.DeleteAllOf(t.Context(), kind, client.InNamespace(n.namespace)))
 	}
-	if folders := plan.HostPathsOf(n.remove()); !slices.Equal(folders, []string{"/mnt/first", "/mnt/second", "/var/lib/goosefs", "/run/goosefs"}) || n.has(record) {
+	cleaner := n.remove()
+	for _, folder := range []string{"/mnt/first", "/mnt/second"} {
+		if script := cleaner.Spec.Template.Spec.Containers[0].Command[2]; !strings.Contains(script, folder+"/"+n.namespace+"/d") {
+			t.Errorf("the cleaner leaves %s: %s", folder, script)
+		}
+	}
+	if folders := plan.HostPathsOf(cleaner); !slices.Equal(folders, []string{"/mnt", "/var/lib/goosefs", "/run/goosefs"}) || n.has(record) {
 		t.Errorf("the cleaner had %v, or the record stays", folders)
 	}
 }

@@ -12,8 +12,8 @@ import (
 // show gives pods a volume and a claim, and says whether the next round has more to do about them. Neither holds data: they only lead
 // to the mount.
 func (o *Operator) show(ctx context.Context, runtime client.Object, c plan.Cluster) (replaced bool, err error) {
-	if c.Record.Journal == nil {
-		c.Record.Journal = c.JournalProperties()
+	if now := c.JournalProperties(); len(c.Record.Journal) < len(now) { // an earlier operator has noted fewer
+		c.Record.Journal = now
 		if _, err := o.keepRecord(ctx, runtime, c.Record); err != nil {
 			return false, err
 		}

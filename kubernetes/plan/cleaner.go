@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -20,14 +21,27 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 	var script []string
 	container := corev1.Container{Name: role, Image: c.Image, ImagePullPolicy: corev1.PullPolicy(c.PullPolicy)}
 	var volumes []corev1.Volume
-	add := func(folder, command string) {
+	mount := func(folder, at string) {
 		name := fmt.Sprintf("folder-%d", len(volumes))
 		volumes = append(volumes, folderOnNode(name, folder))
-		container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: "/" + name})
-		script = append(script, "cd /"+name, command)
+		container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: at})
+	}
+	add := func(folder, command string) {
+		at := fmt.Sprintf("/folder-%d", len(volumes))
+		mount(folder, at)
+		script = append(script, "cd "+at, command)
 	}
 	namespace, own := c.namespace(), path.Join(c.namespace(), c.name())
 	for _, folder := range c.Recorded().Caches { // each worker has a folder of its pod's name; others may keep files beside them
+		if bound := c.boundOf(c.cacheFolder(folder)); bound != "" && bound != "/" && bound != c.cacheFolder(folder) && folder != spoolOnNodes {
+			// The bound has its path of the node, so that links within it lead to the same places. Others lead out of it.
+			if !slices.ContainsFunc(container.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == bound }) {
+				mount(bound, bound)
+			}
+			script = append(script, fmt.Sprintf(`cd -P %s && case $PWD in %s/*) rm -rf %s-worker-[0-9]* %s; cd .. && rmdir %[3]s && cd .. && rmdir %[5]s;; esac`,
+				quoted(c.cacheFolder(folder)), quoted(bound), c.name(), fluidCache, namespace))
+			continue
+		}
 		written := ""
 		if folder == spoolOnNodes {
 			written = fmt.Sprintf("rm -rf %s %s; ", path.Join(own, journalsFolder), path.Join(own, draftsFolder))
@@ -38,8 +52,8 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 	add(c.NodeFolder, fmt.Sprintf("goosefs csi end --mounts . %[1]s; rm -f %[2]s/* %[3]s/*; rmdir %[2]s %[3]s %[4]s %[1]s %[5]s",
 		own, path.Join(own, socketFolder), path.Join(own, groupFolder), path.Join(own, mountFolder), namespace))
 	container.VolumeMounts[len(container.VolumeMounts)-1].MountPropagation = new(corev1.MountPropagationHostToContainer)
-	container.Command = []string{"sh", "-c", strings.Join(script, "\n") + "\ntouch /tmp/done\nexec sleep 3600"}
-	container.ReadinessProbe = &corev1.Probe{ProbeHandler: running("test -e /tmp/done"), PeriodSeconds: 1}
+	container.Command = []string{"sh", "-c", strings.Join(script, "\n") + "\ntouch /done\nexec sleep 3600"}
+	container.ReadinessProbe = &corev1.Probe{ProbeHandler: running("test -e /done"), PeriodSeconds: 1}
 	container.SecurityContext = &corev1.SecurityContext{RunAsUser: new(int64(0)), RunAsGroup: new(int64(0))}
 	labels := map[string]string{"role": role, ManagedBy: operatorName, runtimeLabel: string(c.Owner.UID)}
 	return &appsv1.DaemonSet{
@@ -54,3 +68,6 @@ func (c Cluster) Cleaner() *appsv1.DaemonSet {
 		}},
 	}
 }
+
+// quoted is a text as one word of a container's shell script.
+func quoted(text string) string { return "'" + unexpanded(strings.ReplaceAll(text, "'", `'\''`)) + "'" }

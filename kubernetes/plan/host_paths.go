@@ -34,13 +34,13 @@ func (c Cluster) hostPaths() []string {
 
 // HostPathsOf are the folders of nodes that the pods of a StatefulSet or a DaemonSet have.
 func HostPathsOf(object metav1.Object) []string {
-	return hostPathsAmong(TemplateOf(object).Spec.Volumes)
+	return hostPathsAmong(slices.DeleteFunc(slices.Clone(TemplateOf(object).Spec.Volumes), isBound))
 }
 
 func hostPathsAmong(volumes []corev1.Volume) (paths []string) {
 	for _, v := range volumes {
 		if v.HostPath != nil {
-			paths = append(paths, path.Clean("/"+v.HostPath.Path))
+			paths = append(paths, cleanPath(v))
 		}
 	}
 	return paths
@@ -54,12 +54,18 @@ func (c Cluster) CheckHostPaths() error {
 				folder, cmp.Or(strings.Join(c.allowed(), ", "), "none"))
 		}
 	}
+	for _, v := range c.Pods.Volumes {
+		if v.HostPath != nil && v.HostPath.Type != nil && *v.HostPath.Type == corev1.HostPathFileOrCreate && c.boundOf(cleanPath(v)) != "" {
+			return fmt.Errorf("the volume %s has the type FileOrCreate, for which a link could lead the kubelet out of the allowed folders: make the file, and take the type File", v.Name)
+		}
+	}
 	return nil
 }
 
 func (c Cluster) mayHave(folder string) bool {
 	return c.HostPaths == nil || slices.Contains(c.Record.HostPaths, folder) || slices.ContainsFunc(c.allowed(), func(above string) bool {
-		return strings.HasPrefix(folder+"/", strings.TrimSuffix(above, "/")+"/")
+		_, ok := below(above, folder)
+		return ok
 	})
 }
 

@@ -254,7 +254,7 @@ func TestCleaner(t *testing.T) {
 	want := []string{
 		"cd /folder-0", "rm -rf default/hbase/hbase-worker-[0-9]* default/hbase/goosefsworker; rmdir default/hbase default", "cd /folder-1",
 		"goosefs csi end --mounts . default/hbase; rm -f default/hbase/sockets/* default/hbase/groups/*; rmdir default/hbase/sockets default/hbase/groups default/hbase/goosefs-fuse default/hbase default",
-		"touch /tmp/done", "exec sleep 3600",
+		"touch /done", "exec sleep 3600",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))

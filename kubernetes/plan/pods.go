@@ -107,6 +107,7 @@ func (c Cluster) template(role string, of Pod, process manifest.Process, config 
 		AutomountServiceAccountToken: new(false), // the processes ask Kubernetes nothing; workload identity brings a token of its own
 		EnableServiceLinks:           new(false),
 	}}
+	c.confine(&template.Spec)
 	template.Labels = merged(c.Pods.Meta.Labels, of.Meta.Labels, of.Labels, c.labels(role))
 	template.Annotations = merged(c.Pods.Meta.Annotations, of.Meta.Annotations, of.Annotations, map[string]string{"goosefs.io/config": config})
 	return template

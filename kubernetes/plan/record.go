@@ -5,7 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
+
+	"goosefs/conf"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,6 +20,7 @@ import (
 type Record struct {
 	Volume    string            `json:"volume"`              // the name of the PersistentVolume
 	HostPaths []string          `json:"hostPaths,omitempty"` // that the runtime has been given; it keeps them
+	Bounds    map[string]string `json:"bounds,omitempty"`    // for each of these, the allowed folder that links must not leave
 	Caches    []string          `json:"caches,omitempty"`    // folders of nodes below which its workers have had theirs
 	Journal   map[string]string `json:"journal,omitempty"`   // see [Cluster.JournalProperties]; set once the masters have served
 	Durable   *Durable          `json:"durable,omitempty"`
@@ -54,6 +59,12 @@ func RecordIn(m *corev1.ConfigMap, runtime metav1.Object) (r Record, err error) 
 func (c Cluster) Recorded() Record {
 	r := c.Record
 	r.Durable = cmp.Or(r.Durable, c.Durable)
+	r.Bounds = merged(r.Bounds)
+	for _, folder := range c.hostPaths() {
+		if bound := c.boundOf(folder); bound != "" {
+			r.Bounds[folder] = bound
+		}
+	}
 	r.HostPaths, r.Caches = union(r.HostPaths, c.hostPaths()), union(r.Caches, c.caches())
 	return r
 }
@@ -62,13 +73,69 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// JournalProperties are the properties by which the masters find their journal and each other.
+// JournalProperties are the settings by which the masters find their journal and each other.
 func (c Cluster) JournalProperties() map[string]string {
 	found := map[string]string{"goosefs.work.dir": workFolder, "goosefs.master.journal.folder": "", "goosefs.master.embedded.journal.port": fmt.Sprint(journalPort)}
 	for name, standard := range found {
-		found[name] = cmp.Or(c.Runtime.Master.Properties[name], c.Runtime.Properties[name], standard)
+		found[name] = cmp.Or(c.masterProperty(name), standard)
 	}
+	for _, name := range []string{"GOOSEFS_CONFIG_FILE", "GOOSEFS_CONF_DIR"} {
+		found["the masters' variable "+name] = c.Runtime.Master.Env[name]
+	}
+	found["the masters' volume at the journal"] = c.mountsAtJournal()
 	return found
+}
+
+// masterProperty is the value that the runtime gives to a property of the masters, in any of its ways.
+func (c Cluster) masterProperty(name string) string {
+	in := func(variable string) (value string) {
+		for _, p := range conf.SplitJavaOpts(c.Runtime.Master.Env[variable]) {
+			if p.Key == name {
+				value = p.Value
+			}
+		}
+		return value
+	}
+	return cmp.Or(in("GOOSEFS_MASTER_JAVA_OPTS"), c.Runtime.Master.Properties[name], in("GOOSEFS_JAVA_OPTS"), c.Runtime.Properties[name])
+}
+
+// journalFolder is where the masters' containers have the journal.
+func (c Cluster) journalFolder() string {
+	const work = "${goosefs.work.dir}"
+	return path.Clean(strings.Replace(cmp.Or(c.masterProperty("goosefs.master.journal.folder"), work+"/journal"), work, cmp.Or(c.masterProperty("goosefs.work.dir"), workFolder), 1))
+}
+
+// mountsAtJournal describes the runtime's volume mounts that hold the journal, or a part of it.
+func (c Cluster) mountsAtJournal() string {
+	var found []string
+	journal := c.journalFolder()
+	_, inWork := below(workFolder, journal)
+	for _, m := range c.Pods.Master.VolumeMounts {
+		at := path.Clean("/" + m.MountPath)
+		_, above := below(at, journal)
+		_, within := below(journal, at)
+		if _, aboveWork := below(at, workFolder); !above && !within || aboveWork && inWork {
+			continue
+		}
+		source := m.Name // of a claim template
+		for _, v := range c.Pods.Volumes {
+			switch {
+			case v.Name != m.Name:
+			case v.HostPath != nil:
+				source = "the folder " + cleanPath(v)
+			case v.PersistentVolumeClaim != nil:
+				source = "the claim " + v.PersistentVolumeClaim.ClaimName
+			case v.EmptyDir != nil:
+				source = "an emptyDir"
+			default:
+				text, _ := json.Marshal(v.VolumeSource) // it was read from JSON
+				source = string(text)
+			}
+		}
+		found = append(found, path.Join(source, m.SubPath, m.SubPathExpr)+" at "+at)
+	}
+	slices.Sort(found)
+	return strings.Join(found, ", ")
 }
 
 // CheckJournal refuses an edit after which the masters would start without their journal.

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -73,15 +72,11 @@ func (c Cluster) JournalElsewhere(pod *corev1.Pod, volumes []corev1.PersistentVo
 
 // journalVolume is the volume that a master's pod has its journal on; nil if that is in the container.
 func (c Cluster) journalVolume(pod *corev1.Pod) (volume *corev1.Volume) {
-	property := func(name, standard string) string {
-		return cmp.Or(c.Runtime.Master.Properties[name], c.Runtime.Properties[name], standard)
-	}
-	const work = "${goosefs.work.dir}"
-	folder := strings.Replace(property("goosefs.master.journal.folder", work+"/journal"), work, property("goosefs.work.dir", workFolder), 1)
+	folder := c.journalFolder()
 	var nearest corev1.VolumeMount
 	for _, container := range pod.Spec.Containers {
 		for _, m := range container.VolumeMounts {
-			if container.Name == roleMaster && strings.HasPrefix(path.Clean(folder)+"/", path.Clean(m.MountPath)+"/") && len(m.MountPath) > len(nearest.MountPath) {
+			if container.Name == roleMaster && strings.HasPrefix(folder+"/", path.Clean(m.MountPath)+"/") && len(m.MountPath) > len(nearest.MountPath) {
 				nearest = m
 			}
 		}

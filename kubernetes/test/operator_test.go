@@ -67,6 +67,7 @@ func TestOperator(t *testing.T) {
 			{"DeleteNamespace", func(_ *testing.T, n node) { deleteNamespace(n) }},
 			{"DiscardPending", func(_ *testing.T, n node) { discardPending(n) }},
 			{"Tenant", tenant},
+			{"Links", links},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {
 			t.Run(part.name, func(t *testing.T) {

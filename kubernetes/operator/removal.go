@@ -39,11 +39,14 @@ func (o *Operator) remove(ctx context.Context, runtime *unstructured.Unstructure
 		return ctrl.Result{RequeueAfter: soon}, nil
 	}
 	o.sessions.forget(runtime.GetNamespace() + "/" + runtime.GetName())
-	took := time.Since(removalBegan(runtime))
+	took := min(time.Since(removalBegan(runtime)), time.Since(o.started)) // nothing was tried while no operator ran
 	limit := patienceFor(left)
 	late := took > limit
 	if !late && (left != "" || err != nil) {
 		return ctrl.Result{RequeueAfter: soon / 2}, err
+	}
+	if err != nil && o.awaitStored(ctx, runtime) != nil { // the error may have come before that, and the pods go with the runtime
+		return ctrl.Result{RequeueAfter: soon}, nil
 	}
 	err = errors.Join(err, o.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), nil))
 	if left != "" || err != nil {

@@ -65,10 +65,12 @@ type Operator struct {
 	Options  plan.Options
 	sessions sessions
 	said     sync.Map // events
+	started  time.Time
 }
 
 // Start has the manager call the operator.
 func (o *Operator) Start(m ctrl.Manager) error {
+	o.started = time.Now()
 	err := ctrl.NewControllerManagedBy(m).Named("goosefsruntime").For(object("GooseFSRuntime")).
 		Owns(&appsv1.StatefulSet{}).Owns(&appsv1.DaemonSet{}).
 		WithOptions(controller.Options{MaxConcurrentReconciles: 8}).    // masters that do not answer hold up their own cluster only

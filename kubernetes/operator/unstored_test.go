@@ -2,12 +2,14 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	goosefs "goosefs/client"
 	"goosefs/kubernetes/plan"
@@ -22,6 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 )
 
 type parkedMaster struct {
@@ -163,6 +166,49 @@ func TestRemovalWaitsForPendingChanges(t *testing.T) {
 	w.waitsFor("1 pending change(s) with 1.0 MiB: a conflict")
 	w.master.parked.Store(0)
 	w.goes()
+}
+
+// deletedLongAgo has the operator see the runtime as deleted an hour ago, and its deletions of claims fail with an error, if there is one.
+func (w *writing) deletedLongAgo(ofClaims error) {
+	w.delete(w.runtime)
+	w.Client = interceptor.NewClient(w.Client.(client.WithWatch), interceptor.Funcs{
+		Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, options ...client.GetOption) error {
+			err := c.Get(ctx, key, o, options...)
+			if o.GetDeletionTimestamp() != nil {
+				o.SetDeletionTimestamp(new(metav1.NewTime(o.GetDeletionTimestamp().Add(-time.Hour))))
+			}
+			return err
+		},
+		Update: func(context.Context, client.WithWatch, client.Object, ...client.UpdateOption) error {
+			return errors.New("the operator lets the runtime go")
+		},
+		Delete: func(ctx context.Context, c client.WithWatch, o client.Object, options ...client.DeleteOption) error {
+			if _, claim := o.(*corev1.PersistentVolumeClaim); claim && ofClaims != nil {
+				return ofClaims
+			}
+			return c.Delete(ctx, o, options...)
+		},
+	})
+}
+
+// The operator gives up on a claim that it may not delete, but not on pending changes.
+func TestRemovalThatFailsWaitsForPendingChanges(t *testing.T) {
+	w, _ := withParked(t)
+	_, err := w.show()
+	w.must(err)
+	w.deletedLongAgo(errors.New("a policy forbids it"))
+	w.round()
+	w.waitsFor("1 pending change(s)")
+}
+
+// A runtime that was deleted while no operator ran gets all its time, so its cache is removed.
+func TestRemovalCountsFromTheOperatorsStart(t *testing.T) {
+	w := newWriting(t)
+	w.round()
+	w.deletedLongAgo(nil)
+	w.started = time.Now()
+	w.round()
+	w.reread(&appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Namespace: "goosefs-system", Name: "cleaner-" + string(w.runtime.GetUID())}})
 }
 
 func TestRemovalWaitsForMastersThatHadChanges(t *testing.T) {

@@ -66,6 +66,14 @@ func (o *Operator) protect(ctx context.Context, runtime *unstructured.Unstructur
 	return o.noteHolds(ctx, runtime, c.Holds)
 }
 
+// holdsChanged says whether the guard has set other holds than those with which a round has begun. Such a round must not write a budget:
+// it would open one that the guard has just closed.
+func (o *Operator) holdsChanged(ctx context.Context, runtime client.Object) (bool, error) {
+	now := object("GooseFSRuntime")
+	err := o.Fresh.Get(ctx, client.ObjectKeyFromObject(runtime), now)
+	return now.GetAnnotations()[holdsNote] != runtime.GetAnnotations()[holdsNote], err
+}
+
 // betaBudgets says whether Kubernetes is older than 1.21.
 func (o *Operator) betaBudgets() bool {
 	budgets := schema.GroupKind{Group: "policy", Kind: "PodDisruptionBudget"}

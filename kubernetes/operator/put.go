@@ -41,6 +41,9 @@ func (o *Operator) tryAll(ctx context.Context, runtime client.Object, objects ..
 
 // try is put as a dry run. there is the runtime's object of that name, or nil.
 func (o *Operator) try(ctx context.Context, runtime, there client.Object, object plan.Object) (err error) {
+	if o.written.has(there, object) {
+		return nil
+	}
 	wanted := object.DeepCopyObject().(client.Object)
 	_, isClaim := there.(*corev1.PersistentVolumeClaim)
 	if old, set, ok := resized(runtime, there, wanted); ok {
@@ -73,7 +76,7 @@ func (o *Operator) try(ctx context.Context, runtime, there client.Object, object
 // stays as it is.
 func (o *Operator) put(ctx context.Context, runtime client.Object, object plan.Object) (replaced bool, err error) {
 	there, err := o.findOwn(ctx, runtime, object)
-	if err != nil {
+	if err != nil || o.written.has(there, object) {
 		return false, err
 	}
 	wanted := object.DeepCopyObject().(client.Object)
@@ -90,7 +93,19 @@ func (o *Operator) put(ctx context.Context, runtime client.Object, object plan.O
 		err = o.replace(ctx, runtime, there, wanted)
 		return err == nil, refusedBy(object, err)
 	}
-	return false, refusedBy(object, o.apply(ctx, there, wanted))
+	if there != nil && plan.IsBudget(there) {
+		if stale, err := o.holdsChanged(ctx, runtime); stale || err != nil {
+			return true, err
+		}
+		wanted.SetResourceVersion(there.GetResourceVersion())
+	}
+	if err = o.apply(ctx, there, wanted); err == nil {
+		o.written.note(wanted, object)
+	}
+	if apierrors.IsConflict(err) && there != nil && plan.IsBudget(there) {
+		return true, nil
+	}
+	return false, refusedBy(object, err)
 }
 
 // apply writes over there, or creates if that is nil. It fails if another object has taken the name meanwhile.

@@ -156,11 +156,13 @@ func TestInvalidEditDeletesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, b.invalid = range []string{"StatefulSet d-master", "StatefulSet d-worker", "DaemonSet d-fuse", "Service d-master-0"} {
+		b.written = written{} // as after an edit of all objects
 		if said := b.round(); !strings.Contains(said, "Kubernetes refuses "+b.invalid) || !strings.Contains(said, "it is fixed") {
 			t.Errorf("%s: the status is %s", b.invalid, said)
 		}
 	}
 	for _, b.invalid = range []string{"PersistentVolume ns.d", "PersistentVolumeClaim d"} {
+		b.written = written{}
 		if _, err := b.show(); err == nil || !strings.Contains(err.Error(), "it is fixed") {
 			t.Errorf("%s: %v", b.invalid, err)
 		}

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,7 +95,9 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 		}
 	}
 	if left != "" {
-		o.warn(runtime, "InUse", "pods use the claim %s: delete them, or they lose it", name)
+		if o.claimIsUsed(ctx, runtime) {
+			o.warn(runtime, "InUse", "pods use the claim %s: delete them, or they lose it", name)
+		}
 		if !atAllCosts {
 			return left, nil
 		}
@@ -115,6 +118,17 @@ func (o *Operator) removeNext(ctx context.Context, runtime *unstructured.Unstruc
 		return "", err
 	}
 	return o.clean(ctx, runtime)
+}
+
+// claimIsUsed says whether a pod that stays has the claim of a runtime, or may have it.
+func (o *Operator) claimIsUsed(ctx context.Context, runtime client.Object) bool {
+	var pods corev1.PodList
+	err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()))
+	return err != nil || slices.ContainsFunc(pods.Items, func(p corev1.Pod) bool {
+		return p.DeletionTimestamp.IsZero() && slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool {
+			return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == runtime.GetName()
+		})
+	})
 }
 
 // stopProcesses ends the mounts, and then workers and masters if the under file systems have all that was acknowledged.

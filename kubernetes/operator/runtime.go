@@ -65,6 +65,7 @@ type Operator struct {
 	Options  plan.Options
 	sessions sessions
 	said     sync.Map // events
+	written  written
 	started  time.Time
 }
 

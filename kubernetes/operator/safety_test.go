@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +13,10 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 )
 
 // The operator changes only what it owns, an edit costs no state, and a set-up works or says why not.
@@ -27,6 +30,7 @@ func TestSafety(t *testing.T) {
 		{"DeletedClaim", deletedClaim}, {"LargerJournal", largerJournal}, {"InterruptedResize", interruptedResize}, {"RefusedEdits", refusedEdits},
 		{"ImpossibleNames", impossibleNames}, {"LateSecret", lateSecret}, {"PodSecurity", podSecurity}, {"HostPaths", hostPaths},
 		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace}, {"JournalOnVolume", journalOnVolume}, {"Bounds", bounds},
+		{"LateRound", lateRound}, {"QuietRounds", quietRounds}, {"ClaimInUse", claimInUse},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -195,6 +199,95 @@ func journalOnVolume(t *testing.T, i *installation) {
 	}
 	edit(other+", "+mount, "mine")
 	n.runs()
+}
+
+// The guard closes the budgets at some moment of a round that has begun with open ones.
+func lateRound(t *testing.T, i *installation) {
+	for _, moment := range []string{"read", "write"} {
+		n := i.tenant(t)
+		n.dataset(`accessModes: [ReadWriteMany], mounts: [{name: data, mountPoint: "s3://bucket/"}]`)
+		n.runtime("replicas: 1")
+		n.runs()
+		g := guard{Operator: &Operator{Client: i.operator, Fresh: i.operator}}
+		closed := false
+		closeAt := func(now string, o client.Object) {
+			if now == moment && plan.IsBudget(o) && !closed {
+				holds, runtime := plan.Holds{Pending: true, MasterEviction: true, WorkerEviction: true}, n.get("GooseFSRuntime")
+				n.must(errors.Join(g.noteHolds(t.Context(), runtime, holds), g.putBudgets(t.Context(), runtime, holds)))
+				closed = true
+			}
+		}
+		c := interceptor.NewClient(i.operator, interceptor.Funcs{
+			Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, options ...client.GetOption) error {
+				closeAt("read", o)
+				return c.Get(ctx, key, o, options...)
+			},
+			Patch: func(ctx context.Context, c client.WithWatch, o client.Object, p client.Patch, options ...client.PatchOption) error {
+				if len(new(client.PatchOptions).ApplyOptions(options).DryRun) == 0 {
+					closeAt("write", o)
+				}
+				return c.Patch(ctx, o, p, options...)
+			},
+		})
+		n.Operator = &Operator{Client: c, Fresh: c, Events: n.events, Options: n.Options}
+		_, err := n.reconcile()
+		n.must(err)
+		for _, name := range []string{"d-master", "d-worker"} {
+			if budget := (&policyv1.PodDisruptionBudget{ObjectMeta: n.at(name)}); !n.has(budget) || budget.Spec.MaxUnavailable.IntValue() != 0 {
+				t.Errorf("closed before the round's %s, %s allows %v", moment, name, budget.Spec.MaxUnavailable)
+			}
+		}
+	}
+}
+
+// A round applies only the objects that it wants otherwise, or that others have changed.
+func quietRounds(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	n.runtime("replicas: 1")
+	n.runs()
+	n.runs()
+	var applied []string
+	n.Client = interceptor.NewClient(i.operator, interceptor.Funcs{
+		Patch: func(ctx context.Context, c client.WithWatch, o client.Object, p client.Patch, options ...client.PatchOption) error {
+			if p == client.Apply {
+				applied = append(applied, named(o))
+			}
+			return c.Patch(ctx, o, p, options...)
+		},
+	})
+	applies := func(want string) {
+		t.Helper()
+		applied = nil
+		if n.runs(); strings.Join(slices.Compact(applied), ", ") != want {
+			t.Errorf("%v were applied, want %q", applied, want)
+		}
+	}
+	set := n.set("worker")
+	set.Status.Replicas = 1
+	n.must(n.admin.Status().Update(t.Context(), set))
+	applies("")
+	set.Spec.Template.Spec.Containers[0].Image = "other"
+	n.must(n.admin.Update(t.Context(), set))
+	applies("StatefulSet d-worker")
+	n.runtime("replicas: 1, fuse: {labels: {team: ml}}")
+	applies("DaemonSet d-fuse")
+	applies("")
+}
+
+func claimInUse(t *testing.T, i *installation) {
+	for claim, want := range map[string]bool{"d": true, "other": false} {
+		n := i.tenant(t)
+		n.runtime("replicas: 1")
+		n.runs()
+		n.write(`{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: c}], volumes: [{name: v, persistentVolumeClaim: {claimName: ` + claim + `}}]}}`)
+		n.remove()
+		for len(n.events.Events) > 0 {
+			n.heard += <-n.events.Events
+		}
+		if strings.Contains(n.heard, "InUse") != want {
+			t.Errorf("with a pod that has the claim %s: %s", claim, n.heard)
+		}
+	}
 }
 
 func impossibleNames(t *testing.T, i *installation) {

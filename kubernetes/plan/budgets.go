@@ -12,6 +12,15 @@ func (c Cluster) Budgets() []Object {
 	return []Object{c.budget("master", roleMaster, c.Holds.MasterEviction), c.budget("worker", roleWorker, c.Holds.WorkerEviction)}
 }
 
+// IsBudget says whether an object is a disruption budget, of either version.
+func IsBudget(object metav1.Object) bool {
+	switch object.(type) {
+	case *policyv1.PodDisruptionBudget, *policyv1beta1.PodDisruptionBudget:
+		return true
+	}
+	return false
+}
+
 func (c Cluster) budget(name, role string, held bool) Object {
 	meta, pods, most := c.meta(c.name()+"-"+name, role), selecting(c.selector(role)), intstr.FromInt32(1)
 	if held {

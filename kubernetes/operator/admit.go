@@ -27,6 +27,9 @@ func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Clu
 	if err := cmp.Or(name, c.CheckHostPaths(), c.CheckJournal()); err != nil {
 		return refusal(err.Error())
 	}
+	if err := o.checkSources(ctx, runtime, *c); err != nil {
+		return err
+	}
 	volume, claim := c.Volume()
 	if err := o.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...); err != nil {
 		return err
@@ -34,6 +37,19 @@ func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Clu
 	c.Record = c.Recorded()
 	_, err = o.keepRecord(ctx, runtime, c.Record)
 	return err
+}
+
+// checkSources lets an edit pass while pods are missing: it may take back the volume that keeps them from starting.
+func (o *Operator) checkSources(ctx context.Context, runtime client.Object, c plan.Cluster) error {
+	why := c.CheckSources()
+	if why == nil || runtime.GetAnnotations()[discardPending] == "true" {
+		return nil
+	}
+	seen, err := o.look(ctx, runtime)
+	if err != nil || seen.Masters.Ready < seen.Masters.Desired || seen.Workers.Ready < seen.Workers.Desired {
+		return err
+	}
+	return refusal(why.Error())
 }
 
 // recall reads the record of a runtime. Without one it is made from what Fluid or an earlier operator has left. runs says whether the

@@ -154,14 +154,8 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err := o.protect(ctx, runtime, &cluster); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
-	if cluster.Now, err = o.scale(ctx, cluster, runtime); err != nil {
-		return ctrl.Result{}, err
-	}
-	objects, err := cluster.Processes()
+	objects, err := o.admitAndScale(ctx, runtime, &cluster)
 	if err != nil {
-		return o.stopAt(ctx, runtime, dataset, cluster, refusal(err.Error()))
-	}
-	if err := o.admit(ctx, runtime, &cluster, objects); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
 	replaced := false
@@ -202,6 +196,26 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 		next = soon
 	}
 	return ctrl.Result{RequeueAfter: next}, o.tell(ctx, runtime, dataset, cluster.Dataset, seen)
+}
+
+// admitAndScale returns the objects that are to run the cluster now. No master or worker is sent away for an edit that is refused.
+func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) ([]plan.Object, error) {
+	now, _, err := o.sets(ctx, runtime)
+	if err != nil {
+		return nil, err
+	}
+	c.Now = plan.Sets{Masters: max(now.Masters, c.Runtime.Master.Replicas), Workers: max(now.Workers, c.Runtime.Replicas)}
+	objects, err := c.Processes()
+	if err != nil {
+		return nil, refusal(err.Error())
+	}
+	if err := o.admit(ctx, runtime, c, objects); err != nil {
+		return nil, err
+	}
+	if c.Now, err = o.scale(ctx, *c, runtime); err != nil {
+		return nil, err
+	}
+	return c.Processes()
 }
 
 // stopAt ends a round with an error. A refusal goes into an event and the status of both objects; what runs goes on running.
@@ -291,7 +305,7 @@ func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructur
 }
 
 // look counts the pods that do their job.
-func (o *Operator) look(ctx context.Context, runtime *unstructured.Unstructured) (seen plan.Seen, err error) {
+func (o *Operator) look(ctx context.Context, runtime client.Object) (seen plan.Seen, err error) {
 	key := client.ObjectKeyFromObject(runtime)
 	for suffix, into := range map[string]*plan.Count{"-master": &seen.Masters, "-worker": &seen.Workers} {
 		var set appsv1.StatefulSet

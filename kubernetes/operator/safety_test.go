@@ -30,7 +30,7 @@ func TestSafety(t *testing.T) {
 		{"DeletedClaim", deletedClaim}, {"LargerJournal", largerJournal}, {"InterruptedResize", interruptedResize}, {"RefusedEdits", refusedEdits},
 		{"ImpossibleNames", impossibleNames}, {"LateSecret", lateSecret}, {"PodSecurity", podSecurity}, {"HostPaths", hostPaths},
 		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace}, {"JournalOnVolume", journalOnVolume}, {"Bounds", bounds},
-		{"LateRound", lateRound}, {"QuietRounds", quietRounds}, {"ClaimInUse", claimInUse},
+		{"LateRound", lateRound}, {"QuietRounds", quietRounds}, {"ClaimInUse", claimInUse}, {"SourceWithPendingChanges", sourceWithPendingChanges},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -288,6 +288,44 @@ func claimInUse(t *testing.T, i *installation) {
 			t.Errorf("with a pod that has the claim %s: %s", claim, n.heard)
 		}
 	}
+}
+
+// Pods without the volume of a source could not store its pending changes, and with another one would store them there.
+func sourceWithPendingChanges(t *testing.T, i *installation) {
+	n := i.tenant(t)
+	const folder, claim = `{name: a, mountPoint: "local:///mnt/a"}`, `{name: b, mountPoint: "pvc://b"}`
+	mounts := func(list ...string) {
+		n.dataset("accessModes: [ReadWriteMany], mounts: [" + strings.Join(list, ", ") + "]")
+	}
+	mounts(folder, claim, `{name: c, mountPoint: "pvc://c", readOnly: true}`)
+	n.runtime("replicas: 1")
+	n.runs()
+	n.must(n.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{Pending: true}))
+	ready := func(role string, count int32) *appsv1.StatefulSet {
+		set := n.set(role)
+		set.Status.Replicas, set.Status.ReadyReplicas = 1, count
+		n.must(n.admin.Status().Update(t.Context(), set))
+		return set
+	}
+	ready("master", 1)
+	workers := ready("worker", 1)
+	n.unreachable()
+	for _, edit := range [][]string{{claim}, {claim, `{name: a, mountPoint: "local:///mnt/other"}`}, {claim, `{name: a, mountPoint: "local:///mnt/a", readOnly: true}`}} {
+		mounts(edit...)
+		n.refused("the edit waits: it takes the folder /mnt/a from the pods")
+		n.untouched(workers)
+	}
+	mounts(folder)
+	n.refused("the edit waits: it takes the claim b from the pods")
+	mounts(claim, folder, `{name: e, mountPoint: "pvc://e"}`)
+	n.runs()
+	ready("worker", 0) // there is no such claim
+	mounts(claim, folder)
+	n.runs()
+	ready("worker", 1)
+	mounts(folder)
+	n.must(n.noteHolds(t.Context(), n.get("GooseFSRuntime"), plan.Holds{}))
+	n.runs()
 }
 
 func impossibleNames(t *testing.T, i *installation) {

@@ -7,9 +7,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	goosefs "goosefs/client"
 	"goosefs/kubernetes/internal/apiservertest"
 	"goosefs/kubernetes/plan"
+	"goosefs/wire"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -171,6 +174,17 @@ func (n *tenant) cluster() plan.Cluster {
 	c.Record, _, err = n.recall(n.t.Context(), runtime)
 	n.must(err)
 	return c
+}
+
+// unreachable gives the operator a client on an empty network, for a runtime whose masters count as ready: it would look up their names.
+func (n *tenant) unreachable() {
+	masters, err := n.cluster().Masters()
+	n.must(err)
+	fs, err := goosefs.New(goosefs.Config{Masters: masters, Network: wire.NewMemory().Host("operator"), RetryFor: time.Millisecond, RefusedFor: time.Millisecond})
+	n.must(err)
+	n.t.Cleanup(func() { fs.Close() })
+	n.sessions.forget(n.namespace + "/" + n.name)
+	n.sessions.all[n.namespace+"/"+n.name] = &session{masters: masters, fs: fs}
 }
 
 // runs fails if the runtime is refused.

@@ -23,6 +23,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/record"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 )
@@ -292,6 +293,28 @@ func TestScalingKeepsAWorkerThatIsDown(t *testing.T) {
 		w.guardRound()
 		if size, err := w.scaleWorkers(t.Context(), w.sessions.all[podsKey("ns", "d")], 1, 2, w.runtime); size != want || err != nil {
 			t.Errorf("%d pending: %d workers stay: %v", parked, size, err)
+		}
+	}
+}
+
+// An edit that asks for fewer workers, and is refused for another reason, sends none away.
+func TestRefusedEditScalesNothing(t *testing.T) {
+	w, _ := withParked(t)
+	w.guardRound()
+	w.sessions.all["ns/d"] = &session{masters: []string{"d-master-0:26000"}, fs: w.sessions.all[podsKey("ns", "d")].fs}
+	masters, workers := w.set("d-master"), w.set("d-worker")
+	masters.Status.ReadyReplicas, workers.Spec.Replicas = 1, new(int32(2))
+	w.must(errors.Join(w.Status().Update(t.Context(), masters), w.Update(t.Context(), workers)))
+	for _, w.invalid = range []string{"StatefulSet d-worker", ""} {
+		events := record.NewFakeRecorder(100)
+		w.Events = events
+		w.round()
+		scaled := false
+		for len(events.Events) > 0 {
+			scaled = strings.Contains(<-events.Events, "WorkerCannotLeave") || scaled
+		}
+		if scaled != (w.invalid == "") {
+			t.Errorf("%q is refused, and the operator has tried to scale: %t", w.invalid, scaled)
 		}
 	}
 }

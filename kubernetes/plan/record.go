@@ -22,6 +22,7 @@ type Record struct {
 	HostPaths []string          `json:"hostPaths,omitempty"` // that the runtime has been given; it keeps them
 	Bounds    map[string]string `json:"bounds,omitempty"`    // for each of these, the allowed folder that links must not leave
 	Caches    []string          `json:"caches,omitempty"`    // folders of nodes below which its workers have had theirs
+	Written   map[string]string `json:"written,omitempty"`   // the volumes of writable sources, by where the pods have them
 	Journal   map[string]string `json:"journal,omitempty"`   // see [Cluster.JournalProperties]; set once the masters have served
 	Durable   *Durable          `json:"durable,omitempty"`
 }
@@ -59,7 +60,7 @@ func RecordIn(m *corev1.ConfigMap, runtime metav1.Object) (r Record, err error) 
 func (c Cluster) Recorded() Record {
 	r := c.Record
 	r.Durable = cmp.Or(r.Durable, c.Durable)
-	r.Bounds = merged(r.Bounds)
+	r.Bounds, r.Written = merged(r.Bounds), c.Native.written()
 	for _, folder := range c.hostPaths() {
 		if bound := c.boundOf(folder); bound != "" {
 			r.Bounds[folder] = bound
@@ -117,22 +118,7 @@ func (c Cluster) mountsAtJournal() string {
 		if _, aboveWork := below(at, workFolder); !above && !within || aboveWork && inWork {
 			continue
 		}
-		source := m.Name // of a claim template
-		for _, v := range c.Pods.Volumes {
-			switch {
-			case v.Name != m.Name:
-			case v.HostPath != nil:
-				source = "the folder " + cleanPath(v)
-			case v.PersistentVolumeClaim != nil:
-				source = "the claim " + v.PersistentVolumeClaim.ClaimName
-			case v.EmptyDir != nil:
-				source = "an emptyDir"
-			default:
-				text, _ := json.Marshal(v.VolumeSource) // it was read from JSON
-				source = string(text)
-			}
-		}
-		found = append(found, path.Join(source, m.SubPath, m.SubPathExpr)+" at "+at)
+		found = append(found, path.Join(sourceOf(m, c.Pods.Volumes), m.SubPath, m.SubPathExpr)+" at "+at)
 	}
 	slices.Sort(found)
 	return strings.Join(found, ", ")
@@ -144,6 +130,46 @@ func (c Cluster) CheckJournal() error {
 	for _, name := range slices.Sorted(maps.Keys(c.Record.Journal)) {
 		if was := c.Record.Journal[name]; was != now[name] {
 			return fmt.Errorf("%s was %s, and with another value the masters would not find their journal or each other: take the edit back", name, cmp.Or(was, "not set"))
+		}
+	}
+	return nil
+}
+
+// sourceOf says what the volume of a mount is, whatever its name. A claim template has only that.
+func sourceOf(m corev1.VolumeMount, volumes []corev1.Volume) string {
+	for _, v := range volumes {
+		switch {
+		case v.Name != m.Name:
+		case v.HostPath != nil:
+			return "the folder " + cleanPath(v)
+		case v.PersistentVolumeClaim != nil:
+			return "the claim " + v.PersistentVolumeClaim.ClaimName
+		case v.EmptyDir != nil:
+			return "an emptyDir"
+		default:
+			text, _ := json.Marshal(v.VolumeSource) // it was read from JSON
+			return string(text)
+		}
+	}
+	return m.Name
+}
+
+func (n Native) written() map[string]string {
+	sources := map[string]string{}
+	for _, m := range n.Mounts {
+		if !m.ReadOnly {
+			sources[m.MountPath] = sourceOf(m, n.Volumes)
+		}
+	}
+	return sources
+}
+
+// CheckSources refuses an edit after which pending changes could not reach their volume.
+func (c Cluster) CheckSources() error {
+	now := c.Native.written()
+	for _, at := range slices.Sorted(maps.Keys(c.Record.Written)) {
+		if was := c.Record.Written[at]; c.Holds.Pending && now[at] != was {
+			return fmt.Errorf("the edit waits: it takes %s from the pods, and changes are pending: pause the programs that write", was)
 		}
 	}
 	return nil

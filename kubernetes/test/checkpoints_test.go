@@ -26,7 +26,7 @@ func TestCheckpoints(t *testing.T) {
 		t.Fatalf("the workers are on %s", on)
 	}
 	w.startWriter()
-	defer n.says("uncordon", "n1", "n2") // for the next test
+	defer n.says("uncordon", "n1", "n2") // for the next test, if a drain fails
 
 	step := func(what string, do func()) {
 		t.Helper()
@@ -50,6 +50,9 @@ func TestCheckpoints(t *testing.T) {
 		n.kubectl("delete", "pod", "-l", "role=goosefs-fuse", "--timeout=180s")
 		w.awaitCluster()
 	})
+	t.Parallel() // the rest leaves nodes and operator alone
+	operatorStays.RLock()
+	defer operatorStays.RUnlock()
 	step("delete two masters", func() {
 		n.kubectl("delete", "pod", "d-master-0", "d-master-2", "--timeout=180s")
 		w.awaitCluster()

@@ -19,22 +19,13 @@ func links(t *testing.T, n node) {
 {apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: d}, spec: {replicas: 1, master: %[3]s, worker: %[3]s, fuse: %[3]s,
   tieredstore: {levels: [{mediumtype: HDD, path: /mnt/links/%[2]s, quota: 1G}]}}}`, source, tier, here))
 	}
-	// A StatefulSet does not replace a pod that has never been ready.
-	restart := func(mount string) {
-		for _, role := range []string{"master", "worker"} {
-			n.awaitSaid(mount, "get", "statefulset", "d-"+role, "-o", "jsonpath={.spec.template.spec.containers[0].volumeMounts[*].subPath}")
-		}
-		n.kubectl("delete", "pod", "d-master-0", "d-worker-0", "--ignore-not-found", "--timeout=180s")
-	}
 	conditions := []string{"get", "dataset", "d", "-o", "jsonpath={.status.conditions[*].message}"}
 
 	use("out", "out")
 	n.awaitSaid("a symbolic link may lead out of the allowed folder", conditions...)
 	use("missing", "tier")
-	restart("links/missing")
 	n.awaitSaid("/mnt/links/missing is not a directory", "get", "events")
 	use("source", "tier")
-	restart("links/source")
 	n.awaitSaid("inside", "exec", "d-master-0", "--", "goosefs", "fs", "cat", "/a/f")
 	if onNode("find /mnt/links/disk -type f") == "" {
 		t.Error("the worker has nothing in its tier")

@@ -91,7 +91,7 @@ func (n node) command(name string, args ...string) *exec.Cmd {
 		name = installed
 	}
 	c := exec.Command(name, args...)
-	c.Env = append(os.Environ(), "KUBECONFIG="+n.folder+"/kubeconfig", "CGO_ENABLED=0")
+	c.Env = append(os.Environ(), "KUBECONFIG="+n.folder+"/kubeconfig", "CGO_ENABLED=0", "GOGC=400") // kubectl ends before it needs a collection
 	return c
 }
 
@@ -123,6 +123,7 @@ func (n node) await(within time.Duration, what string, done func() (string, bool
 	ctx, cancel := context.WithTimeout(context.Background(), max(within, 3*time.Minute))
 	defer cancel()
 	for {
+		asked := time.Now()
 		said, ok := done()
 		if ok {
 			return time.Since(began)
@@ -130,7 +131,7 @@ func (n node) await(within time.Duration, what string, done func() (string, bool
 		select {
 		case <-ctx.Done():
 			n.t.Fatalf("not within %s: %s; there is:\n%s", time.Since(began).Round(time.Second), what, said)
-		case <-time.After(time.Second):
+		case <-time.After(min(time.Second+2*time.Since(asked), 4*time.Second)): // a busy machine is asked less
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -49,8 +50,12 @@ func installed(t *testing.T) node {
 	return n
 }
 
+// operatorStays is locked by the tests that stop the operator.
+var operatorStays sync.RWMutex
+
 func TestOperator(t *testing.T) {
 	n := installed(t)
+	t.Parallel()
 	sums := n.serveSource()
 	// These run side by side. Each keeps to its own names, and leaves nodes and operator alone.
 	t.Run("Together", func(t *testing.T) {
@@ -65,6 +70,7 @@ func TestOperator(t *testing.T) {
 			{"Claim", claim},
 			{"DeleteRuntime", func(_ *testing.T, n node) { deleteRuntime(n) }},
 			{"DeleteNamespace", func(_ *testing.T, n node) { deleteNamespace(n) }},
+			{"DeleteInForeground", func(_ *testing.T, n node) { deleteInForeground(n) }},
 			{"DiscardPending", func(_ *testing.T, n node) { discardPending(n) }},
 			{"Tenant", tenant},
 			{"Links", links},
@@ -76,6 +82,11 @@ func TestOperator(t *testing.T) {
 			})
 		}
 	})
+	if t.Failed() { // the next ones would take the operator's log away
+		return
+	}
+	operatorStays.Lock()
+	defer operatorStays.Unlock()
 	t.Run("StandDown", func(t *testing.T) { standDown(t, n.of(t)) })
 	t.Run("Chart", func(t *testing.T) { chart(t, n.of(t)) })
 }

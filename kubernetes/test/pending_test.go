@@ -101,7 +101,23 @@ func deleteNamespace(n node) {
 	p.awaitWait()
 	p.awaitSaid("handing over before the stop", "logs", "d-worker-0")
 	p.arrives()
-	p.awaitSaid("No resources", "get", "pods")
+	p.awaitSaid("NotFound", "get", "namespace", p.namespace)
+	if left := p.onEach("ls -d /var/lib/goosefs/namespace-goes /mnt/disk1/namespace-goes 2>/dev/null; true"); left != "" {
+		p.t.Errorf("the nodes keep %s", left)
+	}
+}
+
+// A deletion in the foreground, as Argo CD makes it, has Kubernetes delete the services and pods of a runtime at once.
+func deleteInForeground(n node) {
+	p := parkFile(n, "foreground", func(node) {})
+	p.kubectl("delete", "goosefsruntime/d", "dataset/d", "--cascade=foreground", "--wait=false")
+	p.awaitWait()
+	p.awaitSaid("handing over before the stop", "logs", "d-worker-0")
+	p.arrives()
+	p.awaitSaid("No resources", "get", "goosefsruntime,pvc,pods")
+	if left := p.onEach("ls -d /var/lib/goosefs/foreground /mnt/disk1/foreground 2>/dev/null; true"); left != "" {
+		p.t.Errorf("the nodes keep %s", left)
+	}
 }
 
 // The annotation ends the wait, and the other program's file stays.

@@ -50,9 +50,6 @@ func TestCheckpoints(t *testing.T) {
 		n.kubectl("delete", "pod", "-l", "role=goosefs-fuse", "--timeout=180s")
 		w.awaitCluster()
 	})
-	t.Parallel() // the rest leaves nodes and operator alone
-	operatorStays.RLock()
-	defer operatorStays.RUnlock()
 	step("delete two masters", func() {
 		n.kubectl("delete", "pod", "d-master-0", "d-master-2", "--timeout=180s")
 		w.awaitCluster()

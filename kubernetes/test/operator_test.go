@@ -5,7 +5,6 @@ import (
 	"log"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -50,12 +49,8 @@ func installed(t *testing.T) node {
 	return n
 }
 
-// operatorStays is locked by the tests that stop the operator.
-var operatorStays sync.RWMutex
-
 func TestOperator(t *testing.T) {
 	n := installed(t)
-	t.Parallel()
 	sums := n.serveSource()
 	// These run side by side. Each keeps to its own names, and leaves nodes and operator alone.
 	t.Run("Together", func(t *testing.T) {
@@ -85,8 +80,6 @@ func TestOperator(t *testing.T) {
 	if t.Failed() { // the next ones would take the operator's log away
 		return
 	}
-	operatorStays.Lock()
-	defer operatorStays.Unlock()
 	t.Run("StandDown", func(t *testing.T) { standDown(t, n.of(t)) })
 	t.Run("Chart", func(t *testing.T) { chart(t, n.of(t)) })
 }

@@ -29,7 +29,7 @@ type MountBacklog struct {
 	Oldest  time.Duration
 	Parked  int64  // changes that wait for [FS.Resolve]
 	Failing int64  // other changes whose last try failed
-	Reason  string // of the oldest parked or failing change, or why the mount is stopped
+	Reason  string // of the oldest change that is parked, fails or has failed, or why the mount is stopped
 	Stopped bool   // the mount is read-only or without access
 }
 
@@ -60,10 +60,12 @@ func (b Backlog) Total() (total MountBacklog) {
 func (m MountBacklog) trouble() int {
 	switch {
 	case m.Parked > 0:
-		return 3
+		return 4
 	case m.Stopped:
-		return 2
+		return 3
 	case m.Failing > 0:
+		return 2
+	case m.Reason != "": // it is being tried again
 		return 1
 	}
 	return 0

@@ -185,6 +185,19 @@ func TestPausedLeaderCommitsNothing(t *testing.T) {
 	})
 }
 
+// While a change is tried again on request it does not count as failing, but the report still says what was wrong.
+func TestReasonOutlastsARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStand(t, &deafTo{UFS: mem.New(), name: "stuck"})
+		s.publish("/stuck", "x", false)
+		time.Sleep(time.Minute)
+		report, err := s.Backlog(s.ctx, &clusterpb.BacklogRequest{Path: "/", Flush: true})
+		if s.must(nil, err); len(report.Mounts) != 1 || report.Mounts[0].Failing != 0 || report.Mounts[0].Reason == "" {
+			t.Errorf("%v", report)
+		}
+	})
+}
+
 // away is a store that does not answer.
 func away(ops ...string) *ufstest.FaultyUFS {
 	var plan []ufstest.Fault

@@ -20,6 +20,13 @@ type deafTo struct {
 	asked atomic.Int32
 }
 
+func (s *deafTo) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	if d.Name != s.name {
+		return s.UFS.PutFile(ctx, d, content)
+	}
+	return s.Landed(ctx, d, "")
+}
+
 func (s *deafTo) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info, error) {
 	if d.Name != s.name {
 		return s.UFS.Landed(ctx, d, receipt)

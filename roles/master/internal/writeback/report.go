@@ -23,6 +23,7 @@ type pending struct {
 	paths   []string
 	park    metastore.Park // NotParked while it is tried again on request
 	failure error
+	earlier error // the failure before a try on request, which may take minutes if the store hangs
 	tries   int
 	began   time.Time
 	done    int
@@ -72,7 +73,7 @@ func (l *Log) annotate(all []*pending) {
 		if e := l.mu.entries[p.Seq]; e == nil {
 			p.failure = l.mu.olderFailed[p.File]
 		} else if p.began, p.done = e.began, e.done; e.retrying {
-			p.park = metastore.NotParked
+			p.park, p.earlier = metastore.NotParked, e.failure
 		} else {
 			p.failure, p.tries = e.failure, e.failures
 		}
@@ -206,6 +207,11 @@ func (l *Log) summarize(all []*pending) []*clusterpb.MountBacklog {
 			}
 		case p.failure != nil && !b.Stopped:
 			b.Failing, b.Reason = b.Failing+1, cmp.Or(b.Reason, p.reason())
+		}
+	}
+	for _, p := range all {
+		if b := mounts[p.Mount]; b.Reason == "" && p.earlier != nil {
+			b.Reason = p.earlier.Error()
 		}
 	}
 	return slices.SortedFunc(maps.Values(mounts), func(a, b *clusterpb.MountBacklog) int { return strings.Compare(a.Path, b.Path) })

@@ -137,7 +137,11 @@ func (o *Operator) validate(ctx context.Context, object client.Object) error {
 func refusedBy(object plan.Object, err error) error {
 	if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) ||
 		err != nil && strings.Contains(err.Error(), "failed to create typed patch object") { // such as two volumes of one name
-		return refusal(fmt.Sprintf("Kubernetes refuses %s %s, so nothing of it has changed: %s", kindOf(object), object.GetName(), err))
+		text := fmt.Sprintf("Kubernetes refuses %s %s, so nothing of it has changed: %s", kindOf(object), object.GetName(), err)
+		if strings.Contains(text, "updates to statefulset spec") {
+			text += ". After the first start, only the sizes in volumeClaimTemplates can change: take the edit back"
+		}
+		return refusal(text)
 	}
 	return err
 }

@@ -179,6 +179,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if seen.NoQuorum = noQuorum; noQuorum == "" && seen.Masters.Ready > 0 {
 		if err := o.mount(ctx, cluster, runtime, dataset, &seen); err != nil {
 			o.warn(dataset, "NotMounted", "%s", err.Error())
+			seen.NotMounted = err.Error()
 		}
 	}
 	noPods, err := o.explainPods(ctx, runtime, objects)
@@ -332,7 +333,7 @@ func (o *Operator) sessionOf(c plan.Cluster) (*session, error) {
 	return o.sessions.of(c.Runtime.Namespace+"/"+c.Runtime.Name, c.Runtime.Namespace, masters)
 }
 
-// mount has the masters mount the dataset, and asks them for numbers.
+// mount has the masters mount the dataset, and asks them for numbers. They tell those also if a mount fails.
 func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
 	s, err := o.sessionOf(c)
 	if err != nil {
@@ -343,6 +344,11 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 	if err := o.noteHistory(ctx, s.fs, c, runtime); err != nil {
 		return err
 	}
+	workers, err := s.fs.Workers(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { seen.Facts = s.facts(workers) }()
 	var earlier []apply.Record
 	if text := runtime.GetAnnotations()[mountedBy]; text != "" {
 		if err := json.Unmarshal([]byte(text), &earlier); err != nil {
@@ -363,11 +369,7 @@ func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *
 	if err := o.remember(ctx, runtime, now); err != nil {
 		return err
 	}
-	workers, err := s.fs.Workers(ctx)
-	if err != nil {
-		return err
-	}
-	seen.Facts = s.facts(c.Dataset.Mounts, workers)
+	s.count(c.Dataset.Mounts)
 	return o.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), workers)
 }
 

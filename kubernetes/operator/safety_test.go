@@ -163,7 +163,7 @@ func refusedEdits(t *testing.T, i *installation) {
 		{"master: {" + journalOf("fixed", "50Gi") + "}", "storageclass that provisions the pvc must support resize"},
 		{"master: {" + journalOf("fixed", "10Gi") + "}", "field can not be less than"},
 		{"master: {" + journalOf("grows", "30Gi") + "}", "updates to statefulset spec for fields other than"},
-		{"master: {}", "Kubernetes refuses StatefulSet d-master"},
+		{"master: {}", "only the sizes in volumeClaimTemplates can change"},
 		{"master: {" + journal + ", labels: {team: 'ml platform'}}", `Invalid value: "ml platform"`},
 		{"master: {" + journal + "}, fuse: {labels: {team: 'a b'}}", `Invalid value: "a b"`},
 		{"master: {" + journal + ", volumeMounts: [{name: none, mountPath: /x}]}", `Not found: "none"`},

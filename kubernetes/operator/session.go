@@ -128,8 +128,7 @@ func (s *session) mount(ctx context.Context, d manifest.Dataset, earlier []apply
 }
 
 // facts are what is known of the dataset, and of the workers.
-func (s *session) facts(mounts []manifest.Mount, workers []client.Worker) *plan.Facts {
-	s.count(mounts)
+func (s *session) facts(workers []client.Worker) *plan.Facts {
 	s.countLost()
 	s.mu.Lock()
 	facts := s.counted

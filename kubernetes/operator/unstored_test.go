@@ -169,6 +169,26 @@ func TestRemovalWaitsForPendingChanges(t *testing.T) {
 	w.goes()
 }
 
+// The fake master has no mount table, so each mount fails.
+func TestFailedMountDoesNotBlameTheMasters(t *testing.T) {
+	w, _ := withParked(t)
+	w.reread(w.runtime)
+	c, err := w.read(t.Context(), w.runtime, w.dataset)
+	w.must(err)
+	s := w.sessions.all[podsKey("ns", "d")]
+	s.masters, err = c.Masters()
+	w.must(err)
+	w.sessions.all["ns/d"] = s
+	var seen plan.Seen
+	if err := w.mount(t.Context(), c, w.runtime, w.dataset, &seen); err == nil || seen.Mounted || seen.Facts == nil {
+		t.Errorf("%v, %+v", err, seen)
+	}
+}
+
+func (m *parkedMaster) Status(context.Context, *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
+	return &clusterpb.ClusterStatus{ClusterId: "c", Leader: "master:26000"}, nil
+}
+
 // deletedLongAgo has the operator see the runtime as deleted an hour ago, and its deletions of claims fail with an error, if there is one.
 func (w *writing) deletedLongAgo(ofClaims error) {
 	w.delete(w.runtime)

@@ -11,6 +11,7 @@ import (
 type Seen struct {
 	Masters, Workers, Mounts Count
 	Mounted                  bool   // the masters have the dataset
+	NotMounted               string // why they do not, if that was tried
 	Facts                    *Facts // what the masters say; nil: none leads
 	Problem                  string // why it does not go on; empty: it does
 	NoQuorum                 string // why the masters cannot elect a leader; empty: they can, or are only starting
@@ -95,13 +96,13 @@ func RuntimeStatus(name string, before map[string]any, s Seen, now time.Time) ma
 	return status
 }
 
-// DatasetStatus is the status of the Dataset. Once bound, it stays so while processes come and go, unless the masters lose their
-// quorum or files are lost.
+// DatasetStatus is the status of the Dataset. Once bound, it stays so while processes come and go, or go on without an edit
+// that is refused, unless the masters lose their quorum or files are lost.
 func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.Time) map[string]any {
 	states, total, files := cacheStates(s.Facts)
 	phase := "NotBound"
 	switch was, _ := before["phase"].(string); {
-	case s.Problem != "" || s.NoQuorum != "" || s.lostFiles() != "":
+	case s.NoQuorum != "" || s.lostFiles() != "", s.Problem != "" && (was != "Bound" || s.Masters.Ready == 0 || s.Workers.Ready == 0):
 		phase = "Failed"
 	case s.Bound() || was == "Bound":
 		phase = "Bound"
@@ -142,6 +143,8 @@ func (s Seen) ready() condition {
 		return condition{"Ready", "False", "Refused", s.Problem}
 	case s.NoQuorum != "":
 		return condition{"Ready", "False", "NoQuorum", s.NoQuorum}
+	case s.Facts != nil && !s.Mounted && s.NotMounted != "":
+		return condition{"Ready", "False", "NotMounted", s.NotMounted}
 	case !s.Bound():
 		return condition{"Ready", "False", "Starting", s.waitsFor()}
 	case s.lostFiles() != "":

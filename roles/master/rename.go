@@ -26,7 +26,14 @@ func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.R
 	err = s.rename(ctx, rename)
 	if errno := errnoOf(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
 		// The under file system may have said so. If the source is another version by now, that is what has the name.
-		if s.lookAgain(ctx, rename.Src, rename.Dst) && errno == syscall.ESTALE {
+		target := s.idAt(rename.Dst)
+		looked := s.lookAgain(ctx, rename.Src, rename.Dst)
+		switch now := s.idAt(rename.Dst); {
+		case errno != syscall.ESTALE:
+		case now != 0 && now != target: // the caller has never seen it. At ESTALE a kernel would try again, and replace it
+			text := clean(rename.Dst) + " already exists in the under file system, and goosefs did not create it"
+			err = &metastore.Error{Text: text, Err: pathErr("rename", rename.Dst, syscall.EEXIST)}
+		case looked:
 			err = s.rename(ctx, rename)
 		}
 	}
@@ -66,6 +73,14 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
+}
+
+// idAt is the id of what the namespace has at a path; 0: nothing.
+func (s *fileService) idAt(p string) int64 {
+	if r, err := s.store.Resolve(p); err == nil && r.Inode != nil {
+		return r.Inode.ID
+	}
+	return 0
 }
 
 // lookAgain compares paths with the under file system, if a refusal there has shown that the namespace is out of date. It says whether

@@ -133,6 +133,24 @@ func TestRemovalMeetsAnotherWriter(t *testing.T) {
 	must(t, m.Remove(t.Context(), "/now", client.RemoveOptions{}))
 }
 
+// The rename of a changed file moves the new version, but not over a file that another program has written meanwhile.
+func TestRenameOfAChangedFileKeepsTheirTarget(t *testing.T) {
+	t.Parallel()
+	for _, target := range []string{"known", "new"} {
+		src := mem.New()
+		put(t, src, "a", "known")
+		put(t, src, "known", "known")
+		m := alone(t, quickRetries, map[string]ufs.UFS{"mem://root": src})
+		wantNames(t, m.FS, "/", false, "a", "known")
+		put(t, src, "a", "changed")
+		put(t, src, target, "theirs")
+		want(t, m.Replace(t.Context(), "/a", "/"+target), syscall.EEXIST, "goosefs did not create it")
+		if content(t, src, "a") != "changed" || content(t, src, target) != "theirs" {
+			t.Errorf("%s: their files are gone", target)
+		}
+	}
+}
+
 // A removal that the store refuses is not carried out when the store would allow it one day.
 func TestRefusedRemovalIsParked(t *testing.T) {
 	t.Parallel()

@@ -34,7 +34,8 @@ image:
 	tools/image $(VERSION)
 
 # The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
-STEPS = prepare,clients+check unit race sim,test-clients+upgrade,systemd test-kubernetes
+# systemd and test-kubernetes mostly wait. They cannot run beside each other: both write to dist.
+STEPS = prepare,clients+check unit race+systemd sim,test-clients,upgrade+test-kubernetes
 
 test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite

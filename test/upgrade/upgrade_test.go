@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(goosefs.Main(m))
 }
 
-// firstRelease has no jobs, and its mounts only read.
+// firstRelease has no jobs. Its mounts only read, and end with files open.
 const firstRelease = "fa75545"
 
 // releases runs a test for each version to upgrade from.
@@ -81,7 +81,7 @@ func upgrade(t *testing.T, old, now string, first bool) {
 		c.replace(now, h)
 		l.goOn()
 	}
-	l.replaceMount(now)
+	l.replaceMount(now, !first)
 	l.goOn()
 
 	if _, err := c.run(now, "fs", "distributedLoad", "/web"); err != nil {
@@ -97,8 +97,8 @@ func upgrade(t *testing.T, old, now string, first bool) {
 	l.goOn()
 }
 
-// replaceMount mounts with another program. A file that is open meanwhile is read to its end.
-func (l *load) replaceMount(program string) {
+// replaceMount mounts with another program. With lingers, the old one goes on serving a file that is open meanwhile.
+func (l *load) replaceMount(program string, lingers bool) {
 	t := l.cluster.t
 	t.Helper()
 	name, want := l.file()
@@ -115,7 +115,7 @@ func (l *load) replaceMount(program string) {
 	l.cluster.start(program, "fuse", "h1")
 	got := make([]byte, len(want))
 	_, err = f.ReadAt(got, 0)
-	if err := same(name, got, want, err); err != nil {
+	if err := same(name, got, want, err); err != nil && lingers {
 		t.Errorf("a file that is open while the mount is replaced: %v", err)
 	}
 	must(t, f.Close())

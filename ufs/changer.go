@@ -123,6 +123,17 @@ type Filler interface {
 	Abort()
 }
 
+// Splicer is an ability of a [Filler] that takes bytes without receiving them. Its calls mix with Write in any order.
+//
+// A kind may go on copying after Splice has returned. If the source changes or goes meanwhile, a later call fails with ESTALE, at the
+// latest Finish. That the upload was canceled is never said by Splice. After any error the filler is only aborted.
+type Splicer interface {
+	// Splice appends n bytes from an offset of a file of the same under file system. ESTALE or ENOENT says that the name has not that version.
+	Splice(ctx context.Context, from Object, off, n int64) error
+	// Skip appends n zeros.
+	Skip(n int64) error
+}
+
 // Attributer is an ability of a [Changer] that keeps permissions and times.
 type Attributer interface {
 	// SetAttributes changes a file of that version, or a directory if the version is empty, and says what it is then. A nil mode and a

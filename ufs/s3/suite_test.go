@@ -68,7 +68,7 @@ func TestChangerVersioned(t *testing.T) {
 			t.Fatal(err)
 		}
 		f := mount(t, g, "s3://"+bucket, map[string]string{versioned: "true", partSize: "5MB"})
-		f.Cannot = map[string]string{}
+		f.Kept, f.Cannot = true, map[string]string{}
 		for _, name := range []string{"PutFile", "PutConflict", "Upload", "UploadConflict", "Adopt", "MoveDir", "RemoveMoved"} {
 			f.Cannot[name] = "versitygw keeps the folder of a file that was removed"
 		}

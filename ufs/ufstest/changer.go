@@ -26,6 +26,8 @@ func RunChanger(t *testing.T, open func(t *testing.T) Fixture) {
 		{"CancelUpload", scene.cancelUpload}, {"UploadFollows", scene.uploadFollows}, {"Adopt", scene.adopt}, {"PutDir", scene.putDir},
 		{"MoveFile", scene.moveFile}, {"MoveConflict", scene.moveConflict}, {"MoveDir", scene.moveDir}, {"MoveDirConflict", scene.moveDirConflict},
 		{"RemoveMoved", scene.removeMoved}, {"RemoveFiles", scene.removeFiles}, {"RemoveDirs", scene.removeDirs},
+		{"Splice", scene.splice}, {"SpliceMoved", scene.spliceMoved}, {"SpliceStale", scene.spliceStale}, {"SpliceWhileChanged", scene.spliceWhileChanged},
+		{"SpliceRefused", scene.spliceRefused}, {"SpliceCanceled", scene.spliceCanceled},
 		{"Attributes", scene.attributes}, {"Ended", scene.ended},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 //
 //	PutFile                     create, write, commit
 //	Begin; Filler.Write         create; write
+//	Splicer.Splice; Skip        write, splice by the source's name; write
 //	Filler.Finish; Complete     commit; complete
 //	PutDir                      mkdir
 //	MoveFile, MoveDir           rename, by the old name
@@ -76,7 +77,11 @@ func (f *FaultyUFS) Fill(ctx context.Context, name, upload string) (ufs.Filler, 
 	if err != nil {
 		return nil, err
 	}
-	return &faultyFiller{Filler: inner, f: f, name: name}, nil
+	w := &faultyFiller{Filler: inner, f: f, name: name}
+	if s, able := inner.(ufs.Splicer); able {
+		return faultySplicer{w, s}, nil
+	}
+	return w, nil
 }
 
 type faultyFiller struct {
@@ -100,6 +105,31 @@ func (w *faultyFiller) Finish(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return w.Filler.Finish(ctx)
+}
+
+// faultySplicer is a faultyFiller whose inner filler is a [ufs.Splicer].
+type faultySplicer struct {
+	*faultyFiller
+	inner ufs.Splicer
+}
+
+// Splice implements [ufs.Splicer].
+func (w faultySplicer) Splice(ctx context.Context, from ufs.Object, off, n int64) error {
+	if err := w.f.fail("write", w.name); err != nil {
+		return err
+	}
+	if err := w.f.fail("splice", from.Name); err != nil {
+		return err
+	}
+	return w.inner.Splice(ctx, from, off, n)
+}
+
+// Skip implements [ufs.Splicer].
+func (w faultySplicer) Skip(n int64) error {
+	if err := w.f.fail("write", w.name); err != nil {
+		return err
+	}
+	return w.inner.Skip(n)
 }
 
 // Complete implements [ufs.Changer].

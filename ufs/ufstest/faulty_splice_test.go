@@ -1,0 +1,37 @@
+package ufstest_test
+
+import (
+	"syscall"
+	"testing"
+
+	"goosefs/ufs"
+	"goosefs/ufs/mem"
+	"goosefs/ufs/ufstest"
+)
+
+func TestFaultySplicesIfItsInnerDoes(t *testing.T) {
+	plain := struct{ ufs.UFS }{mem.New()}
+	basic := struct {
+		ufs.UFS
+		ufs.Changer
+	}{plain, ufs.ChangerOf(plain)}
+	for want, inner := range map[bool]ufs.UFS{true: mem.New(), false: basic} {
+		u := ufstest.Faulty(inner)
+		upload, err := u.Begin(t.Context(), ufstest.Draft("f", ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w, err := u.Fill(t.Context(), "f", upload)
+		if _, able := w.(ufs.Splicer); able != want || err != nil {
+			t.Errorf("%T splices: %t, want %t; %v", inner, able, want, err)
+		}
+	}
+}
+
+func TestFaultySplices(t *testing.T) {
+	u := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "write", Name: "full", Err: syscall.ENOSPC}, ufstest.Fault{Op: "splice", Name: "old", Err: syscall.EIO})
+	old := ufs.Object{Name: "old"}
+	ufstest.WantErrno(t, ufstest.BeginSplicing(t, u, "full", "").Skip(1).Finish(), syscall.ENOSPC)
+	ufstest.WantErrno(t, ufstest.BeginSplicing(t, u, "full", "").Splice(old, nil, 0, 0).Finish(), syscall.ENOSPC)
+	ufstest.WantErrno(t, ufstest.BeginSplicing(t, u, "new", "").Splice(old, nil, 0, 0).Finish(), syscall.EIO)
+}

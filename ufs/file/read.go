@@ -190,15 +190,27 @@ func (d *folder) isAbove(target fs.FileInfo) bool {
 
 // Open reads a part of one version of a file.
 func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
-	const op = "open"
-	name, err := u.clean(op, name)
+	name, err := u.clean("open", name)
 	if err != nil {
 		return nil, err
 	}
+	file, err := u.openRange(ctx, name, v, off, n)
+	if err != nil {
+		return nil, err
+	}
+	return &ufs.Exact{
+		Op: "read", Path: u.path(name), Length: n,
+		Body: &section{ctx: ctx, u: u, name: name, file: file, off: off, left: n},
+		End:  func() error { return u.still(name, v, file) },
+	}, nil
+}
+
+// openRange opens the file of a clean name, if it is of version v and holds the range.
+func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n int64) (file *os.File, err error) {
+	const op = "open"
 	if v == "" {
 		return nil, &fs.PathError{Op: op, Path: u.path(name), Err: &ufs.Reason{Errno: syscall.EINVAL, Text: "no version was asked for"}}
 	}
-	var file *os.File
 	err = u.within(ctx, op, name, func(root *os.Root, local string) error {
 		file, err = u.openRegular(root, name, local)
 		return err
@@ -217,17 +229,16 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 		file.Close()
 		return nil, u.explain(op, name, err)
 	}
-	return &ufs.Exact{
-		Op: "read", Path: u.path(name), Length: n,
-		Body: &section{ctx: ctx, u: u, name: name, file: file, off: off, left: n},
-		End: func() error {
-			after, err := file.Stat()
-			if err != nil {
-				return u.explain("read", name, err)
-			}
-			return u.same("read", name, v, after)
-		},
-	}, nil
+	return file, nil
+}
+
+// still is ESTALE unless a file that has been read is of version v.
+func (u *UFS) still(name string, v ufs.Version, file *os.File) error {
+	after, err := file.Stat()
+	if err != nil {
+		return u.explain("read", name, err)
+	}
+	return u.same("read", name, v, after)
 }
 
 // openRegular opens a file, and nothing else. It looks before it opens, because to

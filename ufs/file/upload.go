@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"goosefs/ufs"
+
+	"golang.org/x/sys/unix"
 )
 
 // upload is a handle, taken apart. An upload is a hidden file beside its target. Until it is filled it holds the proof: the numbers
@@ -105,7 +107,7 @@ func (u *UFS) Fill(ctx context.Context, name, handle string) (filling ufs.Filler
 			f.Close()
 			return err
 		}
-		filling = &filler{u: u, name: name, file: f}
+		filling = &filler{u: u, name: name, file: f, seek: unix.Seek, copyRange: unix.CopyFileRange}
 		return nil
 	})
 	return filling, err
@@ -129,6 +131,11 @@ type filler struct {
 	u    *UFS
 	name string
 	file *os.File
+	gone error // the upload was canceled, which Splice has found and Finish says
+
+	// The calls that not every file system has.
+	seek      func(fd int, off int64, whence int) (int64, error)
+	copyRange func(from int, fromOff *int64, to int, toOff *int64, n, flags int) (int, error)
 }
 
 // Write implements io.Writer.
@@ -143,6 +150,9 @@ func (f *filler) Finish(ctx context.Context) (string, error) {
 	defer f.Abort()
 	if err := ctx.Err(); err != nil {
 		return "", ufs.Ended(op, f.u.path(f.name), err)
+	}
+	if f.gone != nil {
+		return "", f.gone
 	}
 	if err := f.file.Sync(); err != nil {
 		return "", f.explain(op, err)

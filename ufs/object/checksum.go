@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"hash/crc32"
 	"net/http"
+
+	"goosefs/ufs"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -40,6 +43,42 @@ func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, c
 		u.onlyMD5.Store(true)
 	}
 	return id, false, err
+}
+
+// beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
+// without the checksum of each part, and some stores give a copied part none, or that of the whole source (versitygw 1.8). The copy of one
+// byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
+func (u *UFS) beginOver(ctx context.Context, name, token string, over ufs.Version) (id string, crc bool, err error) {
+	old, ok := parsePin(over)
+	if !ok || old.size < leastPart {
+		return u.beginUpload(ctx, name, token)
+	}
+	if !u.unsummed.Load() {
+		if id, crc, err = u.beginUpload(ctx, name, token); !crc {
+			return id, false, err
+		}
+		var part minio.CompletePart
+		err = u.do(ctx, "write", name, func(ctx context.Context, _ *call) (err error) {
+			part, err = u.copySpan(ctx, span{from: &source{name: name}, n: 1}, name, id, 1)
+			return err
+		})
+		if err != nil || isCRC32C(part.ChecksumCRC32C) { // a range that cannot be copied is read
+			return id, true, nil
+		}
+		u.unsummed.Store(true)
+		_ = u.forget(ctx, name, id) // or Sweep does
+	}
+	err = u.do(ctx, "write", name, func(ctx context.Context, _ *call) (err error) {
+		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), u.put(token))
+		return err
+	})
+	return id, false, err
+}
+
+// isCRC32C says whether a text has the form of the checksum of one part.
+func isCRC32C(text string) bool {
+	sum, err := base64.StdEncoding.DecodeString(text)
+	return err == nil && len(sum) == crc32.Size
 }
 
 // partOptions has the checksum of a part. sum is what the store wants to hear again when the upload is completed; empty for MD5.

@@ -45,7 +45,7 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 		return "", err
 	}
 	h := handle{Name: name, Token: d.Token, Part: max(u.opt.PartSize, d.Size/partsInAll+1)}
-	if h.Upload, h.CRC, err = u.beginUpload(ctx, name, d.Token); err != nil {
+	if h.Upload, h.CRC, err = u.beginOver(ctx, name, d.Token, d.Over); err != nil {
 		return "", err
 	}
 	return encode(h), nil
@@ -67,29 +67,45 @@ func (u *UFS) Fill(ctx context.Context, name, upload string) (ufs.Filler, error)
 	}
 	w := u.newUpload(ctx, h.Name)
 	w.id, w.crc, w.token, w.least = h.Upload, h.CRC, h.Token, h.Part
-	return filler{w}, nil
+	return &filler{w: w, sources: map[ufs.Object]*source{}}, nil
 }
 
 // filler is an upload being filled, for one goroutine.
-type filler struct{ w *upload }
+type filler struct {
+	w       *upload
+	sources map[ufs.Object]*source // that Splice has found
+	held    span                   // spliced and in no part yet: the next Splice may continue it
+}
 
 // Write implements io.Writer.
-func (f filler) Write(p []byte) (int, error) { return f.w.write(p) }
+func (f *filler) Write(p []byte) (int, error) {
+	if err := f.place(0); err != nil {
+		return 0, err
+	}
+	return f.w.write(p)
+}
 
 // Finish implements [ufs.Filler].
-func (f filler) Finish(ctx context.Context) (string, error) {
+func (f *filler) Finish(ctx context.Context) (string, error) {
 	defer f.Abort()
 	if _, err := f.w.u.enter(ctx, "finish", f.w.name); err != nil {
 		return "", err
 	}
+	defer f.w.endWith(ctx, "finish")()
+	if err := f.place(0); err != nil {
+		return "", err
+	}
 	if err := f.w.settle(ctx); err != nil {
+		return "", err
+	}
+	if err := f.confirm(ctx); err != nil {
 		return "", err
 	}
 	return encode(f.w.note()), nil
 }
 
 // Abort implements [ufs.Filler].
-func (f filler) Abort() {
+func (f *filler) Abort() {
 	f.w.cancel(f.w.u.failed("write", f.w.name, syscall.EBADF, ""))
 	f.w.wait.Wait()
 	f.w.part = nil

@@ -23,6 +23,7 @@
 //
 // Parts go up while a file is written, several at once, and become the object in one step at Commit. Nothing is visible
 // before. Rename copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
+// splice.go says how an upload takes ranges of objects.
 package object
 
 import (
@@ -95,7 +96,9 @@ type UFS struct {
 	renaming      atomic.Bool // the store gives copies other ETags
 	keeping       atomic.Bool // the store has given a copy the same ETag
 	plainRemovals atomic.Bool // the store refused ETags in a removal
+	unsummed      atomic.Bool // the store gave a copied part no CRC32C
 
+	ranges   trust              // in the condition and the range of a copy into a part
 	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
 	removing removing
 

@@ -20,23 +20,42 @@ import (
 // Open reads n bytes from off of version v. An answer that breaks off is taken up where it broke, by a range pinned to
 // the same version; one that falls silent is not, so that a sick store costs one idle timeout.
 func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
-	const op = "open"
-	name, err := u.enter(ctx, op, name)
+	name, err := u.enterRange(ctx, "open", name, v, off, n)
 	if err != nil {
 		return nil, err
-	}
-	want, ok := parsePin(v)
-	if !ok || name == "" {
-		return nil, u.failed(op, name, syscall.EINVAL, "not a version of an object")
-	}
-	if err := ufs.CheckRange(want.size, off, n); err != nil {
-		return nil, &fs.PathError{Op: op, Path: u.path(name), Err: err}
 	}
 	if n == 0 {
 		return io.NopCloser(bytes.NewReader(nil)), nil
 	}
+	r, err := u.openRange(ctx, name, v, off, n)
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// enterRange is enter for a range of a version.
+func (u *UFS) enterRange(ctx context.Context, op, name string, v ufs.Version, off, n int64) (string, error) {
+	name, err := u.enter(ctx, op, name)
+	if err != nil {
+		return "", err
+	}
+	want, ok := parsePin(v)
+	if !ok || name == "" {
+		return "", u.failed(op, name, syscall.EINVAL, "not a version of an object")
+	}
+	if err := ufs.CheckRange(want.size, off, n); err != nil {
+		return "", &fs.PathError{Op: op, Path: u.path(name), Err: err}
+	}
+	return name, nil
+}
+
+// openRange opens what enterRange has accepted, n > 0. The reader's pin is the one that the bytes have now.
+func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n int64) (*reader, error) {
+	const op = "open"
+	want, _ := parsePin(v)
 	r := &reader{u: u, ctx: ctx, name: name, pin: want, off: off, left: n}
-	err = r.open()
+	err := r.open()
 	if errno := ufs.Errno(err); errno == syscall.ESTALE || want.id != "" && err != nil && !ufs.Retryable(err) {
 		// It may have been moved here, and have another version since.
 		if o, missing := u.head(ctx, op, name); missing == nil && was(o, v) {

@@ -29,6 +29,7 @@ type upload struct {
 
 	least int64       // bytes of a part
 	part  []byte      // being filled
+	gaps  []gap       // in it
 	room  chan []byte // of parts that are up
 	size  int64
 	count int
@@ -52,21 +53,31 @@ func (u *UFS) newUpload(ctx context.Context, name string) *upload {
 func (w *upload) partSize() int { return int(w.least << (w.count / 1000)) }
 
 func (w *upload) write(p []byte) (n int, err error) {
-	for len(p) > 0 {
-		if err := context.Cause(w.ctx); err != nil {
+	for n < len(p) {
+		room, err := w.extend(int64(len(p) - n))
+		if err != nil {
 			return n, err
 		}
-		if len(w.part) == w.partSize() {
-			if err := w.send(); err != nil {
-				return n, err
-			}
-		}
-		took := min(len(p), w.partSize()-len(w.part))
-		w.part = append(w.grown(took), p[:took]...)
-		p, n = p[took:], n+took
-		w.size += int64(took)
+		n += copy(room, p[n:])
 	}
 	return n, nil
+}
+
+// extend adds up to n bytes, at least one, to the end of the part that is being filled. The caller must set them all.
+func (w *upload) extend(n int64) ([]byte, error) {
+	if err := context.Cause(w.ctx); err != nil {
+		return nil, err
+	}
+	if len(w.part) == w.partSize() {
+		if err := w.send(); err != nil {
+			return nil, err
+		}
+	}
+	at := len(w.part)
+	took := int(min(n, int64(w.partSize()-at)))
+	w.part = w.grown(took)[:at+took]
+	w.size += int64(took)
+	return w.part[at:], nil
 }
 
 // grown is the part that is being filled, with room for n more bytes. A first part may be a short file, so it grows as it is filled.
@@ -92,9 +103,21 @@ func (w *upload) send() error {
 			return err
 		}
 	}
+	data, gaps := w.part, w.gaps
+	w.part, w.gaps = nil, nil
+	return w.start(func(number int) (minio.CompletePart, error) {
+		part, tries, err := w.putPart(number, data, gaps)
+		if err == nil && tries == 1 { // a request that failed may still be reading
+			w.room <- data
+		}
+		return part, err
+	})
+}
+
+// start has the next part made in the background, as soon as a slot is free. Its failure ends the upload.
+func (w *upload) start(makePart func(number int) (minio.CompletePart, error)) error {
 	w.count++
-	data, number := w.part, w.count
-	w.part = nil
+	number := w.count
 	select {
 	case w.slots <- struct{}{}:
 	case <-w.ctx.Done():
@@ -102,33 +125,43 @@ func (w *upload) send() error {
 	}
 	w.wait.Go(func() {
 		defer func() { <-w.slots }()
-		options, sum := w.partOptions(data)
-		var done minio.ObjectPart
-		tries := 0
-		err := w.u.retry(w.ctx, func() error {
-			tries++
-			return w.u.once(w.ctx, "write", w.name, func(ctx context.Context, _ *call) (err error) {
-				done, err = w.u.store.PutObjectPart(ctx, w.u.opt.Bucket, w.u.key(w.name), w.id, number, bytes.NewReader(data), int64(len(data)), options)
-				return err
-			})
-		})
+		part, err := makePart(number)
 		if err != nil {
 			w.cancel(err)
 			return
 		}
-		if tries == 1 { // a request that failed may still be reading
-			w.room <- data
-		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.mu.parts = append(w.mu.parts, minio.CompletePart{PartNumber: number, ETag: done.ETag, ChecksumCRC32C: sum})
+		w.mu.parts = append(w.mu.parts, part)
 	})
 	return nil
 }
 
+// putPart reads what a part lacks, and sends it.
+func (w *upload) putPart(number int, data []byte, gaps []gap) (part minio.CompletePart, tries int, err error) {
+	if err := w.u.readGaps(w.ctx, data, gaps); err != nil {
+		return part, 0, err
+	}
+	options, sum := w.partOptions(data)
+	var done minio.ObjectPart
+	err = w.u.retry(w.ctx, func() error {
+		tries++
+		return w.u.once(w.ctx, "write", w.name, func(ctx context.Context, _ *call) (err error) {
+			done, err = w.u.store.PutObjectPart(ctx, w.u.opt.Bucket, w.u.key(w.name), w.id, number, bytes.NewReader(data), int64(len(data)), options)
+			return err
+		})
+	})
+	return minio.CompletePart{PartNumber: number, ETag: done.ETag, ChecksumCRC32C: sum}, tries, err
+}
+
+// endWith lets the end of a call's context end the upload, until stop is called.
+func (w *upload) endWith(ctx context.Context, op string) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { w.cancel(ufs.Ended(op, w.u.path(w.name), context.Cause(ctx))) })
+}
+
 // settle sends what is left and waits until all parts are up. ctx ends the waiting.
 func (w *upload) settle(ctx context.Context) error {
-	defer context.AfterFunc(ctx, func() { w.cancel(ufs.Ended("commit", w.u.path(w.name), context.Cause(ctx))) })()
+	defer w.endWith(ctx, "commit")()
 	if len(w.part) > 0 || w.count == 0 {
 		if err := w.send(); err != nil {
 			return err

@@ -37,6 +37,10 @@ func Changes(t *testing.T, p *Proxy, rewrite int, open func(t *testing.T) (objec
 		u, _ := mount(t)
 		requestsOfPuts(t, u, p, rewrite)
 	})
+	t.Run("BytesOfSplices", func(t *testing.T) {
+		u, f := mount(t)
+		bytesOfSplices(t, u, f, p)
+	})
 	t.Run("RequestsOfRemovals", func(t *testing.T) {
 		u, f := mount(t)
 		requestsOfRemovals(t, u, f, p)

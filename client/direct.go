@@ -31,6 +31,9 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	if x.checked {
 		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was opened for checked reads")}
 	}
+	if x.info.Patched {
+		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was changed in part, and is not persisted yet")}
+	}
 	var last error
 	asked := make(map[string]bool)
 	keeper, found := nearKeeper(x.fs.workers.here(ctx), x.info.ID)

@@ -15,6 +15,7 @@ type File struct {
 	cancel       context.CancelFunc
 	shortCircuit shortCircuit // what workers of this host lent
 	checked      bool         // it borrows nothing, see [FS.OpenChecked]
+	parts        parts        // of a patched version
 	stale        sync.Once    // the masters have been told to look at the source again
 
 	mu struct {
@@ -74,6 +75,7 @@ func (x *File) Close() error {
 	x.mu.Unlock()
 	x.mu.fetching.Wait()
 	x.shortCircuit.close()
+	x.parts.close()
 	if wanted {
 		x.fs.background(func(ctx context.Context) { x.requestFill(ctx, from) })
 	}

@@ -28,7 +28,12 @@ type LockReply struct {
 
 // Lock takes a lock for a program, or tests whether it could. file is empty if it is not known. It waits for others for a second at most.
 func (f *FS) Lock(ctx context.Context, path string, file LockedFile, l filelock.Lock, test bool, wait time.Duration) (LockReply, error) {
-	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_TAKE, Path: path, Lock: wire.LockMessage(file, l), WaitMs: wait.Milliseconds()}
+	return f.LockNumber(ctx, path, 0, file, l, test, wait)
+}
+
+// LockNumber is [FS.Lock] of the file with a number, wherever that is. Older masters go by the path.
+func (f *FS) LockNumber(ctx context.Context, path string, number int64, file LockedFile, l filelock.Lock, test bool, wait time.Duration) (LockReply, error) {
+	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_TAKE, Path: path, Number: number, Lock: wire.LockMessage(file, l), WaitMs: wait.Milliseconds()}
 	if test {
 		req.Action = clusterpb.SetLockRequest_TEST
 	}

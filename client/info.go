@@ -18,7 +18,9 @@ func infoOf(p *pb.FileInfo) Info {
 		Percent: int(p.GetInGooseFSPercentage()), MountID: p.GetMountId(), MountPoint: p.GetMountPoint(),
 		UFSPath: p.GetUfsPath(), Fingerprint: p.GetUfsFingerprint(), Xattr: p.GetXattr(),
 		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
+		Number: p.GetFileNumber(), Revision: p.GetRevision(), Patched: p.GetPatched(), Links: int(p.GetLinks()), ReadOnly: p.GetReadOnly(),
 	}
+	i.Modified, i.Accessed = i.Modified.Add(time.Duration(p.GetModificationNanos())), i.Accessed.Add(time.Duration(p.GetAccessNanos()))
 	if ms := p.GetChangeTimeMs(); ms != 0 {
 		i.Changed = millis(ms)
 	}
@@ -48,6 +50,9 @@ func infoOf(p *pb.FileInfo) Info {
 }
 
 func millis(ms int64) time.Time { return time.UnixMilli(ms) }
+
+// nanos is what a time has beyond whole milliseconds.
+func nanos(t time.Time) int32 { return int32(t.Nanosecond() % 1e6) }
 
 // modeOf writes permission bits as the wire has them.
 func modeOf(mode uint32) *pb.PMode {

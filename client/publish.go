@@ -113,7 +113,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 		Claim: p.Claim, Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1,
 	}
 	if !p.Modified.IsZero() {
-		req.ModifiedMs = p.Modified.UnixMilli()
+		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)
 	}
 	call := clusterpb.WritesClient.Publish
 	if len(p.Content) > 0 {

@@ -55,6 +55,13 @@ func (x *File) checkStale(err error) error {
 
 // readPiece reads at least one byte.
 func (x *File) readPiece(ctx context.Context, p []byte, off int64) (int, error) {
+	if x.info.Patched {
+		if err := x.ReadParts(ctx, p, off); err == nil {
+			return len(p), nil
+		} else if !errors.Is(err, errPlain) {
+			return 0, err
+		}
+	}
 	if n := x.readShortCircuit(ctx, p, off); n > 0 {
 		return n, nil
 	}

@@ -26,6 +26,7 @@ func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error
 		o.Mode = modeOf(*a.Mode)
 	}
 	o.LastModificationTimeMs, o.LastAccessTimeMs = unixMilli(a.Modified), unixMilli(a.Accessed)
+	o.ModificationNanos, o.AccessNanos = nanosIfAny(a.Modified), nanosIfAny(a.Accessed)
 	req := &pb.SetAttributePRequest{Path: &path, Options: o}
 	ctx, done := f.changing(ctx, path)
 	defer done()
@@ -43,4 +44,11 @@ func unixMilli(t *time.Time) *int64 {
 		return nil
 	}
 	return new(t.UnixMilli())
+}
+
+func nanosIfAny(t *time.Time) *int32 {
+	if t == nil || nanos(*t) == 0 {
+		return nil
+	}
+	return new(nanos(*t))
 }

@@ -34,7 +34,7 @@ type shortCircuit struct {
 type borrowedFile struct {
 	f       *os.File
 	id      uint64
-	ready   extents
+	ready   byteRanges
 	readers int
 	dropped bool // to be closed by the last reader
 }
@@ -194,15 +194,15 @@ func (l *shortCircuit) close() {
 	}
 }
 
-// extent is the range [off, end).
-type extent struct{ off, end int64 }
+// byteRange is the range [off, end).
+type byteRange struct{ off, end int64 }
 
-// extents are ranges in order, apart from each other.
-type extents []extent
+// byteRanges are ranges in order, apart from each other.
+type byteRanges []byteRange
 
 // find is the first that ends at or behind off.
-func (e extents) find(off int64) int {
-	i, _ := slices.BinarySearchFunc(e, off, func(x extent, off int64) int {
+func (e byteRanges) find(off int64) int {
+	i, _ := slices.BinarySearchFunc(e, off, func(x byteRange, off int64) int {
 		if x.end < off {
 			return -1
 		}
@@ -212,7 +212,7 @@ func (e extents) find(off int64) int {
 }
 
 // from is how many bytes there are from off on.
-func (e extents) from(off int64) int64 {
+func (e byteRanges) from(off int64) int64 {
 	i := e.find(off)
 	if i < len(e) && e[i].end == off {
 		i++
@@ -224,7 +224,7 @@ func (e extents) from(off int64) int64 {
 }
 
 // with adds a range.
-func (e extents) with(off, end int64) extents {
+func (e byteRanges) with(off, end int64) byteRanges {
 	first := e.find(off)
 	last := first
 	for last < len(e) && e[last].off <= end {
@@ -232,7 +232,7 @@ func (e extents) with(off, end int64) extents {
 		last++
 	}
 	if last == first && len(e) >= maxExtents {
-		return extents{{off, end}}
+		return byteRanges{{off, end}}
 	}
-	return slices.Replace(e, first, last, extent{off, end})
+	return slices.Replace(e, first, last, byteRange{off, end})
 }

@@ -269,7 +269,7 @@ func TestCloseGivesBack(t *testing.T) {
 func TestExtents(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		var e extents
+		var e byteRanges
 		var have [200]bool
 		for range 30 {
 			off := r.Int64N(199)
@@ -289,12 +289,12 @@ func TestExtents(t *testing.T) {
 			}
 		}
 	}
-	var e extents
+	var e byteRanges
 	for i := range int64(maxExtents + 10) {
 		e = e.with(2*i, 2*i+1)
 	}
 	if len(e) > maxExtents || e.from(2*(maxExtents+9)) != 1 {
-		t.Errorf("%d extents are kept", len(e))
+		t.Errorf("%d byteRanges are kept", len(e))
 	}
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"time"
 
 	"goosefs/wire"
@@ -31,7 +32,17 @@ type Info struct {
 	Xattr                       map[string][]byte
 	ACL                         []ACLEntry // whole; nil where the mode says all of it
 	DefaultACL                  []ACLEntry // what is made in this directory inherits it
+
+	Number   int64 // see [Info.FileNumber]; 0 stands for ID
+	Revision int64 // rises with each change of the file's bytes
+	Patched  bool  // the version consists of pieces of others
+	Links    int   // names that the file has, if it has had several
+	Gone     bool  // it has no name any more, see [FS.Find]
+	ReadOnly bool  // it is in a read-only mount
 }
+
+// FileNumber is what a file is known by in all its versions and under all its names. Older masters have none: there it is the id.
+func (i Info) FileNumber() int64 { return cmp.Or(i.Number, i.ID) }
 
 // Omitted says which entries of a directory its under file system has that are not shown, and why; "" if all are.
 func (i Info) Omitted() string { return string(i.Xattr["goosefs.omitted"]) }

@@ -18,14 +18,22 @@ const watchPause = 200 * time.Millisecond
 func (f *FS) Watch(ctx context.Context, changed func(paths []string, lost bool)) error {
 	f.watches.Add(1)
 	defer f.watches.Add(-1)
+	return f.keepWatching(ctx, func() { changed(nil, true) }, func(leader string, up func()) error {
+		return f.watchLeader(ctx, leader, func(paths []string) {
+			up()
+			changed(paths, false)
+		})
+	})
+}
+
+// keepWatching has watch run a stream to the leader, again and again, until ctx ends. watch calls up when its stream works. lost is called
+// when one has ended that did.
+func (f *FS) keepWatching(ctx context.Context, lost func(), watch func(leader string, up func()) error) error {
 	up := true // so that the first failure is told
 	for ctx.Err() == nil {
 		leader, err := f.Leader(ctx)
 		if err == nil {
-			err = f.watchLeader(ctx, leader, func(paths []string) {
-				up = true
-				changed(paths, false)
-			})
+			err = watch(leader, func() { up = true })
 		}
 		if ctx.Err() != nil {
 			break
@@ -33,7 +41,7 @@ func (f *FS) Watch(ctx context.Context, changed func(paths []string, lost bool))
 		if up {
 			f.cfg.Log.Debug("invalidation stream is down", "leader", leader, "err", err)
 			up = false
-			changed(nil, true)
+			lost()
 		}
 		sleep(ctx, watchPause)
 	}

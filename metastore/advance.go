@@ -155,6 +155,7 @@ func (a *advancing) settle(r *Record, s Step) {
 		}
 	case r.Kind == Put:
 		a.notePersisted(r, s)
+		a.rebaseOn(r)
 		a.noteVersion(r, s.Version)
 	case !r.Dir && (r.Kind == Move || r.Kind == Attributes) && s.Version != "":
 		a.noteVersion(r, s.Version)
@@ -195,7 +196,7 @@ func (t *tree) notePersisted(r *Record, s Step) {
 		return
 	}
 	n := *old
-	n.Version, n.Weak, n.Outdated = s.Version, s.Weak, ""
+	n.Version, n.Weak, n.Outdated, n.Patched = s.Version, s.Weak, "", false
 	if n.Symlink == "" {
 		n.Persistence, n.SyncTime = Persisted, t.header.Time
 		t.persistUp(n.ParentID)
@@ -266,6 +267,7 @@ func (a *advancing) drop(r *Record, s Step) {
 	}
 	if !r.Dir && (r.Kind == Put || r.Kind == Move) {
 		a.noteVersion(r, r.Over.Version)
+		a.passOnSource(r)
 	}
 	a.reread(r)
 	if r.Kind != Put && r.Kind != Move && r.Kind != Mkdir || r.Copied {

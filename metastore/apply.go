@@ -122,6 +122,7 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	if err == nil {
 		t.reap()
 		result.Removed = t.takeReaped()
+		result.Files, result.Touched = t.files, append(result.Touched, t.otherNames...)
 		result.Unreaped = s.mu.state.trash > 0
 	}
 	t.remember(c, result, err)

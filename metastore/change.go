@@ -44,6 +44,9 @@ func (t *tree) update(n *Inode) {
 	if old.ID != n.ID || n.Persistence == Persisted {
 		t.dropContent(old)
 	}
+	if old.Patched && (old.ID != n.ID || !n.Patched) {
+		t.ended = append(t.ended, patchedVersion{old.Number, old.ID})
+	}
 	if old.ID != n.ID {
 		t.put(idKey(old.ID), nil)
 		t.put(idKey(n.ID), idValue(n.ParentID, n.Name))
@@ -58,6 +61,9 @@ func (t *tree) remove(n *Inode) {
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.put(idKey(n.ID), nil)
 	t.dropContent(n)
+	if n.Patched {
+		t.ended = append(t.ended, patchedVersion{n.Number, n.ID})
+	}
 	t.touchUpload(n.ID)
 	t.s.cache.drop(n.ParentID, n.Name)
 }
@@ -87,6 +93,13 @@ func (t *tree) writeEntry(n *Inode) {
 func (t *tree) account(n *Inode, sign int64) {
 	t.s.mu.state.account(n, sign)
 	t.s.mu.unfinished.account(n, sign)
+	switch {
+	case n.Number == 0:
+	case sign > 0:
+		t.put(nameKey(n), []byte{1})
+	default:
+		t.put(nameKey(n), nil)
+	}
 }
 
 // account keeps the counters: sign is 1 for an inode that comes, -1 for one that
@@ -109,14 +122,14 @@ func (st *state) account(n *Inode, sign int64) {
 func (t *tree) touchDir(id int64, children int64) {
 	dir := *t.inode(id)
 	dir.Children += children
-	dir.ModTime = t.header.Time
+	dir.ModTime, dir.ModNanos = t.header.Time, 0
 	t.update(&dir)
 }
 
 // persistUp marks an inode's directories, up to the mount's root, as being in
 // the UFS too, as they must be when it is. The directory id comes first.
 func (t *tree) persistUp(id int64) {
-	for id != trashID && id != keptID {
+	for !nameless(id) {
 		n := t.inode(id)
 		if n.Persistence == Persisted || n.MountID != 0 || n.ID == RootID {
 			return

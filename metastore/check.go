@@ -29,7 +29,7 @@ func (s *Store) Check() error {
 		return err
 	}
 	defer f.tx.Rollback()
-	c := &checker{tx: f.tx}
+	c := &checker{tx: f.tx, patched: map[patchedVersion]int64{}, inline: map[int64]int64{}}
 	c.entries()
 	c.reach()
 	c.ids()
@@ -38,6 +38,8 @@ func (s *Store) Check() error {
 	c.jobs(f.jobs)
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
 	c.log(log, f)
+	c.numbers()
+	c.lists()
 	c.contents()
 	c.counters(f.state)
 	return errors.Join(c.found...)
@@ -51,9 +53,13 @@ type checker struct {
 	children    int64           // as directories count them
 	mountPoints map[int64]int64 // mount id → inode id
 	maxID       int64
-	kept        int64           // roots of trees that wait for their removal from the UFS
-	queued      []int64         // complete files that are to be persisted
-	puts        map[int64]int64 // lengths of the files that records put, by id
+	kept        int64                    // roots of trees that wait for their removal from the UFS
+	open        int64                    // files that are retained
+	numbered    int64                    // entries whose Number is set
+	patched     map[patchedVersion]int64 // lengths of the versions that need a list
+	inline      map[int64]int64          // lengths of the sources that need content, by id
+	queued      []int64                  // complete files that are to be persisted
+	puts        map[int64]int64          // lengths of the files that records put, by id
 }
 
 func (c *checker) bad(format string, args ...any) {
@@ -109,7 +115,10 @@ func (c *checker) entries() {
 		if dir == keptID {
 			c.kept++
 		}
-		if dir == trashID || dir == keptID {
+		if dir == openID {
+			c.open++
+		}
+		if nameless(dir) {
 			return
 		}
 		if parent == nil || parent.ID != dir {
@@ -124,7 +133,7 @@ func (c *checker) entries() {
 		c.withParent(n, parent)
 	})
 	endOfDir()
-	roots := c.state.trash + c.kept + 1
+	roots := c.state.trash + c.kept + c.open + 1
 	if all := c.state.files + c.state.dirs - roots; c.children != all {
 		c.bad("directories count %d children in all, there are %d", c.children, all)
 	}
@@ -134,6 +143,7 @@ func (c *checker) inodeAlone(n *Inode) {
 	c.state.account(n, 1)
 	c.children += n.Children
 	c.maxID = max(c.maxID, n.ID)
+	c.numberedInode(n)
 	if n.queued() {
 		c.queued = append(c.queued, n.ID)
 	}
@@ -196,7 +206,7 @@ func (c *checker) withParent(n, parent *Inode) {
 // on nothing, or on itself, is not.
 func (c *checker) reach() {
 	var reached int64
-	dirs := []int64{trashID, keptID} // the first is the root's parent too
+	dirs := []int64{trashID, keptID, openID} // the first is the root's parent too
 	cursor := c.tx.Bucket(entries.bucket()).Cursor()
 	for len(dirs) > 0 && reached <= c.state.files+c.state.dirs {
 		dir := dirs[len(dirs)-1]
@@ -314,6 +324,9 @@ func (c *checker) log(known map[uint64]*Record, f flushedState) {
 		if r.Kind == Put {
 			c.puts[r.File] = r.Length
 		}
+		if r.Patched != 0 {
+			c.patched[patchedVersion{r.Patched, r.File}] = r.Length
+		}
 		if n := c.inode(r.File); r.Kind == RemoveTree && n != nil && n.ParentID == keptID {
 			trees++
 		}
@@ -332,7 +345,7 @@ func (c *checker) log(known map[uint64]*Record, f flushedState) {
 func (c *checker) contents() {
 	c.each(contents, func(key string, raw []byte) {
 		id, _ := splitNumber(key)
-		if c.puts[int64(id)] == int64(len(raw)) {
+		if c.puts[int64(id)] == int64(len(raw)) || c.inline[int64(id)] == int64(len(raw)) {
 			return
 		}
 		if n := c.inode(int64(id)); n == nil || !n.mayHaveContent() || n.Length != int64(len(raw)) {
@@ -347,7 +360,7 @@ func (c *checker) counters(st state) {
 		c.bad("the next container %d or mount %d is in use", st.nextContainer, st.nextMount)
 	}
 	want.format, want.applied, want.commands, want.log = st.format, st.applied, st.commands, st.log
-	want.nextContainer, want.nextMount = st.nextContainer, st.nextMount
+	want.nextContainer, want.nextMount, want.sessions = st.nextContainer, st.nextMount, st.sessions
 	if st != want {
 		c.bad("state %+v, its records make %+v", st, want)
 	}

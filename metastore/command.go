@@ -64,8 +64,10 @@ type Result struct {
 	Reserved int64
 	// Held is the record that holds the command back, see [Header.Wait].
 	Held uint64
-	// Touched are the paths that [Advance] has changed in the namespace.
+	// Touched are the paths that have changed in the namespace, besides those that the command names.
 	Touched []string
+	// Files are the numbers of the files and directories whose bytes, attributes or names have changed, from [FilesFormat] on.
+	Files []int64
 }
 
 // command is a decoded command. Its methods are in the file of its operation.
@@ -94,10 +96,14 @@ func (h Header) head() Header { return h }
 //	6  PublishFile.Content
 //	7  Inode.ChangeTime
 //	8  the write-back log
-const Format = 8
+//	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
+const Format = 9
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsFiles(c) {
+		return FilesFormat
+	}
 	if needsLog(c) {
 		return LogFormat
 	}
@@ -139,6 +145,22 @@ func FormatOf(c any) int {
 		return 2
 	}
 	return 1
+}
+
+func needsFiles(c any) bool {
+	switch c := c.(type) {
+	case PatchFile, Link, Release, SetSessions:
+		return true
+	case Delete:
+		return c.Retain
+	case Rename:
+		return c.Retain
+	case PublishFile:
+		return c.ModNanos != 0
+	case SetAttribute:
+		return c.ModNanos != 0 || c.AccessNanos != 0
+	}
+	return false
 }
 
 func needsLog(c any) bool {
@@ -253,6 +275,14 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.Advance
 	case *metapb.Command_BeginUpload:
 		return b.BeginUpload
+	case *metapb.Command_PatchFile:
+		return b.PatchFile
+	case *metapb.Command_Link:
+		return b.Link
+	case *metapb.Command_Release:
+		return b.Release
+	case *metapb.Command_SetSessions:
+		return b.SetSessions
 	}
 	return nil
 }
@@ -307,6 +337,14 @@ func commandOf(h Header, body proto.Message) command {
 		return advanceOf(h, b)
 	case *metapb.BeginUpload:
 		return beginUploadOf(h, b)
+	case *metapb.PatchFile:
+		return patchFileOf(h, b)
+	case *metapb.Link:
+		return linkOf(h, b)
+	case *metapb.Release:
+		return Release{Header: h, Files: b.Files}
+	case *metapb.SetSessions:
+		return SetSessions{Header: h, IDs: b.Ids}
 	}
 	panic("metastore: a body without command: " + string(body.ProtoReflect().Descriptor().Name()))
 }

@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"errors"
+	"goosefs/internal/extent"
 	"math/rand/v2"
 	"reflect"
 	"syscall"
@@ -15,9 +16,9 @@ func everyCommand() []command {
 		CreateFile{h, "/f\xff", 0o600, 5, true, true, 8},
 		CompleteFile{h, "/f", 9, 7, Persisted, "v\xff", true},
 		CreateDirectory{h, "/d", 0o700, true, true, true},
-		Delete{h, "/f", 9, true, true, true, true, 5, true, true},
-		Rename{h, "/f", "/g", 9, "v2", true, true},
-		SetAttribute{h, "/f", 9, new(uint32(0)), new(""), new("g"), new(int64(0)), new(int64(-1)), new(NotPersisted),
+		Delete{h, "/f", 9, true, true, true, true, 5, true, true, Retention{true, 4}},
+		Rename{h, "/f", "/g", 9, "v2", true, true, Retention{true, 4}},
+		SetAttribute{h, "/f", 9, new(uint32(0)), new(""), new("g"), new(int64(0)), new(int64(-1)), 3, 4, new(NotPersisted),
 			new("v"), true, map[string][]byte{"a": []byte("1"), "b": {0xff}}, []string{"c", "d"}, true},
 		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent},
 		RemoveMount{h, "/m", true},
@@ -34,10 +35,14 @@ func everyCommand() []command {
 		EndJob{h, 7, JobFailed, "why"},
 		RaiseFormat{h, 3, "1.2.3"},
 		ReserveIDs{h},
-		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, true, []byte("content")},
+		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, true, []byte("content")},
 		OpenLog{h, []int64{9, 8}, true, true},
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why"}}},
 		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5},
+		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, 2, 1, true},
+		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
+		Release{h, []int64{9, 8}},
+		SetSessions{h, []uint64{1 << 63, 2}},
 	}
 }
 
@@ -60,7 +65,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 24 {
+	if len(seen) != 28 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }
@@ -91,7 +96,7 @@ func TestRecords(t *testing.T) {
 	if e := errorOf(errorRecord(errors.New("plain"))); e.Err.Err != syscall.EIO || e.Text != "plain" {
 		t.Errorf("a plain error came back as %+v", e)
 	}
-	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}}
+	st := state{2, 1, 2, 3, 4, 5, 6, 7, 8, sum{9, 10}, logState{true, 11, 12, 13, true}, sessionSetOf([]uint64{7}), 12}
 	if got := stateOf(stateRecord(st)); got != st {
 		t.Errorf("%+v came back as %+v", st, got)
 	}

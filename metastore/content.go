@@ -3,7 +3,7 @@ package metastore
 import "bytes"
 
 // A small file may come with its bytes ([PublishFile]). The store keeps them until the file is persisted, or is gone and no
-// record of the write-back log needs them.
+// record of the write-back log and no list of extents needs them.
 
 // MaxContent is the length of the longest such file.
 const MaxContent = 64 << 10
@@ -22,7 +22,7 @@ func (s *Store) Content(id int64) (content []byte) {
 func (s *Store) ContentBytes() int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return max(s.mu.unfinished.smallBytes, s.mu.log.smallBytes)
+	return max(s.mu.unfinished.smallBytes, s.mu.log.smallBytes) + s.mu.state.patchBytes
 }
 
 func (n *Inode) mayHaveContent() bool {
@@ -30,7 +30,7 @@ func (n *Inode) mayHaveContent() bool {
 }
 
 func (t *tree) dropContent(n *Inode) {
-	if n.mayHaveContent() && t.log().putOf(n.ID) == nil && t.get(contentKey(n.ID)) != nil {
+	if n.mayHaveContent() && t.log().putOf(n.ID) == nil && t.get(contentKey(n.ID)) != nil && t.source(n.ID) == nil {
 		t.put(contentKey(n.ID), nil)
 	}
 }

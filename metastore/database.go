@@ -107,7 +107,7 @@ func layOut(db *bbolt.DB, program string) error {
 func addSpaces(db *bbolt.DB) error {
 	var lacking []space
 	err := db.View(func(tx *bbolt.Tx) error {
-		for _, sp := range []space{jobs, reserved, contents, pending} {
+		for _, sp := range []space{jobs, reserved, contents, pending, numbers, lists, sources} {
 			if tx.Bucket([]byte(metaBucket)) != nil && tx.Bucket(sp.bucket()) == nil {
 				lacking = append(lacking, sp)
 			}
@@ -161,6 +161,7 @@ func stateRecord(st state) *metapb.State {
 		Files: st.files, Dirs: st.dirs, Trash: st.trash, Unpersisted: st.unpersisted,
 		HashLow: st.sum.low, HashHigh: st.sum.high,
 		LogOpen: st.log.open, LastRecord: st.log.last, LastRemoval: st.log.lastRemoval, Guarded: st.log.guarded, Restored: st.log.restored,
+		Sessions: st.sessions.ids(), PatchBytes: st.patchBytes,
 	}
 }
 
@@ -169,8 +170,9 @@ func stateOf(r *metapb.State) state {
 		format: int(r.Format), applied: r.Applied, commands: r.Commands,
 		nextContainer: r.NextContainer, nextMount: r.NextMount,
 		files: r.Files, dirs: r.Dirs, trash: r.Trash, unpersisted: r.Unpersisted,
-		sum: sum{low: r.HashLow, high: r.HashHigh},
-		log: logState{open: r.LogOpen, last: r.LastRecord, lastRemoval: r.LastRemoval, guarded: r.Guarded, restored: r.Restored},
+		sum:      sum{low: r.HashLow, high: r.HashHigh},
+		log:      logState{open: r.LogOpen, last: r.LastRecord, lastRemoval: r.LastRemoval, guarded: r.Guarded, restored: r.Restored},
+		sessions: sessionSetOf(r.Sessions), patchBytes: r.PatchBytes,
 	}
 }
 

@@ -24,6 +24,7 @@ type Delete struct {
 	Unchecked bool
 	// IfIncomplete: ESTALE if the file is complete.
 	IfIncomplete bool
+	Retention
 }
 
 // Encode is the command as the log holds it.
@@ -35,6 +36,7 @@ func (c Delete) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_Delete{Delete: &metapb.Delete{
 		Path: c.Path, IfId: c.IfID, Recursive: c.Recursive, GoosefsOnly: c.GoosefsOnly,
 		Deferred: c.Deferred, KeepHidden: c.KeepHidden, Newest: c.Newest, Unchecked: c.Unchecked, IfIncomplete: c.IfIncomplete,
+		Retain: c.Retain, Unused: c.Unused,
 	}}
 }
 
@@ -42,6 +44,7 @@ func deleteOf(h Header, m *metapb.Delete) Delete {
 	return Delete{
 		Header: h, Path: m.Path, IfID: m.IfId, Recursive: m.Recursive, GoosefsOnly: m.GoosefsOnly,
 		Deferred: m.Deferred, KeepHidden: m.KeepHidden, Newest: m.Newest, Unchecked: m.Unchecked, IfIncomplete: m.IfIncomplete,
+		Retention: Retention{m.Retain, m.Unused},
 	}
 }
 
@@ -58,7 +61,7 @@ func (c Delete) apply(t *tree) (*Result, error) {
 			return nil, err
 		}
 	} else {
-		t.discard(f.inode)
+		t.unlink(f, c.Retention)
 	}
 	t.touchDir(f.inode.ParentID, -1)
 	if c.GoosefsOnly {
@@ -107,7 +110,7 @@ func (c Delete) log(t *tree, f found) error {
 		t.appendRecord(r)
 		return nil
 	}
-	t.discard(t.inode(f.inode.ID))
+	t.unlink(f, c.Retention)
 	if r != nil && r.Kind == Remove {
 		t.appendRecord(r)
 	}

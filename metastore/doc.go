@@ -22,6 +22,9 @@
 // never used twice. An inode's record is stored under its parent's id and its
 // name, so a rename writes two records however large the tree is that it moves.
 //
+// A file that a client writes keeps its number ([Inode.FileNumber]). A version that was changed in part is a list of extents until it
+// is persisted: see [PatchFile] and lists.go. [Link] gives a file more names, and retain.go keeps one that is open and has none.
+//
 // # Layers
 //
 // Changes are made in memory, in an overlay over a bbolt database, and go down

@@ -13,6 +13,8 @@ import (
 const (
 	copyOfField     = 23
 	changeTimeField = 25
+	numberField     = 26
+	lastField       = 34
 )
 
 // encodeInode is metapb.InodeRecord.
@@ -46,7 +48,16 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendInt(b, 17, n.SyncTime)
 	b = appendInt(b, 18, n.Children)
 	b = appendInt(b, copyOfField, n.CopyOf)
-	return appendInt(b, changeTimeField, n.ChangeTime)
+	b = appendInt(b, changeTimeField, n.ChangeTime)
+	b = appendInt(b, numberField, containerOf(n.Number))
+	b = appendInt(b, 27, n.Revision)
+	b = appendInt(b, 28, n.Edited)
+	b = appendInt(b, 29, n.Emptied)
+	b = appendInt(b, 30, n.Begun)
+	b = appendBool(b, 31, n.Patched)
+	b = appendBool(b, 32, n.Linked)
+	b = appendInt(b, 33, n.ModNanos)
+	return appendInt(b, lastField, n.AccessNanos)
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -117,7 +128,7 @@ func (n *Inode) decode(parent int64, name string, raw []byte, like *Inode) {
 func (n *Inode) decodeFields(b []byte, like *Inode) bool {
 	for len(b) > 0 {
 		field, kind, size := protowire.ConsumeTag(b)
-		if size < 0 || field > 18 && field != copyOfField && field != changeTimeField {
+		if size < 0 || field > lastField || field > 18 && field < changeTimeField && field != copyOfField {
 			return false
 		}
 		b = b[size:]
@@ -184,6 +195,24 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.ChangeTime = int64(v)
 	case copyOfField:
 		n.CopyOf = int64(v)
+	case numberField:
+		n.Number = numberOf(int64(v))
+	case 27:
+		n.Revision = int64(v)
+	case 28:
+		n.Edited = int64(v)
+	case 29:
+		n.Emptied = int64(v)
+	case 30:
+		n.Begun = int64(v)
+	case 31:
+		n.Patched = v != 0
+	case 32:
+		n.Linked = v != 0
+	case 33:
+		n.ModNanos = int64(v)
+	case lastField:
+		n.AccessNanos = int64(v)
 	default:
 		return false
 	}

@@ -21,7 +21,10 @@ func (p Persistence) String() string { return metapb.Persistence(p).String() }
 // Inodes are handed out by value, but Xattr and the lists are shared with the
 // store: they are not to be modified.
 type Inode struct {
-	ID       int64  // container<<24 | 0xFFFFFF; of a file also its version
+	ID int64 // container<<24 | 0xFFFFFF; of a file also its version
+	// Number is what the file is known by in all its versions and under all its names: the id of the first. 0 stands for ID; see
+	// [Inode.FileNumber].
+	Number   int64
 	ParentID int64  // 0 for the root
 	Name     string // "" for the root
 	Dir      bool
@@ -39,6 +42,12 @@ type Inode struct {
 	ModTime    int64
 	AccessTime int64
 	ChangeTime int64 // of name or attributes; 0: none is known
+	// ModNanos and AccessNanos are what those times have beyond whole milliseconds.
+	ModNanos, AccessNanos int64
+
+	History
+	Patched bool // the bytes are those of a list of extents, see patch_file.go
+	Linked  bool // it has had a second name
 
 	Completed   bool // always true for directories
 	Persistence Persistence
@@ -86,7 +95,12 @@ const (
 	trashID int64 = 0
 	// keptID is the parent of deleted trees that the UFS still has: they say which versions may be removed there.
 	keptID int64 = -1
+	// openID is the parent of files that have lost their last name while programs may have them open. Their names are their ids.
+	openID int64 = -2
 )
+
+// nameless says whether no path leads to the children of a parent.
+func nameless(parent int64) bool { return parent == trashID || parent == keptID || parent == openID }
 
 func idOf(container int64) int64 { return container<<containerShift | containerMask }
 

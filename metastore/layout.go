@@ -20,11 +20,16 @@ const (
 	reserved space = 'r'
 	contents space = 'c' // id (8) → the bytes of a small file that is not persisted yet
 	pending  space = 'p' // number (8) → LogRecord: the write-back log
+	numbers  space = 'n' // number of a file (8) + parent id (8) + name → 1: the entries whose Number is set
+	lists    space = 'x' // number of a file (8) + id of a patched version (8) → ListRecord
+	sources  space = 's' // id (8) → SourceRecord
 )
 
-func spaces() []space { return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending} }
+func spaces() []space {
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources}
+}
 
-const spaceCount = 8
+const spaceCount = 11
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -45,6 +50,12 @@ func (s space) index() int {
 		return 6
 	case pending:
 		return 7
+	case numbers:
+		return 8
+	case lists:
+		return 9
+	case sources:
+		return 10
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -68,6 +79,12 @@ func (s space) bucket() []byte {
 		return []byte("contents")
 	case pending:
 		return []byte("pending")
+	case numbers:
+		return []byte("numbers")
+	case lists:
+		return []byte("lists")
+	case sources:
+		return []byte("sources")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -122,6 +139,14 @@ func reservedKey(group int64) string { return numberKey(reserved, uint64(group),
 func contentKey(id int64) string { return numberKey(contents, uint64(id), "") }
 
 func pendingKey(seq uint64) string { return numberKey(pending, seq, "") }
+
+func nameKey(n *Inode) string {
+	return numberKey(numbers, uint64(n.Number), entryKey(n.ParentID, n.Name)[1:])
+}
+
+func listKey(number, id int64) string { return numberKey(lists, uint64(number), idKey(id)[1:]) }
+
+func sourceKey(id int64) string { return numberKey(sources, uint64(id), "") }
 
 // signBit puts times before 1970 before the others.
 const signBit = 1 << 63

@@ -32,6 +32,9 @@ func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 	r := t.recordAt(Put, p)
 	r.File, r.Over, r.Length, r.BlockSize, r.Link = n.ID, over, n.Length, n.BlockSize, n.Symlink
 	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ModTime
+	if n.Patched {
+		r.Patched = n.Number
+	}
 	return r
 }
 
@@ -112,6 +115,9 @@ func (t *tree) endRecord(r *Record) {
 
 // release frees the bytes that only a record has kept.
 func (t *tree) release(r *Record) {
+	if r.Patched != 0 {
+		t.ended = append(t.ended, patchedVersion{r.Patched, r.File})
+	}
 	if r.Bytes() == 0 || t.log().putOf(r.File) != nil || t.inode(r.File) != nil {
 		return
 	}

@@ -95,6 +95,7 @@ func (t *tree) changedBefore(r *Record) bool {
 // disturbs says whether a command could make that of a held record impossible, or the other way round.
 func (t *tree) disturbs(c command, r *Record) bool {
 	paths, trees := changedPaths(c)
+	paths = append(paths, t.pathsOfFile(c)...)
 	root := t.s.mu.mounts.byID(r.Mount).Path
 	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == join(root, r.Name) {
 		return false // the writer takes its incomplete file away
@@ -120,6 +121,8 @@ func changedPaths(c command) (paths []string, trees bool) {
 	case CreateSymlink:
 		return []string{c.Path}, true
 	case PublishFile:
+		return []string{c.Path}, true
+	case Link:
 		return []string{c.Path}, true
 	case CompleteFile:
 		return []string{c.Path}, false

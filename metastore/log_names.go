@@ -12,9 +12,12 @@ type location struct {
 }
 
 // locate undoes the pending moves of a name, the newest first.
-func (m *mountLog) locate(name string) location {
+func (m *mountLog) locate(name string) location { return m.locateBefore(name, newest) }
+
+// locateBefore is locate for a name as a record has it.
+func (m *mountLog) locateBefore(name string, before uint64) location {
 	at := location{name: name}
-	for before := uint64(newest); !m.empty(); {
+	for !m.empty() {
 		at.changesBelow = at.changesBelow || len(m.below[at.name].before(before)) > 0
 		r, where := m.lastDeciding(&at, before)
 		switch {

@@ -70,6 +70,7 @@ type Record struct {
 	HasMode           bool
 	ModTime           int64  // 0: none
 	Link              string // the target, if File is a symbolic link
+	Patched           int64  // the number of the file, if this version is a list of extents
 
 	Client string
 	Time   int64 // of the oldest change that is merged in it
@@ -152,6 +153,7 @@ func encodeRecord(r *Record) []byte {
 		Client: r.Client, Time: r.Time, Copies: r.Copies, Copied: r.Copied, Unchecked: r.Unchecked,
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
+		Patched: r.Patched,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -169,6 +171,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Client: m.Client, Time: m.Time, Copies: m.Copies, Copied: m.Copied, Unchecked: m.Unchecked,
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
+		Patched: m.Patched,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

@@ -21,6 +21,7 @@ type PublishFile struct {
 	BlockSize int64
 	Mode      uint32 // of a new file; 0: 0644
 	ModTime   int64  // 0: the time of the command
+	ModNanos  int64  // beyond ModTime
 	Persist   bool   // the UFS is to get it
 	Content   []byte // all bytes of the file, up to [MaxContent], if no worker has them
 }
@@ -33,13 +34,13 @@ func (c PublishFile) name() string { return "publish" }
 func (c PublishFile) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_PublishFile{PublishFile: &metapb.PublishFile{
 		Path: c.Path, Id: c.ID, Replaces: c.Replaces, Length: c.Length, BlockSize: c.BlockSize,
-		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist, Content: c.Content,
+		Mode: c.Mode, ModTime: c.ModTime, Persist: c.Persist, Content: c.Content, ModNanos: c.ModNanos,
 	}}
 }
 
 func publishFileOf(h Header, m *metapb.PublishFile) PublishFile {
 	return PublishFile{Header: h, Path: m.Path, ID: m.Id, Replaces: m.Replaces, Length: m.Length,
-		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist, Content: m.Content}
+		BlockSize: m.BlockSize, Mode: m.Mode, ModTime: m.ModTime, Persist: m.Persist, Content: m.Content, ModNanos: m.ModNanos}
 }
 
 func (c PublishFile) apply(t *tree) (*Result, error) {
@@ -69,20 +70,45 @@ func (c PublishFile) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	n = *old
-	over := t.stored(old)
-	n.ID, n.Outdated = c.takeID(t), t.outdated(over)
-	n.Version, n.Weak, n.SyncTime, n.CopyOf = "", false, 0, 0
-	if t.logging() {
-		Entry{}.markArchived(&n)
+	if old.Linked {
+		return c.asPatch(old).apply(t)
 	}
-	c.setContent(t, &n)
-	t.update(&n)
-	t.logPut(clean, &n, over)
+	now := t.replaceVersion(old, c.takeID(t), func(n *Inode) {
+		if c.setContent(t, n); t.numbering() {
+			n.History = old.History.rewritten()
+		}
+	})
 	if old.Length > 0 || len(c.Content) == 0 { // workers need not hear of a small new file at all
 		t.reaped = append(t.reaped, old.ID)
 	}
-	return &Result{Inode: n, Path: clean}, nil
+	return &Result{Inode: *now, Path: clean}, nil
+}
+
+// asPatch is the same change for all names of a file.
+func (c PublishFile) asPatch(old *Inode) PatchFile {
+	return PatchFile{
+		Header: c.Header, Number: old.Number, ID: c.ID, Size: c.Length, BlockSize: c.BlockSize, Content: c.Content, Base: old.Revision,
+		Cut: new(int64(0)), ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist,
+	}
+}
+
+// replaceVersion gives the file under one name another version, whose content set describes, and has the UFS follow.
+func (t *tree) replaceVersion(old *Inode, id int64, set func(*Inode)) *Inode {
+	n, over := *old, t.stored(old)
+	if t.numbering() {
+		n.Number = old.FileNumber()
+	}
+	n.ID, n.Outdated = id, t.outdated(over)
+	n.Version, n.Weak, n.SyncTime, n.CopyOf, n.Patched = "", false, 0, 0, false
+	if t.logging() {
+		Entry{}.markArchived(&n)
+	}
+	set(&n)
+	t.update(&n)
+	p, _ := t.pathOf(&n)
+	t.logPut(p, &n, over)
+	t.changedFile(&n)
+	return &n
 }
 
 // possible is what the command says by itself.
@@ -128,7 +154,7 @@ func (c PublishFile) takeID(t *tree) int64 {
 func (c PublishFile) setContent(t *tree, n *Inode) {
 	n.Completed, n.Length = true, c.Length
 	n.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
-	n.ModTime = cmp.Or(c.ModTime, t.header.Time)
+	n.ModTime, n.ModNanos = cmp.Or(c.ModTime, t.header.Time), c.ModNanos
 	if len(c.Content) > 0 {
 		t.add(contentKey(n.ID), c.Content)
 	}

@@ -21,7 +21,8 @@ type Rename struct {
 	// Deferred: the UFS still has a directory at Src, and is to follow ([Intent]).
 	Deferred bool
 	// Replace: Dst is replaced in the same step, a directory only by a directory, and only if it is empty.
-	Replace bool
+	Replace   bool
+	Retention // of what is replaced
 }
 
 // Encode is the command as the log holds it.
@@ -30,11 +31,17 @@ func (c Rename) Encode() []byte { return encode(c) }
 func (c Rename) name() string { return "rename" }
 
 func (c Rename) fill(m *metapb.Command) {
-	m.Body = &metapb.Command_Rename{Rename: &metapb.Rename{Src: c.Src, Dst: c.Dst, IfId: c.IfID, Version: c.Version, Deferred: c.Deferred, Replace: c.Replace}}
+	m.Body = &metapb.Command_Rename{Rename: &metapb.Rename{
+		Src: c.Src, Dst: c.Dst, IfId: c.IfID, Version: c.Version, Deferred: c.Deferred, Replace: c.Replace,
+		Retain: c.Retain, Unused: c.Unused,
+	}}
 }
 
 func renameOf(h Header, m *metapb.Rename) Rename {
-	return Rename{Header: h, Src: m.Src, Dst: m.Dst, IfID: m.IfId, Version: m.Version, Deferred: m.Deferred, Replace: m.Replace}
+	return Rename{
+		Header: h, Src: m.Src, Dst: m.Dst, IfID: m.IfId, Version: m.Version, Deferred: m.Deferred, Replace: m.Replace,
+		Retention: Retention{m.Retain, m.Unused},
+	}
 }
 
 // ends finds what is moved and where to, if that is possible. dst has what is replaced, if anything.
@@ -103,10 +110,11 @@ func (c Rename) apply(t *tree) (*Result, error) {
 	parent := dst.deepest.ID
 	if dst.inode != nil {
 		parent = dst.inode.ParentID
-		t.discard(dst.inode)
+		t.unlink(dst, c.Retention)
 		t.touchDir(parent, -1)
 	}
 	n := t.move(t.stamp(moving), parent, strings.Clone(path.Base(dst.path)))
+	t.changedFile(n)
 	if from := src.inode.ParentID; from == parent {
 		t.touchDir(from, 0)
 	} else {

@@ -70,11 +70,15 @@ func (c SetACL) apply(t *tree) (*Result, error) {
 		return nil, err
 	}
 	t.update(t.stamp(n))
+	t.mirror(n, nil)
 	if c.Recursive {
 		err = t.eachBelow(n, func(below *Inode) error {
 			changed, err := c.changed(below, f.path)
 			if err == nil {
 				t.update(t.stamp(changed))
+			}
+			if err == nil && changed.Linked {
+				t.mirror(changed, nil)
 			}
 			return err
 		})

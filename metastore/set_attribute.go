@@ -18,6 +18,8 @@ type SetAttribute struct {
 	Group      *string
 	ModTime    *int64
 	AccessTime *int64
+	// ModNanos and AccessNanos are what the times that are given have beyond whole milliseconds.
+	ModNanos, AccessNanos int64
 	// Persistence and Version are of one inode: not Recursive. A directory can
 	// only become Persisted.
 	Persistence *Persistence
@@ -40,7 +42,7 @@ func (c SetAttribute) name() string { return "setattr" }
 func (c SetAttribute) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_SetAttribute{SetAttribute: &metapb.SetAttribute{
 		Path: c.Path, IfId: c.IfID, Mode: c.Mode, Owner: c.Owner, Group: c.Group,
-		ModTime: c.ModTime, AccessTime: c.AccessTime,
+		ModTime: c.ModTime, AccessTime: c.AccessTime, ModNanos: c.ModNanos, AccessNanos: c.AccessNanos,
 		Persistence: converted[metapb.Persistence](c.Persistence), ObjectVersion: c.Version,
 		Recursive: c.Recursive, SetXattr: pairs(c.SetXattr), RemoveXattr: c.RemoveXattr, FromSource: c.FromSource,
 	}}
@@ -49,7 +51,7 @@ func (c SetAttribute) fill(m *metapb.Command) {
 func setAttributeOf(h Header, m *metapb.SetAttribute) SetAttribute {
 	c := SetAttribute{
 		Header: h, Path: m.Path, IfID: m.IfId, Mode: m.Mode, Owner: m.Owner, Group: m.Group,
-		ModTime: m.ModTime, AccessTime: m.AccessTime,
+		ModTime: m.ModTime, AccessTime: m.AccessTime, ModNanos: m.ModNanos, AccessNanos: m.AccessNanos,
 		Persistence: converted[Persistence](m.Persistence), Version: m.ObjectVersion,
 		Recursive: m.Recursive, RemoveXattr: m.RemoveXattr, FromSource: m.FromSource,
 	}
@@ -98,15 +100,26 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 		t.logPut(f.path, n, over)
 	}
 	c.log(t, f.inode, n)
+	c.mirror(t, n)
 	if c.Recursive {
 		err = t.eachBelow(n, func(below *Inode) error {
 			now := t.stamp(c.changed(below))
 			t.update(now)
 			c.log(t, below, now)
+			if now.Linked {
+				c.mirror(t, now)
+			}
 			return nil
 		})
 	}
 	return &Result{Inode: *n, Path: f.path}, err
+}
+
+// mirror changes the other names of a file along.
+func (c SetAttribute) mirror(t *tree, n *Inode) {
+	if !c.FromSource && c.Persistence == nil && c.Version == nil {
+		t.mirror(n, func(old, now *Inode) { c.log(t, old, now) })
+	}
 }
 
 // log has a UFS that keeps modes and times follow a change of them.
@@ -198,6 +211,12 @@ func (c SetAttribute) changed(old *Inode) *Inode {
 	setIf(&n.Group, c.Group)
 	setIf(&n.ModTime, c.ModTime)
 	setIf(&n.AccessTime, c.AccessTime)
+	if c.ModTime != nil {
+		n.ModNanos = c.ModNanos
+	}
+	if c.AccessTime != nil {
+		n.AccessNanos = c.AccessNanos
+	}
 	setIf(&n.Persistence, c.Persistence)
 	setIf(&n.Version, c.Version)
 	if n.Persistence == Persisted {

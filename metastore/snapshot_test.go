@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
@@ -123,7 +124,7 @@ func TestRestoreRefuses(t *testing.T) {
 		{"a flipped bit in the index", "damaged", changed(func(b []byte) []byte { b[19] ^= 1; return b })},
 		{"a flipped bit in the checksum", "damaged", changed(func(b []byte) []byte { b[len(b)-1] ^= 1; return b })},
 		{"something else", "not an image", []byte(strings.Repeat("GIF89a", 100))},
-		{"a later format", "format 9", resealed(func(b []byte) { b[11] = 9 })},
+		{"a later format", fmt.Sprint("format ", Format+1), resealed(func(b []byte) { b[11] = Format + 1 })},
 		{"another index", "an image of index", resealed(func(b []byte) { b[19]++ })},
 		{"no database", "", resealed(func(b []byte) { clear(b[imageHeadSize : len(b)-4]) })},
 		{"an empty database", "not a metastore", emptyImage()},

@@ -138,6 +138,8 @@ type state struct {
 	trash, unpersisted       int64
 	sum                      sum
 	log                      logState
+	sessions                 sessionSet
+	patchBytes               int64 // of the sources whose bytes are here
 }
 
 const databaseName = "metastore.db"

@@ -47,8 +47,11 @@ func (t *tree) forget(n *Inode) {
 	}
 }
 
-// takeReaped returns the ids of the files that are gone, in order. Those that the UFS is still to get come when it has them.
+// takeReaped returns the ids of the files that are gone, in order. Those that a record or a list needs come when it does no more.
 func (t *tree) takeReaped() []int64 {
+	for _, v := range t.ended {
+		t.dropUnneededList(v)
+	}
 	slices.Sort(t.reaped)
-	return slices.DeleteFunc(slices.Compact(t.reaped), func(id int64) bool { return t.log().putOf(id) != nil })
+	return slices.DeleteFunc(slices.Compact(t.reaped), func(id int64) bool { return t.log().putOf(id) != nil || t.source(id) != nil })
 }

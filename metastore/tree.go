@@ -22,8 +22,11 @@ type tree struct {
 	buckets [spaceCount]*bbolt.Bucket
 
 	// Of the command:
-	header Header
-	reaped []int64 // ids of files that it removed for good
+	header     Header
+	reaped     []int64          // ids of files that it removed for good
+	ended      []patchedVersion // that may be needed no more
+	files      []int64          // see [Result.Files]
+	otherNames []string         // paths of hard links that it changed along
 	// settling says that the UFS has made the command's change already, so nothing is logged or refused.
 	settling bool
 }
@@ -52,7 +55,7 @@ func (t *tree) begin(h Header) {
 	if h.Group == t.header.Group {
 		h.Group = t.header.Group
 	}
-	t.header, t.reaped = h, nil
+	t.header, t.reaped, t.ended, t.files, t.otherNames = h, nil, nil, nil, nil
 }
 
 // transaction opens the transaction when first it is needed: no earlier than frozen was
@@ -256,7 +259,7 @@ func (t *tree) page(dir int64, after string, limit int) []*Inode {
 // pathOf is the path of an inode; ok is false for one of a deleted tree.
 func (t *tree) pathOf(n *Inode) (p string, ok bool) {
 	for n.ID != RootID {
-		if n.ParentID == trashID || n.ParentID == keptID {
+		if nameless(n.ParentID) {
 			return "", false
 		}
 		p = "/" + n.Name + p

@@ -3,6 +3,8 @@ package wire
 import (
 	"context"
 	"hash/crc32"
+	"slices"
+	"strconv"
 
 	"google.golang.org/grpc/metadata"
 )
@@ -40,4 +42,26 @@ func Quietly(ctx context.Context) context.Context {
 // IsQuiet says whether the caller of a server's handler used [Quietly].
 func IsQuiet(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, quietKey)) > 0
+}
+
+// WithQuiet makes [IsQuiet] true of a handler's context if quiet is, for calls that say so in their requests.
+func WithQuiet(ctx context.Context, quiet bool) context.Context {
+	if !quiet {
+		return ctx
+	}
+	said, _ := metadata.FromIncomingContext(ctx)
+	return metadata.NewIncomingContext(ctx, metadata.Join(said, metadata.Pairs(quietKey, "1")))
+}
+
+const doomedKey = "goosefs-doomed"
+
+// WithDoomed makes a call that takes a name away say that its client opens the file with a number no more, and has told the leader
+// whether it has it open.
+func WithDoomed(ctx context.Context, number int64) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, doomedKey, strconv.FormatInt(number, 10))
+}
+
+// HasDoomed says whether the caller of a server's handler used [WithDoomed] with a number.
+func HasDoomed(ctx context.Context, number int64) bool {
+	return slices.Contains(metadata.ValueFromIncomingContext(ctx, doomedKey), strconv.FormatInt(number, 10))
 }

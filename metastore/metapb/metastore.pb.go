@@ -505,6 +505,10 @@ type Command struct {
 	//	*Command_OpenLog
 	//	*Command_Advance
 	//	*Command_BeginUpload
+	//	*Command_PatchFile
+	//	*Command_Link
+	//	*Command_Release
+	//	*Command_SetSessions
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -819,6 +823,42 @@ func (x *Command) GetBeginUpload() *BeginUpload {
 	return nil
 }
 
+func (x *Command) GetPatchFile() *PatchFile {
+	if x != nil {
+		if x, ok := x.Body.(*Command_PatchFile); ok {
+			return x.PatchFile
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetLink() *Link {
+	if x != nil {
+		if x, ok := x.Body.(*Command_Link); ok {
+			return x.Link
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRelease() *Release {
+	if x != nil {
+		if x, ok := x.Body.(*Command_Release); ok {
+			return x.Release
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetSessions() *SetSessions {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetSessions); ok {
+			return x.SetSessions
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -919,6 +959,22 @@ type Command_BeginUpload struct {
 	BeginUpload *BeginUpload `protobuf:"bytes,33,opt,name=begin_upload,json=beginUpload,oneof"`
 }
 
+type Command_PatchFile struct {
+	PatchFile *PatchFile `protobuf:"bytes,34,opt,name=patch_file,json=patchFile,oneof"`
+}
+
+type Command_Link struct {
+	Link *Link `protobuf:"bytes,35,opt,name=link,oneof"`
+}
+
+type Command_Release struct {
+	Release *Release `protobuf:"bytes,36,opt,name=release,oneof"`
+}
+
+type Command_SetSessions struct {
+	SetSessions *SetSessions `protobuf:"bytes,37,opt,name=set_sessions,json=setSessions,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -966,6 +1022,14 @@ func (*Command_OpenLog) isCommand_Body() {}
 func (*Command_Advance) isCommand_Body() {}
 
 func (*Command_BeginUpload) isCommand_Body() {}
+
+func (*Command_PatchFile) isCommand_Body() {}
+
+func (*Command_Link) isCommand_Body() {}
+
+func (*Command_Release) isCommand_Body() {}
+
+func (*Command_SetSessions) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1222,6 +1286,8 @@ type Delete struct {
 	Newest        int64                  `protobuf:"varint,7,opt,name=newest" json:"newest,omitempty"`
 	Unchecked     bool                   `protobuf:"varint,8,opt,name=unchecked" json:"unchecked,omitempty"`
 	IfIncomplete  bool                   `protobuf:"varint,9,opt,name=if_incomplete,json=ifIncomplete" json:"if_incomplete,omitempty"`
+	Retain        bool                   `protobuf:"varint,10,opt,name=retain" json:"retain,omitempty"`
+	Unused        int64                  `protobuf:"varint,11,opt,name=unused" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1319,6 +1385,20 @@ func (x *Delete) GetIfIncomplete() bool {
 	return false
 }
 
+func (x *Delete) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *Delete) GetUnused() int64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
 type Rename struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Src           string                 `protobuf:"bytes,1,opt,name=src" json:"src,omitempty"`
@@ -1327,6 +1407,8 @@ type Rename struct {
 	Version       string                 `protobuf:"bytes,4,opt,name=version" json:"version,omitempty"`
 	Deferred      bool                   `protobuf:"varint,5,opt,name=deferred" json:"deferred,omitempty"` // the under file system follows later
 	Replace       bool                   `protobuf:"varint,6,opt,name=replace" json:"replace,omitempty"`
+	Retain        bool                   `protobuf:"varint,7,opt,name=retain" json:"retain,omitempty"`
+	Unused        int64                  `protobuf:"varint,8,opt,name=unused" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1485,20 @@ func (x *Rename) GetReplace() bool {
 	return false
 }
 
+func (x *Rename) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *Rename) GetUnused() int64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
 type SetAttribute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
@@ -1418,6 +1514,8 @@ type SetAttribute struct {
 	SetXattr      []*Pair                `protobuf:"bytes,11,rep,name=set_xattr,json=setXattr" json:"set_xattr,omitempty"` // sorted by name
 	RemoveXattr   []string               `protobuf:"bytes,12,rep,name=remove_xattr,json=removeXattr" json:"remove_xattr,omitempty"`
 	FromSource    bool                   `protobuf:"varint,13,opt,name=from_source,json=fromSource" json:"from_source,omitempty"` // it tells what the under file system has: allowed under read-only mounts
+	ModNanos      int64                  `protobuf:"varint,14,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
+	AccessNanos   int64                  `protobuf:"varint,15,opt,name=access_nanos,json=accessNanos" json:"access_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1541,6 +1639,20 @@ func (x *SetAttribute) GetFromSource() bool {
 		return x.FromSource
 	}
 	return false
+}
+
+func (x *SetAttribute) GetModNanos() int64 {
+	if x != nil {
+		return x.ModNanos
+	}
+	return 0
+}
+
+func (x *SetAttribute) GetAccessNanos() int64 {
+	if x != nil {
+		return x.AccessNanos
+	}
+	return 0
 }
 
 type AddMount struct {
@@ -2429,6 +2541,7 @@ type LogRecord struct {
 	Restored      bool                   `protobuf:"varint,33,opt,name=restored" json:"restored,omitempty"`
 	Renamed       bool                   `protobuf:"varint,34,opt,name=renamed" json:"renamed,omitempty"`
 	Doubted       bool                   `protobuf:"varint,35,opt,name=doubted" json:"doubted,omitempty"`
+	Patched       int64                  `protobuf:"varint,36,opt,name=patched" json:"patched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2708,6 +2821,13 @@ func (x *LogRecord) GetDoubted() bool {
 	return false
 }
 
+func (x *LogRecord) GetPatched() int64 {
+	if x != nil {
+		return x.Patched
+	}
+	return 0
+}
+
 type ReserveIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2755,6 +2875,7 @@ type PublishFile struct {
 	ModTime       int64                  `protobuf:"varint,7,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
 	Persist       bool                   `protobuf:"varint,8,opt,name=persist" json:"persist,omitempty"`
 	Content       []byte                 `protobuf:"bytes,9,opt,name=content" json:"content,omitempty"`
+	ModNanos      int64                  `protobuf:"varint,10,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2852,6 +2973,487 @@ func (x *PublishFile) GetContent() []byte {
 	return nil
 }
 
+func (x *PublishFile) GetModNanos() int64 {
+	if x != nil {
+		return x.ModNanos
+	}
+	return 0
+}
+
+type PatchFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int64                  `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
+	Id            int64                  `protobuf:"varint,2,opt,name=id" json:"id,omitempty"`
+	Size          int64                  `protobuf:"varint,3,opt,name=size" json:"size,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,4,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Content       []byte                 `protobuf:"bytes,5,opt,name=content" json:"content,omitempty"`
+	Base          int64                  `protobuf:"varint,6,opt,name=base" json:"base,omitempty"`
+	Cut           *int64                 `protobuf:"varint,7,opt,name=cut" json:"cut,omitempty"`
+	Least         int64                  `protobuf:"varint,8,opt,name=least" json:"least,omitempty"`
+	Writes        []int64                `protobuf:"varint,9,rep,packed,name=writes" json:"writes,omitempty"` // from and to of each
+	Exact         bool                   `protobuf:"varint,10,opt,name=exact" json:"exact,omitempty"`
+	Same          bool                   `protobuf:"varint,11,opt,name=same" json:"same,omitempty"`
+	ModTime       int64                  `protobuf:"varint,12,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
+	ModNanos      int64                  `protobuf:"varint,13,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
+	Persist       bool                   `protobuf:"varint,14,opt,name=persist" json:"persist,omitempty"`
+	WasEmpty      bool                   `protobuf:"varint,15,opt,name=was_empty,json=wasEmpty" json:"was_empty,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PatchFile) Reset() {
+	*x = PatchFile{}
+	mi := &file_metastore_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PatchFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PatchFile) ProtoMessage() {}
+
+func (x *PatchFile) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PatchFile.ProtoReflect.Descriptor instead.
+func (*PatchFile) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PatchFile) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PatchFile) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PatchFile) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *PatchFile) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *PatchFile) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *PatchFile) GetBase() int64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *PatchFile) GetCut() int64 {
+	if x != nil && x.Cut != nil {
+		return *x.Cut
+	}
+	return 0
+}
+
+func (x *PatchFile) GetLeast() int64 {
+	if x != nil {
+		return x.Least
+	}
+	return 0
+}
+
+func (x *PatchFile) GetWrites() []int64 {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
+}
+
+func (x *PatchFile) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *PatchFile) GetSame() bool {
+	if x != nil {
+		return x.Same
+	}
+	return false
+}
+
+func (x *PatchFile) GetModTime() int64 {
+	if x != nil {
+		return x.ModTime
+	}
+	return 0
+}
+
+func (x *PatchFile) GetModNanos() int64 {
+	if x != nil {
+		return x.ModNanos
+	}
+	return 0
+}
+
+func (x *PatchFile) GetPersist() bool {
+	if x != nil {
+		return x.Persist
+	}
+	return false
+}
+
+func (x *PatchFile) GetWasEmpty() bool {
+	if x != nil {
+		return x.WasEmpty
+	}
+	return false
+}
+
+type Link struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int64                  `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
+	Revision      int64                  `protobuf:"varint,2,opt,name=revision" json:"revision,omitempty"`
+	Path          string                 `protobuf:"bytes,3,opt,name=path" json:"path,omitempty"`
+	Id            int64                  `protobuf:"varint,4,opt,name=id" json:"id,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,5,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Content       []byte                 `protobuf:"bytes,6,opt,name=content" json:"content,omitempty"`
+	Persist       bool                   `protobuf:"varint,7,opt,name=persist" json:"persist,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_metastore_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Link) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Link) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Link) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Link) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Link) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *Link) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *Link) GetPersist() bool {
+	if x != nil {
+		return x.Persist
+	}
+	return false
+}
+
+type Release struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []int64                `protobuf:"varint,1,rep,packed,name=files" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Release) Reset() {
+	*x = Release{}
+	mi := &file_metastore_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Release) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Release) ProtoMessage() {}
+
+func (x *Release) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Release.ProtoReflect.Descriptor instead.
+func (*Release) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Release) GetFiles() []int64 {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type SetSessions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []uint64               `protobuf:"fixed64,1,rep,packed,name=ids" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetSessions) Reset() {
+	*x = SetSessions{}
+	mi := &file_metastore_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSessions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSessions) ProtoMessage() {}
+
+func (x *SetSessions) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
+func (*SetSessions) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *SetSessions) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+// ListRecord says what a patched version consists of.
+type ListRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Parts         []int64                `protobuf:"varint,1,rep,packed,name=parts" json:"parts,omitempty"` // ids of those sources whose bytes the metastore has not, in rising order
+	Extents       []byte                 `protobuf:"bytes,2,opt,name=extents" json:"extents,omitempty"`     // as package extent encodes them
+	Number        int64                  `protobuf:"varint,3,opt,name=number" json:"number,omitempty"`      // of the file, so that no record is empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRecord) Reset() {
+	*x = ListRecord{}
+	mi := &file_metastore_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRecord) ProtoMessage() {}
+
+func (x *ListRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
+func (*ListRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ListRecord) GetParts() []int64 {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *ListRecord) GetExtents() []byte {
+	if x != nil {
+		return x.Extents
+	}
+	return nil
+}
+
+func (x *ListRecord) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// SourceRecord is about something that lists take bytes from. Its key is its id.
+type SourceRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int64                  `protobuf:"varint,1,opt,name=number" json:"number,omitempty"` // of the file
+	Length        int64                  `protobuf:"varint,2,opt,name=length" json:"length,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,3,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Stored        bool                   `protobuf:"varint,4,opt,name=stored" json:"stored,omitempty"` // the under file system has it; else only the cache does
+	Inline        bool                   `protobuf:"varint,5,opt,name=inline" json:"inline,omitempty"` // the metastore has its bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceRecord) Reset() {
+	*x = SourceRecord{}
+	mi := &file_metastore_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceRecord) ProtoMessage() {}
+
+func (x *SourceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
+func (*SourceRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SourceRecord) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *SourceRecord) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *SourceRecord) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *SourceRecord) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
+func (x *SourceRecord) GetInline() bool {
+	if x != nil {
+		return x.Inline
+	}
+	return false
+}
+
 type JobOptions struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Replicas         int32                  `protobuf:"varint,1,opt,name=replicas" json:"replicas,omitempty"`           // workers that are to hold each file
@@ -2871,7 +3473,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2883,7 +3485,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2896,7 +3498,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{22}
+	return file_metastore_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -2992,7 +3594,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3606,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3619,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{23}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -3079,7 +3681,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3693,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3706,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{24}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -3143,7 +3745,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3757,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3770,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{25}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -3283,7 +3885,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3897,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3910,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{26}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -3371,7 +3973,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3985,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3998,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Entry) GetName() string {
@@ -3479,7 +4081,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3491,7 +4093,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3504,7 +4106,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Gone) GetName() string {
@@ -3529,7 +4131,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +4143,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +4156,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 type CreateSymlink struct {
@@ -3569,7 +4171,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +4183,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +4196,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -3638,7 +4240,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +4252,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +4265,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetACL) GetPath() string {
@@ -3713,7 +4315,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +4327,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +4340,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -3779,7 +4381,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3791,7 +4393,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3804,7 +4406,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Pair) GetName() string {
@@ -3850,13 +4452,22 @@ type InodeRecord struct {
 	CopyOf         int64                  `protobuf:"varint,23,opt,name=copy_of,json=copyOf" json:"copy_of,omitempty"`            // id of the file that a job copied
 	Outdated       string                 `protobuf:"bytes,24,opt,name=outdated" json:"outdated,omitempty"`                       // version of the object that the under file system still has under this name
 	ChangeTime     int64                  `protobuf:"varint,25,opt,name=change_time,json=changeTime" json:"change_time,omitempty"`
+	Number         int64                  `protobuf:"varint,26,opt,name=number" json:"number,omitempty"` // without its 24 low bits
+	Revision       int64                  `protobuf:"varint,27,opt,name=revision" json:"revision,omitempty"`
+	Edited         int64                  `protobuf:"varint,28,opt,name=edited" json:"edited,omitempty"`
+	Emptied        int64                  `protobuf:"varint,29,opt,name=emptied" json:"emptied,omitempty"`
+	Begun          int64                  `protobuf:"varint,30,opt,name=begun" json:"begun,omitempty"`
+	Patched        bool                   `protobuf:"varint,31,opt,name=patched" json:"patched,omitempty"`
+	Linked         bool                   `protobuf:"varint,32,opt,name=linked" json:"linked,omitempty"`
+	ModNanos       int64                  `protobuf:"varint,33,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
+	AccessNanos    int64                  `protobuf:"varint,34,opt,name=access_nanos,json=accessNanos" json:"access_nanos,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4479,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4492,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -4059,6 +4670,69 @@ func (x *InodeRecord) GetChangeTime() int64 {
 	return 0
 }
 
+func (x *InodeRecord) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetEdited() int64 {
+	if x != nil {
+		return x.Edited
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetEmptied() int64 {
+	if x != nil {
+		return x.Emptied
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetBegun() int64 {
+	if x != nil {
+		return x.Begun
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetPatched() bool {
+	if x != nil {
+		return x.Patched
+	}
+	return false
+}
+
+func (x *InodeRecord) GetLinked() bool {
+	if x != nil {
+		return x.Linked
+	}
+	return false
+}
+
+func (x *InodeRecord) GetModNanos() int64 {
+	if x != nil {
+		return x.ModNanos
+	}
+	return 0
+}
+
+func (x *InodeRecord) GetAccessNanos() int64 {
+	if x != nil {
+		return x.AccessNanos
+	}
+	return 0
+}
+
 // ReservedRecord is about a group of ids. Its key is the group's number.
 type ReservedRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4070,7 +4744,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +4756,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +4769,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -4133,7 +4807,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4819,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4832,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -4265,7 +4939,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4277,7 +4951,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4290,7 +4964,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Intent) GetFrom() string {
@@ -4339,7 +5013,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +5025,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +5038,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -4449,7 +5123,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +5135,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +5148,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -4516,7 +5190,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +5202,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +5215,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -4626,7 +5300,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4638,7 +5312,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4651,7 +5325,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -4703,13 +5377,15 @@ type State struct {
 	LastRemoval   uint64                 `protobuf:"varint,15,opt,name=last_removal,json=lastRemoval" json:"last_removal,omitempty"`
 	Guarded       uint64                 `protobuf:"varint,16,opt,name=guarded" json:"guarded,omitempty"`
 	Restored      bool                   `protobuf:"varint,17,opt,name=restored" json:"restored,omitempty"` // from a backup whose log was not open
+	Sessions      []uint64               `protobuf:"fixed64,18,rep,packed,name=sessions" json:"sessions,omitempty"`
+	PatchBytes    int64                  `protobuf:"varint,19,opt,name=patch_bytes,json=patchBytes" json:"patch_bytes,omitempty"` // of inline sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +5397,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +5410,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -4856,11 +5532,25 @@ func (x *State) GetRestored() bool {
 	return false
 }
 
+func (x *State) GetSessions() []uint64 {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
+func (x *State) GetPatchBytes() int64 {
+	if x != nil {
+		return x.PatchBytes
+	}
+	return 0
+}
+
 var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xdb\r\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xc6\x0f\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -4897,7 +5587,12 @@ const file_metastore_proto_rawDesc = "" +
 	"\rset_namespace\x18\x1e \x01(\v2\x1f.goosefs.metastore.SetNamespaceH\x00R\fsetNamespace\x127\n" +
 	"\bopen_log\x18\x1f \x01(\v2\x1a.goosefs.metastore.OpenLogH\x00R\aopenLog\x126\n" +
 	"\aadvance\x18  \x01(\v2\x1a.goosefs.metastore.AdvanceH\x00R\aadvance\x12C\n" +
-	"\fbegin_upload\x18! \x01(\v2\x1e.goosefs.metastore.BeginUploadH\x00R\vbeginUploadB\x06\n" +
+	"\fbegin_upload\x18! \x01(\v2\x1e.goosefs.metastore.BeginUploadH\x00R\vbeginUpload\x12=\n" +
+	"\n" +
+	"patch_file\x18\" \x01(\v2\x1c.goosefs.metastore.PatchFileH\x00R\tpatchFile\x12-\n" +
+	"\x04link\x18# \x01(\v2\x17.goosefs.metastore.LinkH\x00R\x04link\x126\n" +
+	"\arelease\x18$ \x01(\v2\x1a.goosefs.metastore.ReleaseH\x00R\arelease\x12C\n" +
+	"\fset_sessions\x18% \x01(\v2\x1e.goosefs.metastore.SetSessionsH\x00R\vsetSessionsB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -4920,7 +5615,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1c\n" +
 	"\trecursive\x18\x03 \x01(\bR\trecursive\x12!\n" +
 	"\fallow_exists\x18\x04 \x01(\bR\vallowExists\x12\x1c\n" +
-	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\x8a\x02\n" +
+	"\tpersisted\x18\x05 \x01(\bR\tpersisted\"\xba\x02\n" +
 	"\x06Delete\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x13\n" +
 	"\x05if_id\x18\x02 \x01(\x03R\x04ifId\x12\x1c\n" +
@@ -4931,14 +5626,19 @@ const file_metastore_proto_rawDesc = "" +
 	"keepHidden\x12\x16\n" +
 	"\x06newest\x18\a \x01(\x03R\x06newest\x12\x1c\n" +
 	"\tunchecked\x18\b \x01(\bR\tunchecked\x12#\n" +
-	"\rif_incomplete\x18\t \x01(\bR\fifIncomplete\"\x91\x01\n" +
+	"\rif_incomplete\x18\t \x01(\bR\fifIncomplete\x12\x16\n" +
+	"\x06retain\x18\n" +
+	" \x01(\bR\x06retain\x12\x16\n" +
+	"\x06unused\x18\v \x01(\x03R\x06unused\"\xc1\x01\n" +
 	"\x06Rename\x12\x10\n" +
 	"\x03src\x18\x01 \x01(\tR\x03src\x12\x10\n" +
 	"\x03dst\x18\x02 \x01(\tR\x03dst\x12\x13\n" +
 	"\x05if_id\x18\x03 \x01(\x03R\x04ifId\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x1a\n" +
 	"\bdeferred\x18\x05 \x01(\bR\bdeferred\x12\x18\n" +
-	"\areplace\x18\x06 \x01(\bR\areplace\"\xe5\x03\n" +
+	"\areplace\x18\x06 \x01(\bR\areplace\x12\x16\n" +
+	"\x06retain\x18\a \x01(\bR\x06retain\x12\x16\n" +
+	"\x06unused\x18\b \x01(\x03R\x06unused\"\xa5\x04\n" +
 	"\fSetAttribute\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x13\n" +
 	"\x05if_id\x18\x02 \x01(\x03R\x04ifId\x12\x19\n" +
@@ -4955,7 +5655,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\tset_xattr\x18\v \x03(\v2\x17.goosefs.metastore.PairR\bsetXattr\x12!\n" +
 	"\fremove_xattr\x18\f \x03(\tR\vremoveXattr\x12\x1f\n" +
 	"\vfrom_source\x18\r \x01(\bR\n" +
-	"fromSource\"\xb5\x02\n" +
+	"fromSource\x12\x1b\n" +
+	"\tmod_nanos\x18\x0e \x01(\x03R\bmodNanos\x12!\n" +
+	"\faccess_nanos\x18\x0f \x01(\x03R\vaccessNanos\"\xb5\x02\n" +
 	"\bAddMount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03ufs\x18\x02 \x01(\tR\x03ufs\x12\x1b\n" +
@@ -5022,7 +5724,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
 	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x03R\x06length\"\xe3\x06\n" +
+	"\x06length\x18\x06 \x01(\x03R\x06length\"\xfd\x06\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -5061,9 +5763,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06reason\x18  \x01(\tR\x06reason\x12\x1a\n" +
 	"\brestored\x18! \x01(\bR\brestored\x12\x18\n" +
 	"\arenamed\x18\" \x01(\bR\arenamed\x12\x18\n" +
-	"\adoubted\x18# \x01(\bR\adoubted\"\f\n" +
+	"\adoubted\x18# \x01(\bR\adoubted\x12\x18\n" +
+	"\apatched\x18$ \x01(\x03R\apatched\"\f\n" +
 	"\n" +
-	"ReserveIDs\"\xe7\x01\n" +
+	"ReserveIDs\"\x84\x02\n" +
 	"\vPublishFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x1a\n" +
@@ -5074,7 +5777,52 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04mode\x18\x06 \x01(\rR\x04mode\x12\x19\n" +
 	"\bmod_time\x18\a \x01(\x03R\amodTime\x12\x18\n" +
 	"\apersist\x18\b \x01(\bR\apersist\x12\x18\n" +
-	"\acontent\x18\t \x01(\fR\acontent\"\x8c\x03\n" +
+	"\acontent\x18\t \x01(\fR\acontent\x12\x1b\n" +
+	"\tmod_nanos\x18\n" +
+	" \x01(\x03R\bmodNanos\"\xf4\x02\n" +
+	"\tPatchFile\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\x04 \x01(\x03R\tblockSize\x12\x18\n" +
+	"\acontent\x18\x05 \x01(\fR\acontent\x12\x12\n" +
+	"\x04base\x18\x06 \x01(\x03R\x04base\x12\x17\n" +
+	"\x03cut\x18\a \x01(\x03B\x05\xaa\x01\x02\b\x01R\x03cut\x12\x14\n" +
+	"\x05least\x18\b \x01(\x03R\x05least\x12\x16\n" +
+	"\x06writes\x18\t \x03(\x03R\x06writes\x12\x14\n" +
+	"\x05exact\x18\n" +
+	" \x01(\bR\x05exact\x12\x12\n" +
+	"\x04same\x18\v \x01(\bR\x04same\x12\x19\n" +
+	"\bmod_time\x18\f \x01(\x03R\amodTime\x12\x1b\n" +
+	"\tmod_nanos\x18\r \x01(\x03R\bmodNanos\x12\x18\n" +
+	"\apersist\x18\x0e \x01(\bR\apersist\x12\x1b\n" +
+	"\twas_empty\x18\x0f \x01(\bR\bwasEmpty\"\xb1\x01\n" +
+	"\x04Link\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\x03R\x02id\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\x05 \x01(\x03R\tblockSize\x12\x18\n" +
+	"\acontent\x18\x06 \x01(\fR\acontent\x12\x18\n" +
+	"\apersist\x18\a \x01(\bR\apersist\"\x1f\n" +
+	"\aRelease\x12\x14\n" +
+	"\x05files\x18\x01 \x03(\x03R\x05files\"\x1f\n" +
+	"\vSetSessions\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x06R\x03ids\"T\n" +
+	"\n" +
+	"ListRecord\x12\x14\n" +
+	"\x05parts\x18\x01 \x03(\x03R\x05parts\x12\x18\n" +
+	"\aextents\x18\x02 \x01(\fR\aextents\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x03R\x06number\"\x8d\x01\n" +
+	"\fSourceRecord\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
+	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\x03 \x01(\x03R\tblockSize\x12\x16\n" +
+	"\x06stored\x18\x04 \x01(\bR\x06stored\x12\x16\n" +
+	"\x06inline\x18\x05 \x01(\bR\x06inline\"\x8c\x03\n" +
 	"\n" +
 	"JobOptions\x12\x1a\n" +
 	"\breplicas\x18\x01 \x01(\x05R\breplicas\x12\x14\n" +
@@ -5165,7 +5913,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xb5\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xa3\b\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -5197,7 +5945,16 @@ const file_metastore_proto_rawDesc = "" +
 	"\acopy_of\x18\x17 \x01(\x03R\x06copyOf\x12\x1a\n" +
 	"\boutdated\x18\x18 \x01(\tR\boutdated\x12\x1f\n" +
 	"\vchange_time\x18\x19 \x01(\x03R\n" +
-	"changeTime\"8\n" +
+	"changeTime\x12\x16\n" +
+	"\x06number\x18\x1a \x01(\x03R\x06number\x12\x1a\n" +
+	"\brevision\x18\x1b \x01(\x03R\brevision\x12\x16\n" +
+	"\x06edited\x18\x1c \x01(\x03R\x06edited\x12\x18\n" +
+	"\aemptied\x18\x1d \x01(\x03R\aemptied\x12\x14\n" +
+	"\x05begun\x18\x1e \x01(\x03R\x05begun\x12\x18\n" +
+	"\apatched\x18\x1f \x01(\bR\apatched\x12\x16\n" +
+	"\x06linked\x18  \x01(\bR\x06linked\x12\x1b\n" +
+	"\tmod_nanos\x18! \x01(\x03R\bmodNanos\x12!\n" +
+	"\faccess_nanos\x18\" \x01(\x03R\vaccessNanos\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\xf2\x03\n" +
@@ -5257,7 +6014,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xe4\x03\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\xa1\x04\n" +
 	"\x05State\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
@@ -5278,7 +6035,10 @@ const file_metastore_proto_rawDesc = "" +
 	"lastRecord\x12!\n" +
 	"\flast_removal\x18\x0f \x01(\x04R\vlastRemoval\x12\x18\n" +
 	"\aguarded\x18\x10 \x01(\x04R\aguarded\x12\x1a\n" +
-	"\brestored\x18\x11 \x01(\bR\brestored*4\n" +
+	"\brestored\x18\x11 \x01(\bR\brestored\x12\x1a\n" +
+	"\bsessions\x18\x12 \x03(\x06R\bsessions\x12\x1f\n" +
+	"\vpatch_bytes\x18\x13 \x01(\x03R\n" +
+	"patchBytes*4\n" +
 	"\aJobKind\x12\b\n" +
 	"\x04LOAD\x10\x00\x12\b\n" +
 	"\x04COPY\x10\x01\x12\b\n" +
@@ -5349,7 +6109,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -5381,27 +6141,33 @@ var file_metastore_proto_goTypes = []any{
 	(*LogRecord)(nil),       // 27: goosefs.metastore.LogRecord
 	(*ReserveIDs)(nil),      // 28: goosefs.metastore.ReserveIDs
 	(*PublishFile)(nil),     // 29: goosefs.metastore.PublishFile
-	(*JobOptions)(nil),      // 30: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 31: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 32: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 33: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 34: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 35: goosefs.metastore.Entry
-	(*Gone)(nil),            // 36: goosefs.metastore.Gone
-	(*Reap)(nil),            // 37: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 38: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 39: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 40: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 41: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 42: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 43: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 44: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 45: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 46: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 47: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 48: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 49: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 50: goosefs.metastore.State
+	(*PatchFile)(nil),       // 30: goosefs.metastore.PatchFile
+	(*Link)(nil),            // 31: goosefs.metastore.Link
+	(*Release)(nil),         // 32: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 33: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 34: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 35: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 36: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 37: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 38: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 39: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 40: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 41: goosefs.metastore.Entry
+	(*Gone)(nil),            // 42: goosefs.metastore.Gone
+	(*Reap)(nil),            // 43: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 44: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 45: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 46: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 47: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 48: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 49: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 50: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 51: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 52: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 53: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 54: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 55: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 56: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -5413,10 +6179,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	34, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	37, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	38, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	39, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	40, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	43, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	44, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	45, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	18, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	19, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	20, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -5424,56 +6190,60 @@ var file_metastore_proto_depIdxs = []int32{
 	22, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	28, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	29, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	33, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	39, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	23, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	24, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	26, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
-	4,  // 24: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 25: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	41, // 26: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	41, // 27: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 28: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 29: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	41, // 30: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	0,  // 31: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	30, // 32: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	31, // 33: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 34: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	25, // 35: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	5,  // 36: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 37: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	32, // 38: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	41, // 39: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 40: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 41: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 42: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	35, // 43: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	36, // 44: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	2,  // 45: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	40, // 46: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 47: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 48: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	41, // 49: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	40, // 50: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	40, // 51: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	41, // 52: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 53: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 54: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 55: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	45, // 56: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 57: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	30, // 58: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 59: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	31, // 60: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	48, // 61: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	49, // 62: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	42, // 63: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	44, // 64: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	30, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
+	31, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	32, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	33, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	4,  // 28: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 29: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	47, // 30: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	47, // 31: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 32: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 33: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	47, // 34: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	0,  // 35: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	36, // 36: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	37, // 37: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 38: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	25, // 39: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	5,  // 40: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 41: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	38, // 42: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	47, // 43: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 44: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 45: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 46: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	41, // 47: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	42, // 48: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	2,  // 49: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	46, // 50: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 51: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 52: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	47, // 53: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	46, // 54: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	46, // 55: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	47, // 56: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 57: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 58: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 59: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	51, // 60: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 61: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	36, // 62: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 63: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	37, // 64: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	54, // 65: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	55, // 66: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	48, // 67: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	50, // 68: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -5506,6 +6276,10 @@ func file_metastore_proto_init() {
 		(*Command_OpenLog)(nil),
 		(*Command_Advance)(nil),
 		(*Command_BeginUpload)(nil),
+		(*Command_PatchFile)(nil),
+		(*Command_Link)(nil),
+		(*Command_Release)(nil),
+		(*Command_SetSessions)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -5513,7 +6287,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   43,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -38,16 +38,19 @@ func (d durableCopies) unpersisted(ctx context.Context) (files []workers.Unpersi
 	ids, err := d.store.Unfinished(ctx)
 	for _, id := range ids {
 		n, _, err := d.store.Get(id)
-		if err == nil && n.Completed && n.Persistence == metastore.ToBePersisted && n.Length > 0 && d.store.Content(id) == nil {
+		if err == nil && n.Completed && n.Persistence == metastore.ToBePersisted && n.Length > 0 && !n.Patched && d.store.Content(id) == nil {
 			files = append(files, workers.Unpersisted{ID: id, Length: n.Length, BlockSize: n.BlockSize})
 		}
 	}
 	for _, m := range d.store.Mounts() { // versions that were replaced or removed, and have to arrive all the same
 		for _, r := range d.store.Records(m.ID) {
-			if _, _, gone := d.store.Get(r.File); gone != nil && r.Bytes() > 0 && d.store.Content(r.File) == nil {
+			if _, _, gone := d.store.Get(r.File); gone != nil && r.Bytes() > 0 && r.Patched == 0 && d.store.Content(r.File) == nil && !d.store.Cached(r.File) {
 				files = append(files, workers.Unpersisted{ID: r.File, Length: r.Length, BlockSize: r.BlockSize})
 			}
 		}
+	}
+	for _, p := range d.store.CachedParts() {
+		files = append(files, workers.Unpersisted{ID: p.ID, Length: p.Length, BlockSize: p.BlockSize})
 	}
 	return files, err
 }

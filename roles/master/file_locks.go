@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/filelock"
+	"goosefs/metastore"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -86,15 +88,17 @@ type lockAnswer struct {
 	changed  <-chan struct{}
 }
 
-// take gives somebody a lock, unless it is only tested or another one has it.
-func (l *fileLocks) take(file string, want filelock.Lock, test bool, now time.Time) lockAnswer {
+// take gives somebody a lock, unless it is only tested or another one has it. aliases are what others may call the file.
+func (l *fileLocks) take(file string, want filelock.Lock, test bool, now time.Time, aliases ...string) lockAnswer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked(now)
 	answer := lockAnswer{changed: l.changed}
-	if conflict, is := filelock.Conflict(l.files[file], want); is {
-		answer.conflict = &conflict
-		return answer
+	for _, name := range append(aliases, file) {
+		if conflict, is := filelock.Conflict(l.files[name], want); is {
+			answer.conflict = &conflict
+			return answer
+		}
 	}
 	if answer.starting = now.Before(l.startedAt); answer.starting || test {
 		return answer
@@ -163,13 +167,13 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		if err := s.linearize(ctx); err != nil { // another master may lead by now
 			return nil, err
 		}
-		if file == "" {
-			if file, err = s.lockedFile(req.GetPath()); err != nil {
-				return nil, err
-			}
+		names, err := s.lockedFile(req.GetPath(), req.GetNumber())
+		if err != nil {
+			return nil, err
 		}
+		file = cmp.Or(file, names[0])
 		now := time.Now()
-		answer := t.locks.take(file, want, req.GetAction() == clusterpb.SetLockRequest_TEST, now)
+		answer := t.locks.take(file, want, req.GetAction() == clusterpb.SetLockRequest_TEST, now, names...)
 		if (answer.conflict != nil || answer.starting) && now.Before(until) {
 			wait, stop := context.WithDeadline(ctx, until)
 			select {
@@ -185,25 +189,40 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		}
 		if answer.fence != 0 {
 			reply.Fence = fmt.Sprintf("\x00fence/%x", answer.fence)
-			s.invalidations.publish([]string{reply.Fence})
+			s.push([]string{reply.Fence})
 		}
 		return reply, nil
 	}
 }
 
-// lockedFile is what a file is called here. It stays the same when the file is written, and when another version takes its place.
-func (m *Master) lockedFile(path string) (string, error) {
-	p := clean(path)
-	r, err := m.store.Resolve(p)
-	if err != nil {
-		return "", err
+// lockedFile is what a file is called here, best name first: by its number, or by path and time of creation while a new version gets
+// another number. Locks that were taken before an upgrade have the second name.
+func (m *Master) lockedFile(path string, number int64) (names []string, err error) {
+	f, err := m.store.File(number)
+	if err != nil && (number == 0 || m.store.Format() < metastore.FilesFormat) {
+		r, err := m.store.Resolve(path)
+		if err != nil {
+			return nil, err
+		}
+		if f.Path = r.Path; r.Inode != nil {
+			f.Inode = *r.Inode
+		}
 	}
 	h := sha256.New()
-	h.Write([]byte(p))
-	if r.Inode != nil {
-		binary.Write(h, binary.BigEndian, r.Inode.CreateTime)
+	h.Write([]byte(f.Path))
+	if f.ID != 0 {
+		binary.Write(h, binary.BigEndian, f.CreateTime)
 	}
-	return string(h.Sum(nil)[:16]), nil
+	byPath, byNumber := string(h.Sum(nil)[:16]), string(binary.BigEndian.AppendUint64([]byte("number: "), uint64(cmp.Or(f.FileNumber(), number))))
+	switch {
+	case f.ID == 0 && number == 0:
+		return []string{byPath}, nil
+	case m.store.Format() < metastore.FilesFormat:
+		return []string{byPath, byNumber}, nil
+	case f.ID == 0:
+		return []string{byNumber}, nil
+	}
+	return []string{byNumber, byPath}, nil
 }
 
 // KeepLocks hears which locks the programs of a mount have.

@@ -46,6 +46,7 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 	if n.ChangeTime != 0 {
 		info.ChangeTimeMs = &n.ChangeTime
 	}
+	m.describeIdentity(info, n, mount)
 	if n.Symlink != "" {
 		info.Symlink = &n.Symlink
 	}
@@ -63,6 +64,9 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 		if n.Symlink == "" { // whose length is no bytes of anything
 			percent = int32(100 * float64(min(cached, n.Length)) / float64(n.Length))
 		}
+		if n.Patched {
+			percent = max(percent, m.percentOfParts(n))
+		}
 		for i, at := range blocks {
 			info.BlockIds = append(info.BlockIds, wire.BlockID(n.ID, int64(i)))
 			info.FileBlockInfos = append(info.FileBlockInfos, blockInfo(n, int64(i), at))
@@ -70,6 +74,34 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 	}
 	info.InGooseFSPercentage, info.InMemoryPercentage = &percent, proto.Int32(0)
 	return info
+}
+
+// describeIdentity adds what mounts need to follow a file. What most files lack is left out, for shorter listings.
+func (m *Master) describeIdentity(info *pb.FileInfo, n *metastore.Inode, mount metastore.Mount) {
+	if n.Number != 0 {
+		info.FileNumber, info.Revision, info.Patched = &n.Number, &n.Revision, &n.Patched
+	}
+	if n.Linked {
+		info.Links = new(int32(m.store.Links(n)))
+	}
+	if n.ModNanos != 0 || n.AccessNanos != 0 {
+		info.ModificationNanos, info.AccessNanos = new(int32(n.ModNanos)), new(int32(n.AccessNanos))
+	}
+	if mount.ReadOnly && !n.Dir {
+		info.ReadOnly = new(true)
+	}
+}
+
+// percentOfParts estimates how much of a patched version is cached: it lacks at most what its stored parts lack.
+func (m *Master) percentOfParts(n *metastore.Inode) int32 {
+	var missing int64
+	for _, p := range m.store.Parts(n.ID) {
+		if p.Stored {
+			_, cached := m.registry.Locate(p.ID, p.Length, p.BlockSize, m.options.StripeSize)
+			missing += p.Length - cached
+		}
+	}
+	return int32(100 * float64(n.Length-min(missing, n.Length)) / float64(n.Length))
 }
 
 func blockInfo(n *metastore.Inode, index int64, at []workers.Location) *pb.FileBlockInfo {

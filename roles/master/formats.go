@@ -58,6 +58,9 @@ func decideFormat(wanted, logged int, members []memberFormat) formatStep {
 	}
 	if step.refusal == "" && lowest >= raisable {
 		step.raise = max(wanted, raisable)
+		if wanted == metastore.LogFormat { // no release has only the one of the two
+			step.raise = min(lowest, metastore.FilesFormat)
+		}
 	}
 	return step
 }
@@ -128,4 +131,12 @@ func (m *Master) wantReader(address string, format uint32, release string) error
 			address, cmp.Or(release, "of an older version"), needed, m.options.Release)
 	}
 	return nil
+}
+
+// nanos is what the journal can have of the nanoseconds of a time.
+func (m *Master) nanos(n int32) int64 {
+	if n <= 0 || n >= 1e6 || !m.knowFormat(metastore.FilesFormat) {
+		return 0
+	}
+	return int64(n)
 }

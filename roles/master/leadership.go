@@ -9,6 +9,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/wire"
@@ -34,6 +35,7 @@ type term struct {
 	claims func() *claims.Table // only when it is ready
 
 	writeback *writeback.Log
+	keeper    *sessions.Keeper
 }
 
 // leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -101,7 +103,8 @@ func (m *Master) beginTerm(number uint64) *term {
 	t.ctx, t.end = context.WithCancel(m.ctx)
 	began := time.Now()
 	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })
-	t.writeback = m.newWriteback(t.ctx)
+	t.keeper = m.newKeeper()
+	t.writeback = m.newWriteback(t.ctx, t.keeper)
 	m.leadership.mu.Lock()
 	defer m.leadership.mu.Unlock()
 	m.leadership.mu.term = t
@@ -166,6 +169,8 @@ func (m *Master) runLeader(t *term) {
 	})
 	m.wg.Go(m.checkLocalFolders)
 	m.wg.Go(t.writeback.Run)
+	m.wg.Go(func() { t.keeper.Table.Run(t.ctx) })
+	m.wg.Go(func() { t.keeper.Run(t.ctx) })
 	m.wg.Go(func() { m.jobs.run(t) })
 	m.wg.Go(func() { m.collectAbandoned(t) })
 	m.wg.Go(func() {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -183,6 +182,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterJobsServer(server, &jobsService{Master: m})
 	clusterpb.RegisterWritesServer(server, &writesService{fileService: &fileService{Master: m}})
 	clusterpb.RegisterWritebackServer(server, &writebackService{master: m, header: logLeader{m}.Header})
+	clusterpb.RegisterFilesServer(server, &filesService{m: m})
 	clusterpb.RegisterLocksServer(server, &locksService{Master: m})
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")
 }
@@ -319,11 +319,11 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 	if result.Held != 0 {
 		return result, nil // nothing has changed yet
 	}
-	m.registry.FreeFiles(result.Removed)
-	knows := knowerOf(ctx, c)
-	for _, p := range slices.Concat(paths, result.Touched) {
-		m.invalidations.publishExcept(knows, []string{p, path.Dir(p)})
+	m.tell(t, knowerOf(ctx, c, result), changedBy(c, result, paths), result.Files)
+	if awaited(c) {
+		t.awaitMounts(ctx)
 	}
+	m.registry.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions
 	if result.Unreaped {
 		if t, err := m.leads(); err == nil {
 			t.wakeReaper()

@@ -215,7 +215,7 @@ func (l *metadataSync) loadEntries(ctx context.Context, look *writeback.Look, r 
 	if r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed) > 0 {
 		paths = append(paths, r.Path)
 	}
-	l.invalidations.publish(paths)
+	l.push(paths)
 	return nil
 }
 

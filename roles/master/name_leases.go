@@ -102,7 +102,7 @@ type addedNames struct {
 // namesAddedBy takes a command and the paths that it changes.
 func namesAddedBy(c command, paths []string) (a addedNames) {
 	switch c := c.(type) {
-	case metastore.SetAttribute, metastore.SetACL, metastore.CompleteFile, metastore.Delete:
+	case metastore.SetAttribute, metastore.SetACL, metastore.CompleteFile, metastore.Delete, metastore.PatchFile:
 		return a
 	case metastore.LoadEntries:
 		return addedNames{in: []string{c.Dir}, found: len(c.Entries) > 0}
@@ -184,15 +184,4 @@ func (s *writesService) nameHashes(dir string) (hashes []uint32, err error) {
 			return hashes, err
 		}
 	}
-}
-
-// knowerOf is the client that needs no invalidation for a command, because it has asked for it and said so; empty: all need one.
-func knowerOf(ctx context.Context, c command) string {
-	switch c.(type) {
-	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute:
-		if wire.IsQuiet(ctx) {
-			return wire.ClientOf(ctx)
-		}
-	}
-	return ""
 }

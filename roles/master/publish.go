@@ -96,6 +96,9 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 			}
 			return &n, nil
 		}
+		if req.GetId() != 0 {
+			return nil, &metastore.Error{Text: p + " has another version by now", Err: pathErr("publish", p, syscall.EAGAIN)}
+		}
 	}
 	publish, err := s.commandOf(ctx, req, p, kind)
 	if err != nil {
@@ -104,6 +107,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 	if publish.Persist && publish.ID != 0 && req.GetUnfinished() {
 		log.Open(publish.ID) // before it is in the log
 	}
+	ctx = wire.WithQuiet(ctx, req.GetQuiet() && p == req.GetPath())
 	var result *metastore.Result
 	for try := range publishTries {
 		publish.OpID[0] ^= byte(try) // each is an operation of its own, and the same one when the call is repeated
@@ -120,11 +124,6 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 	if publish.Persist && publish.ID == 0 && req.GetUnfinished() {
 		log.Open(result.Inode.ID)
 	}
-	knows := ""
-	if req.GetQuiet() && p == req.GetPath() {
-		knows = wire.ClientOf(ctx)
-	}
-	s.invalidations.publishExcept(knows, []string{p, path.Dir(p)})
 	return &result.Inode, nil
 }
 
@@ -136,13 +135,18 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 		Persist: persists(kind) && s.store.MountAt(p).ID != 0, Content: req.GetContent(),
 	}
 	copy(c.OpID[:], req.GetOperation())
+	c.ModNanos = s.nanos(req.GetModifiedNanos())
 	if req.GetOwner()+req.GetGroup() != "" && (s.checker == nil || s.checker.IsSuperuser(ctx)) {
 		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
 	}
-	if err := s.registry.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil || s.retryCache.applied(c.OpID, s.now()) { // and counted
+	if s.retryCache.applied(c.OpID, s.now()) { // and counted
+		return c, nil
+	}
+	// The blocks of a used id are those of another file. The namespace says that, and the client can go on from there.
+	if err := s.registry.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil && s.store.Reserved(c.ID) {
 		return c, err
 	}
-	if err := s.checkContent(c); err != nil {
+	if err := s.checkContent(c.Path, c.Content, c.Persist); err != nil {
 		return c, err
 	}
 	return c, s.checkQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))

@@ -53,6 +53,14 @@ func (m *Master) delete(ctx context.Context, c metastore.Delete, wait bool) erro
 	if err != nil {
 		return err
 	}
+	var done func()
+	c.Retention, done = m.protect(ctx, c.Path, c.Recursive)
+	defer done()
+	if c.Recursive && was.Inode != nil && was.Inode.Dir {
+		if err := m.deleteOpenFiles(ctx, c, wait); err != nil {
+			return err
+		}
+	}
 	begun := isWriteThrough(was) && cmp.Or(m.store.RecordOf(was.Inode.ID, metastore.Upload), m.store.RecordOf(was.Inode.ID, metastore.Put)) != nil
 	result, err := m.change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, Wait: wait, CacheOnly: c.GoosefsOnly, Touched: []string{was.Path},

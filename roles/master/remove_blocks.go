@@ -22,6 +22,9 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 			return nil, pathErr("remove", fmt.Sprint("block ", block), syscall.EINVAL)
 		}
 		n, p, err := s.store.Get(wire.FileID(block))
+		if errnoOf(err) == syscall.ENOENT && s.needs(wire.FileID(block)) {
+			return nil, &metastore.Error{Text: fmt.Sprintf("Cannot remove block %d: a file still needs it", block), Err: pathErr("remove", fmt.Sprint("block ", block), syscall.EBUSY)}
+		}
 		if errnoOf(err) == syscall.ENOENT {
 			continue
 		}

@@ -68,6 +68,11 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		// It is known to be likely that the store refuses: the caller must hear of that.
 		wait = wait || src.Inode != nil && src.Inode.Xattr[metastore.ArchivedXattr] != nil
 	}
+	if c.Replace {
+		var done func()
+		c.Retention, done = s.protect(ctx, c.Dst, false)
+		defer done()
+	}
 	_, err := s.change(ctx, writeback.Change{
 		Path: c.Dst, Header: c.Header, Wait: wait, Touched: []string{clean(c.Src), clean(c.Dst)},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },

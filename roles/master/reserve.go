@@ -33,8 +33,11 @@ func (s *writesService) Reserve(ctx context.Context, _ *clusterpb.ReserveRequest
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.left < reserveStep || time.Since(r.mu.since) > reserveKept {
-		if s.knowFormat(metastore.ChangeTimeFormat) { // programs that write through mounts look at these times
-			if err := s.wantFormat(ctx, metastore.ChangeTimeFormat); err != nil {
+		for _, format := range []int{metastore.FilesFormat, metastore.ChangeTimeFormat} { // programs that write through mounts need these
+			if !s.knowFormat(format) {
+				continue
+			}
+			if err := s.wantFormat(ctx, format); err != nil {
 				return nil, err
 			}
 		}

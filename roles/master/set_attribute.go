@@ -28,6 +28,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if o != nil {
 		set.Owner, set.Group = o.Owner, o.Group
 		set.ModTime, set.AccessTime = o.LastModificationTimeMs, o.LastAccessTimeMs
+		set.ModNanos, set.AccessNanos = s.nanos(o.GetModificationNanos()), s.nanos(o.GetAccessNanos())
 	}
 	if o.GetMode() != nil {
 		set.Mode = proto.Uint32(modeOf(o.GetMode()))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -11,8 +12,10 @@ import (
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // workersService is what workers call.
@@ -93,18 +96,29 @@ func (m *Master) unknown(files []int64) (unknown []int64) {
 		if m.store.OfLaterRecovery(id) {
 			continue // this master may be fenced, and not know it yet
 		}
-		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) && m.store.RecordOf(id, metastore.Put) == nil {
+		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) && !m.needs(id) {
 			unknown = append(unknown, id)
 		}
 	}
 	return unknown
 }
 
+// needs says whether the bytes of a version are needed though no path leads to it.
+func (m *Master) needs(id int64) bool {
+	if m.store.RecordOf(id, metastore.Put) != nil {
+		return true
+	}
+	_, is := m.store.Unnamed(id)
+	return is
+}
+
 // persistedOf are those of files that are in the under file system: no worker need keep them. That stays so, so whoever knows
 // it may say it.
 func (m *Master) persistedOf(files []int64) (needless []int64) {
 	for _, id := range files {
-		if n, _, err := m.store.Get(id); err == nil && n.Completed && n.Persistence == metastore.Persisted {
+		if n, _, err := m.store.Get(id); err == nil && n.Completed && n.Persistence == metastore.Persisted && !m.store.Cached(id) {
+			needless = append(needless, id)
+		} else if u, _ := m.store.Unnamed(id); err != nil && u.Persistence == metastore.Persisted && !m.store.Cached(id) {
 			needless = append(needless, id)
 		}
 	}
@@ -134,6 +148,11 @@ func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.Fil
 		source.Content = content
 		return source, nil
 	}
+	if errnoOf(err) == syscall.ENOENT {
+		if source := s.unnamedSource(ctx, file, content); source != nil {
+			return source, nil
+		}
+	}
 	if errnoOf(err) == syscall.ENOENT && s.store.Reserved(file) {
 		return s.reservedSource(file), nil
 	}
@@ -161,12 +180,37 @@ func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.Fil
 	return source, nil
 }
 
+// A reader waits so long, and looks so often, while the under file system moves what it wants.
+const (
+	movingWait  = 5 * time.Second
+	movingPause = 10 * time.Millisecond
+)
+
+// unnamedSource describes a version that is needed though no path leads to it; nil if it is none.
+func (m *Master) unnamedSource(ctx context.Context, file int64, content []byte) *clusterpb.FileSource {
+	u, is := m.store.Unnamed(file)
+	for began := time.Now(); u.Moving && time.Since(began) < movingWait && pause(ctx, movingPause); {
+		u, is = m.store.Unnamed(file)
+	}
+	if !is {
+		return nil
+	}
+	source := m.sourceOf(&u.Inode, u.Path, u.Mount, u.Name)
+	if !source.Persisted {
+		source.Content = content
+	}
+	return source
+}
+
 // sourceOf describes a file to a worker. name is its place in the under file system.
 func (m *Master) sourceOf(n *metastore.Inode, path string, mount metastore.Mount, name string) *clusterpb.FileSource {
 	source := &clusterpb.FileSource{
 		FileId: n.ID, Path: path, Ufs: mount.UFS, Options: m.sources.withDefaults(mount.Options), Name: name, MountId: mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: persisted(*n),
 		Mode: uint32(access.UFSMode(n)), Writing: !n.Completed, Through: !n.Completed && n.Persistence == metastore.ToBePersisted,
+	}
+	if n.Patched {
+		source.Patched, _ = proto.Marshal(&pb.FileInfo{FileId: &n.ID, Path: &path, Length: &n.Length, BlockSizeBytes: &n.BlockSize, Patched: &n.Patched}) // all is optional
 	}
 	if blocksListed(n) {
 		source.Owners = m.registry.Owners(n.ID, n.Length, n.BlockSize, m.options.StripeSize)

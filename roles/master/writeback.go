@@ -7,6 +7,7 @@ import (
 	"path"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire"
@@ -17,11 +18,12 @@ import (
 )
 
 // newWriteback makes the write-back log of a leadership.
-func (m *Master) newWriteback(ctx context.Context) *writeback.Log {
+func (m *Master) newWriteback(ctx context.Context, keeper *sessions.Keeper) *writeback.Log {
 	o := m.options
 	return writeback.New(ctx, writeback.Options{
 		Store: m.store, Leader: logLeader{m}, Workers: m.registry, Logger: m.log, Cluster: tokenPrefix(m.identity),
 		Every: o.PersistEvery, Retry: o.PersistTries, MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
+		Secure: keeper.Secure,
 	})
 }
 
@@ -55,6 +57,9 @@ func (l logLeader) Describe(mount metastore.Mount, r *metastore.Record) (*cluste
 }
 
 func (l logLeader) Lost(r *metastore.Record) bool {
+	if r.Patched != 0 {
+		return l.m.lostPart(r.File, l.m.now())
+	}
 	n, _ := l.m.inodeOfPut(r)
 	_, lost := l.m.registry.FirstLostBlock(&n, l.m.now())
 	return lost && l.m.store.Content(r.File) == nil
@@ -65,6 +70,7 @@ func (m *Master) inodeOfPut(r *metastore.Record) (metastore.Inode, string) {
 	at := m.store.PathsOf(r)[0]
 	return metastore.Inode{
 		ID: r.File, Name: path.Base(at), Length: r.Length, BlockSize: r.BlockSize, Mode: r.Mode, Completed: true, Persistence: metastore.ToBePersisted,
+		Number: r.Patched, Patched: r.Patched != 0,
 	}, at
 }
 
@@ -92,9 +98,8 @@ func (m *Master) change(ctx context.Context, c writeback.Change) (result *metast
 		return err
 	})
 	if err == nil && result.Held != 0 { // the names have come only now
-		for _, p := range c.Touched {
-			m.invalidations.publish([]string{p, path.Dir(p)})
-		}
+		m.tell(t, "", c.Touched, nil)
+		t.awaitMounts(ctx)
 		m.awaitNameLeases(ctx, t, namesAddedBy(c.Command(c.Header), c.Touched))
 	}
 	return result, err

@@ -120,6 +120,9 @@ func (f *fills) fetchOnce(ctx context.Context, src *source, fl *flight, alive fu
 		fl.advance(fl.size())
 		return nil
 	}
+	if src.patched() {
+		return f.assemble(ctx, src, fl, alive)
+	}
 	if !src.GetPersisted() {
 		return readErrorf(src.GetPath(), syscall.EIO, "%s is not in the under file system, and no worker has these bytes", src.GetPath())
 	}

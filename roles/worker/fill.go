@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/client"
 	"goosefs/ufs"
 
 	"golang.org/x/sync/semaphore"
@@ -26,25 +27,27 @@ const (
 // they arrive, and the cache stores them at the same time. A slow or full disk does not delay readers: bytes that cannot be
 // cached stay in memory for a moment and are then dropped.
 type fills struct {
-	ctx      context.Context // ends all flights; replaced by restart
-	cancel   context.CancelFunc
-	cache    *blockcache.Cache
-	sources  *sources
-	patience time.Duration // for a silent source
-	log      *slog.Logger
+	ctx       context.Context // ends all flights; replaced by restart
+	cancel    context.CancelFunc
+	cache     *blockcache.Cache
+	sources   *sources
+	assembler *client.FS    // reads the parts of patched versions
+	patience  time.Duration // for a silent source
+	log       *slog.Logger
 	budget
 
 	self       int64  // this worker's id
 	node       string // the host that it is on
 	neighbours neighbours
 
-	fetching  *semaphore.Weighted // bytes
-	copying   *semaphore.Weighted // bytes from other workers
-	unawaited *semaphore.Weighted // bytes, see [fills.ensureInTurn]
-	keeping   *semaphore.Weighted // bytes that wait for a disk
-	buffers   chan []byte         // segment long, to be used again: what the collector takes would have to be cleared anew
-	small     chan []byte         // a chunk long
-	wg        sync.WaitGroup      // flights
+	fetching   *semaphore.Weighted // bytes
+	copying    *semaphore.Weighted // bytes from other workers
+	assembling *semaphore.Weighted // bytes of patched versions, whose parts need the others
+	unawaited  *semaphore.Weighted // bytes, see [fills.ensureInTurn]
+	keeping    *semaphore.Weighted // bytes that wait for a disk
+	buffers    chan []byte         // segment long, to be used again: what the collector takes would have to be cleared anew
+	small      chan []byte         // a chunk long
+	wg         sync.WaitGroup      // flights
 
 	counts  *counts
 	refused atomic.Int64 // when the cache last refused bytes, Unix nanoseconds
@@ -77,7 +80,7 @@ func newFills(ctx context.Context, counts *counts, sources *sources, o Options) 
 	f := &fills{
 		cache: counts.cache, counts: counts, sources: sources, patience: o.UFSWait, log: o.Log, budget: b,
 		fetching: semaphore.NewWeighted(b.all), keeping: semaphore.NewWeighted(b.all),
-		copying: semaphore.NewWeighted(b.all), unawaited: semaphore.NewWeighted(b.all),
+		copying: semaphore.NewWeighted(b.all), unawaited: semaphore.NewWeighted(b.all), assembling: semaphore.NewWeighted(b.share),
 	}
 	f.buffers, f.small = make(chan []byte, b.share/b.segment), make(chan []byte, loadBytes/loadLeast)
 	f.ctx, f.cancel = context.WithCancel(ctx)

@@ -2,8 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"syscall"
@@ -127,18 +125,7 @@ func (w *Worker) bytesOf(ctx context.Context, src *source) (send func(io.Writer)
 	}, nil
 }
 
-// copyAll copies a file, all of it.
+// copyAll writes all of a file.
 func copyAll(ctx context.Context, to io.Writer, from *client.File) error {
-	buf := make([]byte, min(persistStep, from.Info().Length))
-	for off := int64(0); off < from.Info().Length; {
-		n, err := from.ReadAt(ctx, buf, off)
-		if err != nil && !(errors.Is(err, io.EOF) && off+int64(n) == from.Info().Length) {
-			return fmt.Errorf("at byte %d: %w", off+int64(n), err)
-		}
-		if _, err := to.Write(buf[:n]); err != nil {
-			return err
-		}
-		off += int64(n)
-	}
-	return nil
+	return copyRange(ctx, to, from, 0, from.Info().Length)
 }

@@ -66,7 +66,7 @@ func (w *Worker) span(ctx context.Context, block, off, n int64, keep bool) (span
 		return span{}, outside(block)
 	}
 	off, n = within(min(size, x.info.Length-index*size), off, n)
-	if n > 0 && x.src != nil && !x.src.GetPersisted() && len(x.src.GetContent()) == 0 {
+	if n > 0 && x.src != nil && !x.src.GetPersisted() && len(x.src.GetContent()) == 0 && !x.src.patched() {
 		x.cached.Release()
 		return span{}, notHere(x.src, index)
 	}

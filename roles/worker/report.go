@@ -229,7 +229,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
 		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
-		Departure: w.leaving.departure(), Takes: true, Uploads: true,
+		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, Retained: w.retained.report(),
 	}
 	for _, t := range w.cache.Usage() {
 		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable}
@@ -260,6 +260,10 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			}
 		}
 		if files := orders.GetFreeFiles(); len(files) > 0 {
+			if orders.GetSpareRetained() {
+				files = slices.DeleteFunc(files, r.worker.retained.has)
+			}
+			r.worker.retained.forget(files...)
 			r.worker.fills.forget(files)
 			for _, id := range files {
 				r.worker.dropFile(id)
@@ -278,6 +282,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			r.worker.sources.forgetMounts(mounts)
 		}
 		r.worker.take(orders.GetTake())
+		for _, order := range orders.GetRetain() {
+			r.worker.retain(order)
+		}
 		if orders.GetLeave() {
 			r.worker.leave()
 		}

@@ -12,6 +12,9 @@ import (
 // fetch what the other one waits for.
 func (f *fills) reserve(src *source, fl *flight) (done func(), err error) {
 	share, total, n := src.fetching, f.fetching, fl.size()
+	if src.patched() && fl.owner == nil {
+		return func() { f.assembling.Release(n) }, f.assembling.Acquire(f.ctx, n)
+	}
 	if fl.owner != nil {
 		share, total = src.copying, f.copying
 	}

@@ -76,6 +76,11 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	send := func(to io.Writer) error {
 		from := w.masters.OpenChecked(info)
 		defer from.Close()
+		if sink, uploads := to.(*uploadSink); uploads && info.Patched {
+			if store, able := sink.to.(ufs.Splicer); able {
+				return w.splice(ctx, from, sink, store)
+			}
+		}
 		return copyAll(ctx, to, from)
 	}
 	if order.GetSource().GetUpload() == "" {
@@ -134,10 +139,15 @@ func fillFailed(src *source, err error) error {
 
 func (f *uploadSink) Write(p []byte) (int, error) {
 	n, err := f.to.Write(p)
-	if f.length += int64(n); err != nil {
-		err = fillFailed(f.src, err)
+	return n, f.took(int64(n), err)
+}
+
+// took counts bytes of the upload, and words its error.
+func (f *uploadSink) took(n int64, err error) error {
+	if f.length += n; err != nil {
+		return fillFailed(f.src, err)
 	}
-	return n, err
+	return nil
 }
 
 func (f *uploadSink) commit(ctx context.Context) (err error) {

@@ -50,6 +50,7 @@ type Worker struct {
 	writesAwaited   atomic.Bool // by [Worker.HandOver]
 	leaving         leaving
 	takes           takes
+	retained        retained
 	hot             hotFiles
 	shortCircuit    *shortCircuit       // nil: no descriptors are handed out
 	async           *semaphore.Weighted // calls to cache something in the background
@@ -98,6 +99,7 @@ func (w *Worker) start() (err error) {
 	w.sources = newSources(w.ctx, w.masters, w.openUFS, newBudget(o).share)
 	w.counts = &counts{cache: w.cache, meters: w.sources.meters}
 	w.fills = newFills(w.ctx, w.counts, w.sources, o)
+	w.fills.assembler = w.masters
 	w.fills.self, w.fills.node, w.fills.neighbours = w.ID(), o.Node, w.masters
 	w.reports = &reporter{worker: w}
 	listener, err := w.listen()

@@ -176,6 +176,7 @@ type SetLockRequest struct {
 	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`                    // of the file
 	Lock          *FileLock              `protobuf:"bytes,3,opt,name=lock,proto3" json:"lock,omitempty"`                    // without file, which path says then
 	WaitMs        int64                  `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // TAKE waits for others for so long
+	Number        int64                  `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`               // of the file, which counts before path; 0: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +235,13 @@ func (x *SetLockRequest) GetLock() *FileLock {
 func (x *SetLockRequest) GetWaitMs() int64 {
 	if x != nil {
 		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *SetLockRequest) GetNumber() int64 {
+	if x != nil {
+		return x.Number
 	}
 	return 0
 }
@@ -415,12 +423,13 @@ const file_cluster_locks_proto_rawDesc = "" +
 	"\texclusive\x18\x05 \x01(\bR\texclusive\x12\x14\n" +
 	"\x05first\x18\x06 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\a \x01(\x04R\x04last\x12\x10\n" +
-	"\x03pid\x18\b \x01(\rR\x03pid\"\xdd\x01\n" +
+	"\x03pid\x18\b \x01(\rR\x03pid\"\xf5\x01\n" +
 	"\x0eSetLockRequest\x12A\n" +
 	"\x06action\x18\x01 \x01(\x0e2).goosefs.cluster.v1.SetLockRequest.ActionR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x120\n" +
 	"\x04lock\x18\x03 \x01(\v2\x1c.goosefs.cluster.v1.FileLockR\x04lock\x12\x17\n" +
-	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\")\n" +
+	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\x12\x16\n" +
+	"\x06number\x18\x05 \x01(\x03R\x06number\")\n" +
 	"\x06Action\x12\b\n" +
 	"\x04TEST\x10\x00\x12\b\n" +
 	"\x04TAKE\x10\x01\x12\v\n" +

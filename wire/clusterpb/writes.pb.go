@@ -179,6 +179,7 @@ type PublishRequest struct {
 	Lease         uint64                 `protobuf:"varint,16,opt,name=lease,proto3" json:"lease,omitempty"`                                        // number of the NameLease that the caller has of the directory; 0: none
 	LeaseNamesMax int64                  `protobuf:"varint,17,opt,name=lease_names_max,json=leaseNamesMax,proto3" json:"lease_names_max,omitempty"` // a new lease is wanted if the directory has no more entries than this
 	Claim         string                 `protobuf:"bytes,18,opt,name=claim,proto3" json:"claim,omitempty"`                                         // id of the claim that the file was made under, maybe by an earlier process of the caller
+	ModifiedNanos int32                  `protobuf:"varint,19,opt,name=modified_nanos,json=modifiedNanos,proto3" json:"modified_nanos,omitempty"`   // beyond modified_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +338,13 @@ func (x *PublishRequest) GetClaim() string {
 		return x.Claim
 	}
 	return ""
+}
+
+func (x *PublishRequest) GetModifiedNanos() int32 {
+	if x != nil {
+		return x.ModifiedNanos
+	}
+	return 0
 }
 
 type PublishedFile struct {
@@ -661,7 +669,7 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\vReservedIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x03R\x03ids\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x02 \x01(\x03R\tblockSize\"\xb7\x04\n" +
+	"block_size\x18\x02 \x01(\x03R\tblockSize\"\xde\x04\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +
@@ -685,7 +693,8 @@ const file_cluster_writes_proto_rawDesc = "" +
 	"\x05quiet\x18\x0f \x01(\bR\x05quiet\x12\x14\n" +
 	"\x05lease\x18\x10 \x01(\x04R\x05lease\x12&\n" +
 	"\x0flease_names_max\x18\x11 \x01(\x03R\rleaseNamesMax\x12\x14\n" +
-	"\x05claim\x18\x12 \x01(\tR\x05claim\"0\n" +
+	"\x05claim\x18\x12 \x01(\tR\x05claim\x12%\n" +
+	"\x0emodified_nanos\x18\x13 \x01(\x05R\rmodifiedNanos\"0\n" +
 	"\x04Over\x12\v\n" +
 	"\aNOTHING\x10\x00\x12\f\n" +
 	"\bANY_FILE\x10\x01\x12\r\n" +

@@ -3409,7 +3409,20 @@ type FileInfo struct {
 	// Ours: of all that is in a namespace; unset where there is no policy.
 	ReadPolicy *ReadPType `protobuf:"varint,1003,opt,name=readPolicy,enum=com.qcloud.cos.goosefs.grpc.file.ReadPType" json:"readPolicy,omitempty"`
 	// Ours: when name or attributes were changed last; unset if that is not known.
-	ChangeTimeMs  *int64 `protobuf:"varint,1004,opt,name=changeTimeMs" json:"changeTimeMs,omitempty"`
+	ChangeTimeMs *int64 `protobuf:"varint,1004,opt,name=changeTimeMs" json:"changeTimeMs,omitempty"`
+	// Ours: what the file is known by in all its versions and under all its names; unset: fileId.
+	FileNumber *int64 `protobuf:"varint,1005,opt,name=fileNumber" json:"fileNumber,omitempty"`
+	// Ours: rises with each change of its bytes.
+	Revision *int64 `protobuf:"varint,1006,opt,name=revision" json:"revision,omitempty"`
+	// Ours: the version consists of pieces of others, see Files.Layout. Workers put it together for clients that do not.
+	Patched *bool `protobuf:"varint,1007,opt,name=patched" json:"patched,omitempty"`
+	// Ours: how many names it has; unset: one.
+	Links *int32 `protobuf:"varint,1008,opt,name=links" json:"links,omitempty"`
+	// Ours: what the times have beyond whole milliseconds.
+	ModificationNanos *int32 `protobuf:"varint,1009,opt,name=modificationNanos" json:"modificationNanos,omitempty"`
+	AccessNanos       *int32 `protobuf:"varint,1010,opt,name=accessNanos" json:"accessNanos,omitempty"`
+	// Ours: it is in a read-only mount.
+	ReadOnly      *bool `protobuf:"varint,1011,opt,name=readOnly" json:"readOnly,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3680,6 +3693,55 @@ func (x *FileInfo) GetChangeTimeMs() int64 {
 		return *x.ChangeTimeMs
 	}
 	return 0
+}
+
+func (x *FileInfo) GetFileNumber() int64 {
+	if x != nil && x.FileNumber != nil {
+		return *x.FileNumber
+	}
+	return 0
+}
+
+func (x *FileInfo) GetRevision() int64 {
+	if x != nil && x.Revision != nil {
+		return *x.Revision
+	}
+	return 0
+}
+
+func (x *FileInfo) GetPatched() bool {
+	if x != nil && x.Patched != nil {
+		return *x.Patched
+	}
+	return false
+}
+
+func (x *FileInfo) GetLinks() int32 {
+	if x != nil && x.Links != nil {
+		return *x.Links
+	}
+	return 0
+}
+
+func (x *FileInfo) GetModificationNanos() int32 {
+	if x != nil && x.ModificationNanos != nil {
+		return *x.ModificationNanos
+	}
+	return 0
+}
+
+func (x *FileInfo) GetAccessNanos() int32 {
+	if x != nil && x.AccessNanos != nil {
+		return *x.AccessNanos
+	}
+	return 0
+}
+
+func (x *FileInfo) GetReadOnly() bool {
+	if x != nil && x.ReadOnly != nil {
+		return *x.ReadOnly
+	}
+	return false
 }
 
 type GetFilePathPResponse struct {
@@ -5060,6 +5122,8 @@ type SetAttributePOptions struct {
 	LastAccessTimeMs       *int64            `protobuf:"varint,1001,opt,name=lastAccessTimeMs" json:"lastAccessTimeMs,omitempty"`
 	SetXattr               map[string][]byte `protobuf:"bytes,1002,rep,name=setXattr" json:"setXattr,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	RemoveXattr            []string          `protobuf:"bytes,1003,rep,name=removeXattr" json:"removeXattr,omitempty"`
+	ModificationNanos      *int32            `protobuf:"varint,1004,opt,name=modificationNanos" json:"modificationNanos,omitempty"`
+	AccessNanos            *int32            `protobuf:"varint,1005,opt,name=accessNanos" json:"accessNanos,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -5183,6 +5247,20 @@ func (x *SetAttributePOptions) GetRemoveXattr() []string {
 		return x.RemoveXattr
 	}
 	return nil
+}
+
+func (x *SetAttributePOptions) GetModificationNanos() int32 {
+	if x != nil && x.ModificationNanos != nil {
+		return *x.ModificationNanos
+	}
+	return 0
+}
+
+func (x *SetAttributePOptions) GetAccessNanos() int32 {
+	if x != nil && x.AccessNanos != nil {
+		return *x.AccessNanos
+	}
+	return 0
 }
 
 type SetAttributePRequest struct {
@@ -8428,7 +8506,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xac\v\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\x8b\r\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8472,7 +8550,16 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\n" +
 	"readPolicy\x18\xeb\a \x01(\x0e2+.com.qcloud.cos.goosefs.grpc.file.ReadPTypeR\n" +
 	"readPolicy\x12#\n" +
-	"\fchangeTimeMs\x18\xec\a \x01(\x03R\fchangeTimeMs\x1a8\n" +
+	"\fchangeTimeMs\x18\xec\a \x01(\x03R\fchangeTimeMs\x12\x1f\n" +
+	"\n" +
+	"fileNumber\x18\xed\a \x01(\x03R\n" +
+	"fileNumber\x12\x1b\n" +
+	"\brevision\x18\xee\a \x01(\x03R\brevision\x12\x19\n" +
+	"\apatched\x18\xef\a \x01(\bR\apatched\x12\x15\n" +
+	"\x05links\x18\xf0\a \x01(\x05R\x05links\x12-\n" +
+	"\x11modificationNanos\x18\xf1\a \x01(\x05R\x11modificationNanos\x12!\n" +
+	"\vaccessNanos\x18\xf2\a \x01(\x05R\vaccessNanos\x12\x1b\n" +
+	"\breadOnly\x18\xf3\a \x01(\bR\breadOnly\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -8579,7 +8666,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x06ufsUri\x18\x01 \x01(\tR\x06ufsUri\";\n" +
 	"\x17ReverseResolvePResponse\x12 \n" +
 	"\vgoosefsPath\x18\x01 \x01(\tR\vgoosefsPath\"\x17\n" +
-	"\x15SetAttributePResponse\"\x90\x06\n" +
+	"\x15SetAttributePResponse\"\xe2\x06\n" +
 	"\x14SetAttributePOptions\x12\x1c\n" +
 	"\tpersisted\x18\x01 \x01(\bR\tpersisted\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -8596,7 +8683,9 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x16lastModificationTimeMs\x18\xe8\a \x01(\x03R\x16lastModificationTimeMs\x12+\n" +
 	"\x10lastAccessTimeMs\x18\xe9\a \x01(\x03R\x10lastAccessTimeMs\x12a\n" +
 	"\bsetXattr\x18\xea\a \x03(\v2D.com.qcloud.cos.goosefs.grpc.file.SetAttributePOptions.SetXattrEntryR\bsetXattr\x12!\n" +
-	"\vremoveXattr\x18\xeb\a \x03(\tR\vremoveXattr\x1a;\n" +
+	"\vremoveXattr\x18\xeb\a \x03(\tR\vremoveXattr\x12-\n" +
+	"\x11modificationNanos\x18\xec\a \x01(\x05R\x11modificationNanos\x12!\n" +
+	"\vaccessNanos\x18\xed\a \x01(\x05R\vaccessNanos\x1a;\n" +
 	"\rSetXattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"|\n" +

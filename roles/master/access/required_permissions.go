@@ -146,6 +146,11 @@ func open(method string) bool {
 		clusterpb.Jobs_ListJobs_FullMethodName,
 		clusterpb.Jobs_CancelJob_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
+		clusterpb.Files_Session_FullMethodName,
+		clusterpb.Files_Find_FullMethodName, // these find the paths first, and then check them
+		clusterpb.Files_Patch_FullMethodName,
+		clusterpb.Files_Link_FullMethodName,
+		clusterpb.Files_Layout_FullMethodName,
 		clusterpb.Writes_HoldClaim_FullMethodName, // only its holder knows the id
 		clusterpb.Writes_ReleaseClaim_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName:

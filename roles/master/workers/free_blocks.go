@@ -41,7 +41,7 @@ func (r *Registry) FreeAndWait(ctx context.Context, path string, files []int64) 
 		select {
 		case <-changed:
 		case <-again.C:
-			r.FreeFiles(f.cached)
+			r.free(f.cached, true)
 		case <-patience.C:
 			return &metastore.Error{Text: fmt.Sprintf("%d files of %s are still held by workers", max(1, len(f.cached)), path), Err: errorAt("free", path, syscall.EBUSY)}
 		case <-ctx.Done():
@@ -65,7 +65,7 @@ func (r *Registry) advance(f *freeRequest) (changed <-chan struct{}) {
 			continue
 		}
 		number, told := f.sent[w.session]
-		if !told && w.session.sendFreeLocked(f.files) {
+		if !told && w.session.sendFreeLocked(f.files, true) {
 			number = w.session.sent
 			f.sent[w.session], told = number, true
 		}

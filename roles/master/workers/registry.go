@@ -47,12 +47,14 @@ type worker struct {
 	session      *Session // nil: lost
 	reportedAll  bool     // it has told all that it holds since it last began anew
 	blocks       map[int64]int64
-	writing      []int64              // files that are being written on it
-	uploads      bool                 // it obeys an UploadOrder
-	readsContent bool                 // it takes the bytes of small files from the masters
-	loads        bool                 // it obeys orders to load
-	copies       bool                 // and to copy
-	takes        bool                 // and to take blocks from other workers
+	writing      []int64 // files that are being written on it
+	uploads      bool    // it obeys an UploadOrder
+	readsContent bool    // it takes the bytes of small files from the masters
+	loads        bool    // it obeys orders to load
+	copies       bool    // and to copy
+	takes        bool    // and to take blocks from other workers
+	assembles    bool    // it puts patched versions together, and obeys a RetainOrder
+	retained     []*clusterpb.RetainedBlocks
 	departure    *clusterpb.Departure // it leaves; nil: it stays
 }
 
@@ -113,7 +115,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	w.node, w.readsContent, w.uploads = in.GetNode(), in.GetReadsContent(), in.GetUploads()
 	w.tiers, w.counters, w.socket, w.writing = in.GetTiers(), in.GetCounters(), in.GetSocket(), in.GetWriting()
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
-	w.takes = in.GetTakes()
+	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false
 		for block := range w.blocks {
@@ -308,12 +310,14 @@ func (r *Registry) ringLocked() *ring.Ring {
 const filesPerCommand = 50_000
 
 // FreeFiles tells all live workers to drop files.
-func (r *Registry) FreeFiles(files []int64) {
+func (r *Registry) FreeFiles(files []int64) { r.free(files, false) }
+
+func (r *Registry) free(files []int64, spareRetained bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.mu.workers {
 		if w.session != nil {
-			w.session.sendFreeLocked(files)
+			w.session.sendFreeLocked(files, spareRetained)
 		}
 	}
 }
@@ -322,14 +326,14 @@ func (r *Registry) FreeFiles(files []int64) {
 func (r *Registry) FreeFilesOn(s *Session, files []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.sendFreeLocked(files)
+	s.sendFreeLocked(files, false)
 }
 
 // sendFreeLocked leaves orders to drop files. fits is false if there was no room for all of them.
-func (s *Session) sendFreeLocked(files []int64) (fits bool) {
+func (s *Session) sendFreeLocked(files []int64, spareRetained bool) (fits bool) {
 	fits = true
 	for page := range slices.Chunk(files, filesPerCommand) {
-		fits = s.sendLocked(&clusterpb.WorkerOrders{FreeFiles: page}) && fits
+		fits = s.sendLocked(&clusterpb.WorkerOrders{FreeFiles: page, SpareRetained: spareRetained}) && fits
 	}
 	return fits
 }

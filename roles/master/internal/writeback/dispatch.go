@@ -62,10 +62,15 @@ func (l *Log) takeLocked(seq uint64) *metastore.Record {
 		return nil
 	}
 	e.queued = false
-	if r, _ := l.Store.Record(seq); r != nil && e.try == nil && !e.aside && l.wanted(r) {
-		return r
+	r, _ := l.Store.Record(seq)
+	if r == nil || e.try != nil || e.aside || !l.wanted(r) {
+		return nil
 	}
-	return nil
+	if !l.secureLocked(r, e) { // a merge has made it another one
+		l.mu.sleep(seq, e, time.Now().Add(tickLength))
+		return nil
+	}
+	return r
 }
 
 func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metastore.Record) {

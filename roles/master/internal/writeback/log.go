@@ -73,6 +73,8 @@ type Options struct {
 	Workers Workers
 	Logger  *slog.Logger
 	Cluster string // makes tokens unique
+	// Secure says whether a record may run as far as open files go. An error says why that will not be so before they are closed.
+	Secure func(*metastore.Record) (bool, error)
 
 	Every time.Duration // between two looks at what no event tells
 	Retry time.Duration // after a first failure; doubled for each next

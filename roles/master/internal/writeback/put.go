@@ -107,7 +107,7 @@ func (t *try) complete(s store, k *task, d ufs.Draft, receipt string) (ufs.Info,
 
 // upload has a worker send a file. The log knows of the upload before it has a byte, and of its receipt before it is completed.
 func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
-	if k.Park == metastore.Conflict {
+	if k.Park == metastore.Conflict || k.Patched != 0 { // which may need bytes of what it replaces
 		if err := stillTaken(t.ctx, s, d); err != nil {
 			return ufs.Info{}, err
 		}
@@ -131,6 +131,9 @@ func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	case !current:
 		return t.adopt(s, k, d, sent.GetStaged())
 	case k.upload == "":
+		if k.Patched != 0 {
+			t.keepCached(k.Record, sent.GetContent())
+		}
 		return t.putFile(s, k, d, sent.GetContent())
 	}
 	if err := t.note(k, sent.GetReceipt()); err != nil {

@@ -3,6 +3,7 @@ package writeback
 import (
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"goosefs/metastore"
@@ -285,14 +286,40 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 			l.checkHeldLocked(seq)
 		}
 	case at.After(now):
-		if tick := (at.UnixNano()-1)/int64(tickLength) + 1; e.tick != tick {
-			e.tick, s.sleeping[tick] = tick, append(s.sleeping[tick], seq)
-		}
+		s.sleep(seq, e, at)
+	case !l.secureLocked(r, e):
+		s.sleep(seq, e, now.Add(tickLength))
 	case e.urgent || r.Held != "":
 		e.queued, q.urgent = true, append(q.urgent, seq)
 	case !e.queued:
 		e.queued, q.ready[laneOf(r)] = true, append(q.ready[laneOf(r)], seq)
 	}
+}
+
+// sleep has a record looked at again at a time.
+func (s *schedule) sleep(seq uint64, e *entry, at time.Time) {
+	if tick := (at.UnixNano()-1)/int64(tickLength) + 1; e.tick != tick {
+		e.tick, s.sleeping[tick] = tick, append(s.sleeping[tick], seq)
+	}
+}
+
+// secureLocked says whether a record may start as far as open files go. One that a caller waits for starts to be withdrawn, if it would
+// have to wait until they are closed.
+func (l *Log) secureLocked(r *metastore.Record, e *entry) bool {
+	if e.withdraw != nil || r.Doubted || e.unsure || l.Secure == nil {
+		return true
+	}
+	secure, err := l.Secure(r)
+	if err == nil {
+		return secure
+	}
+	err = errorf(l.pathOf(r), syscall.EBUSY, "%s stays in the under file system: %v", l.pathOf(r), err)
+	if r.Held != "" {
+		e.withdraw = err
+		return true
+	}
+	e.failure, e.failedAt = err, l.mu.now()
+	return false
 }
 
 // wanted says whether a record is to be tried once it is its turn.

@@ -40,6 +40,11 @@ func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err
 		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", t.pathOf(r)), lost}
 	}
 	live, held, busy := t.Workers.Uploaders(), t.Workers.CachedBytes(r.File), map[int64]int{}
+	for _, part := range t.Store.Parts(r.File) {
+		for id, bytes := range t.Workers.CachedBytes(part.ID) {
+			held[id] += bytes
+		}
+	}
 	if len(live) == 0 {
 		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker is running"), later}
 	}
@@ -77,6 +82,9 @@ func (t *try) send(k *task, worker int64, current bool) (*clusterpb.PersistedReq
 	case err != nil:
 		t.Workers.OrderOn(worker, &clusterpb.WorkerOrders{StopUploads: []uint64{ticket}})
 		return nil, err
+	case k.Patched != 0 && syscall.Errno(answer.GetErrno()) == syscall.ESTALE:
+		at := t.pathOf(k.Record)
+		return nil, judged{errorf(at, syscall.EIO, "%s was changed in part, and the under file system has lost the rest: %s", at, answer.GetFailure()), lost}
 	case answer.GetFailure() != "":
 		return nil, failureOf(t.pathOf(k.Record), answer)
 	case answer.GetLength() != k.Length || current && k.upload == "" && int64(len(answer.GetContent())) != k.Length:

@@ -88,6 +88,8 @@ func (t *try) claim() (claimed []*task) {
 			k.err = judged{err, later}
 		case r == nil || k.err == nil && (!r.Claimed() || !r.Tried):
 			k.skipped = true
+		case k.err == nil && !k.unsure && !r.Doubted && !t.secure(r): // a merge just before the claim has made it replace an open file
+			k.skipped = true
 		case k.err == nil:
 			k.Record, k.upload = r, r.Upload
 			claimed = append(claimed, k)
@@ -96,6 +98,14 @@ func (t *try) claim() (claimed []*task) {
 		}
 	}
 	return claimed
+}
+
+func (t *try) secure(r *metastore.Record) bool {
+	if t.Secure == nil {
+		return true
+	}
+	secure, _ := t.Secure(r) // the schedule asks again, and tells why not
+	return secure
 }
 
 // refusalsToPark is how often in a row a store has to refuse a record. Credentials that are just being renewed look the same.
@@ -248,7 +258,7 @@ func (l *Log) propose(list []metastore.Step) error {
 		o := &ended[i]
 		o.rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(result.Touched, p) })
 	}
-	if len(sent) > 0 {
+	if sent = slices.DeleteFunc(sent, l.Store.Cached); len(sent) > 0 {
 		l.Workers.MarkPersisted(sent)
 	}
 	return nil

@@ -1,0 +1,141 @@
+package client
+
+import (
+	"context"
+	"goosefs/wire"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Observer is what a [Session] tells of changes.
+type Observer interface {
+	// Changed is called as [FS.Watch] calls its function. files are the numbers of files and directories that changed. It must not wait.
+	Changed(paths []string, files []int64, lost bool)
+	// Settle returns when nothing is shown any more of what Changed has named so far. Other clients wait for that.
+	Settle(ctx context.Context)
+}
+
+// Session is [FS.Watch] for a mount. The masters answer a change only when the mount has taken note of it, or its lease has ended. And they
+// keep the bytes of the files that it says are open. With older masters it is only a Watch.
+type Session struct {
+	fs       *FS
+	id       uint64
+	observer Observer
+	began    time.Time
+
+	leased  atomic.Int64 // until when, as a duration since began
+	older   atomic.Bool  // the leader knows no sessions
+	retains atomic.Bool
+
+	mu      sync.Mutex
+	open    map[int64]int  // how often, by number
+	untold  map[int64]bool // files that were opened or closed since the last report, and whether the leader takes them for open
+	doomed  []int64        // by the leader
+	own     []int64        // by this mount
+	lifted  chan struct{}  // closed and replaced when a doom may have ended
+	current *sessionStream // nil: there is none
+}
+
+// NewSession prepares a session. Its id stays the same for all processes that serve one mount.
+func (f *FS) NewSession(id uint64, o Observer) *Session {
+	return &Session{fs: f, id: id, observer: o, began: time.Now(), open: map[int64]int{}, untold: map[int64]bool{}, lifted: make(chan struct{})}
+}
+
+// Leased says whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
+func (s *Session) Leased() bool {
+	return s.older.Load() || time.Since(s.began) < time.Duration(s.leased.Load())
+}
+
+// Older says whether the leader is of a version without sessions.
+func (s *Session) Older() bool { return s.older.Load() }
+
+// Retains says whether the cluster keeps the bytes of open files.
+func (s *Session) Retains() bool { return s.retains.Load() }
+
+// doomWait bounds the wait for a removal, which may itself wait for an under file system.
+const doomWait = 5 * time.Second
+
+// Open says that a program is about to open a file. If the file is being removed, or a directory that above lists, it waits for the end of
+// that. Afterwards the caller checks that the file is still there: from then on its bytes stay until [Session.Close].
+func (s *Session) Open(ctx context.Context, number int64, above func() []int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for began := time.Now(); s.isDoomedLocked(number, above) && time.Since(began) < doomWait && ctx.Err() == nil; {
+		lifted := s.lifted
+		s.mu.Unlock()
+		select {
+		case <-lifted:
+		case <-time.After(doomWait):
+		case <-ctx.Done():
+		}
+		s.mu.Lock()
+	}
+	s.countLocked(number, 1)
+}
+
+func (s *Session) isDoomedLocked(number int64, above func() []int64) bool {
+	if slices.Contains(s.own, number) || slices.Contains(s.doomed, number) {
+		return true
+	}
+	return len(s.doomed) > 0 && above != nil && slices.ContainsFunc(above(), func(dir int64) bool { return slices.Contains(s.doomed, dir) })
+}
+
+// Close ends an [Session.Open].
+func (s *Session) Close(number int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.countLocked(number, -1)
+}
+
+func (s *Session) countLocked(number int64, more int) {
+	told, untold := s.untold[number]
+	if !untold {
+		told = s.open[number] > 0
+	}
+	if s.open[number] += more; s.open[number] <= 0 {
+		delete(s.open, number)
+	}
+	if s.untold[number] = told; told == (s.open[number] > 0) {
+		delete(s.untold, number)
+	}
+}
+
+// Doom is for a file that this mount is about to remove or replace: until lift is called it is not opened. If it is not open either, a call
+// under the context that Doom returns saves the leader a question to this mount.
+func (s *Session) Doom(ctx context.Context, number int64) (call context.Context, lift func()) {
+	s.mu.Lock()
+	s.own = append(s.own, number)
+	_, untold := s.untold[number]
+	if !untold && s.open[number] == 0 {
+		ctx = wire.WithDoomed(ctx, number)
+	}
+	s.mu.Unlock()
+	return ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		i := slices.Index(s.own, number)
+		s.own = slices.Delete(s.own, i, i+1)
+		s.liftLocked()
+	}
+}
+
+func (s *Session) liftLocked() {
+	close(s.lifted)
+	s.lifted = make(chan struct{})
+}
+
+// Sync returns when the leader knows which files are open, and the observer has heard of all earlier changes; or after a while.
+func (s *Session) Sync(ctx context.Context) {
+	ctx, stop := context.WithTimeout(ctx, silentLeader)
+	defer stop()
+	for ; ctx.Err() == nil && !s.older.Load(); sleep(ctx, watchPause/4) {
+		s.mu.Lock()
+		c := s.current
+		s.mu.Unlock()
+		if c != nil && c.renewNow(ctx) {
+			return
+		}
+	}
+}

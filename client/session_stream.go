@@ -1,0 +1,206 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+)
+
+const (
+	renewEvery   = time.Second
+	silentLeader = 5 * time.Second // without a notice, after which the leader is looked for again
+	goodbyeWait  = time.Second
+)
+
+// Run keeps the session until ctx ends, and then ends it.
+func (s *Session) Run(ctx context.Context) error {
+	s.fs.watches.Add(1)
+	defer s.fs.watches.Add(-1)
+	return s.fs.keepWatching(ctx, func() { s.observer.Changed(nil, nil, true) }, func(leader string, up func()) error {
+		err := s.serve(ctx, leader, up)
+		if !errors.Is(wire.FromStatus("watch", "/", err), errors.ErrUnsupported) {
+			return err
+		}
+		s.older.Store(true)
+		s.retains.Store(false)
+		return s.fs.watchLeader(ctx, leader, func(paths []string) {
+			up()
+			s.observer.Changed(paths, nil, false)
+		})
+	})
+}
+
+// sessionStream is a session's connection to one leader.
+type sessionStream struct {
+	*Session
+	stream grpc.BidiStreamingClient[clusterpb.SessionReport, clusterpb.SessionNotice]
+	ended  <-chan struct{}
+
+	sending sync.Mutex // held from the making of a report until it is sent; taken before Session.mu
+	// Session.mu guards these.
+	renewals []renewal // that are not granted yet
+	asked    uint64    // the last of them
+}
+
+type renewal struct {
+	number  uint64
+	sent    time.Duration // since the session began
+	granted chan struct{}
+}
+
+// serve runs one stream, and returns why it has ended.
+func (s *Session) serve(ctx context.Context, leader string, up func()) error {
+	conn, err := s.fs.masters.conn(leader)
+	if err != nil {
+		return err
+	}
+	streaming, end := context.WithCancel(context.WithoutCancel(ctx)) // the last report follows the end of ctx
+	silence := time.AfterFunc(silentLeader, end)
+	var helpers sync.WaitGroup
+	defer func() {
+		silence.Stop()
+		end()
+		helpers.Wait()
+	}()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(goodbyeWait, end) })()
+	c := &sessionStream{Session: s, ended: streaming.Done()}
+	if c.stream, err = clusterpb.NewFilesClient(conn).Session(wire.AsClient(streaming, s.fs.id)); err != nil {
+		return err
+	}
+	c.begin()
+	defer c.end()
+	unsettled := make(chan uint64, 1)
+	helpers.Go(func() { c.keepLease(ctx) })
+	helpers.Go(func() { c.acknowledge(streaming, unsettled) })
+	for {
+		n, err := c.stream.Recv()
+		if err != nil {
+			return err
+		}
+		silence.Reset(silentLeader)
+		up()
+		if c.hear(n); n.GetSequence() != 0 {
+			select {
+			case <-unsettled: // the later one stands for it
+			default:
+			}
+			unsettled <- n.GetSequence()
+		}
+	}
+}
+
+// begin sends the first report, which has all open files.
+func (c *sessionStream) begin() {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.mu.Lock()
+	clear(c.untold)
+	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
+	c.current = c
+	c.mu.Unlock()
+	_ = c.stream.Send(r) // Recv has the reason
+}
+
+func (c *sessionStream) end() {
+	c.leased.Store(0)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current, c.doomed = nil, nil
+	c.liftLocked()
+}
+
+func (c *sessionStream) askLocked() renewal {
+	c.asked++
+	c.renewals = append(c.renewals, renewal{c.asked, time.Since(c.began), make(chan struct{})})
+	return c.renewals[len(c.renewals)-1]
+}
+
+// send sends a report with the files that were opened and closed since the last one. It asks for a lease if renew is set.
+func (c *sessionStream) send(r *clusterpb.SessionReport, renew bool) (asked renewal) {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.mu.Lock()
+	if c.current != c {
+		c.mu.Unlock()
+		return asked
+	}
+	for number, told := range c.untold {
+		if told {
+			r.Closed = append(r.Closed, number)
+		} else {
+			r.Opened = append(r.Opened, number)
+		}
+	}
+	if clear(c.untold); renew {
+		asked = c.askLocked()
+		r.Renewal = asked.number
+	}
+	c.mu.Unlock()
+	_ = c.stream.Send(r) // Recv has the reason
+	return asked
+}
+
+// renewNow asks for a lease, and says whether it has come.
+func (c *sessionStream) renewNow(ctx context.Context) bool {
+	select {
+	case <-c.send(&clusterpb.SessionReport{}, true).granted:
+		return true
+	case <-c.ended:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// keepLease renews the lease until the stream ends. When ctx does, it ends the session.
+func (c *sessionStream) keepLease(ctx context.Context) {
+	tick := time.NewTicker(renewEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			c.send(&clusterpb.SessionReport{}, true)
+		case <-ctx.Done():
+			c.send(&clusterpb.SessionReport{End: true}, false)
+			return
+		case <-c.ended:
+			return
+		}
+	}
+}
+
+func (c *sessionStream) acknowledge(ctx context.Context, unsettled <-chan uint64) {
+	for {
+		select {
+		case sequence := <-unsettled:
+			c.observer.Settle(ctx)
+			c.send(&clusterpb.SessionReport{Acknowledged: sequence}, false)
+		case <-c.ended:
+			return
+		}
+	}
+}
+
+// hear takes a notice in. Dooms end, and the lease goes on, only after the observer has heard of the changes before.
+func (c *sessionStream) hear(n *clusterpb.SessionNotice) {
+	c.older.Store(false)
+	c.retains.Store(n.GetRetains())
+	c.observer.Changed(n.GetPaths(), n.GetFiles(), false)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.doomed) > 0 {
+		c.liftLocked()
+	}
+	c.doomed = n.GetDoomed()
+	for ; len(c.renewals) > 0 && c.renewals[0].number <= n.GetRenewal(); c.renewals = c.renewals[1:] {
+		c.leased.Store(int64(c.renewals[0].sent + time.Duration(n.GetLeaseMs())*time.Millisecond))
+		close(c.renewals[0].granted)
+	}
+}

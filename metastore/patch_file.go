@@ -1,0 +1,266 @@
+package metastore
+
+import (
+	"cmp"
+	"math"
+	"syscall"
+
+	"goosefs/internal/extent"
+	"goosefs/metastore/metapb"
+)
+
+// PatchFile changes a part of a file, whichever version it has by now, under all its names. The file is cut, made long enough, written
+// and appended to, in this order. Its Result has the Inode and the Path of one name.
+//
+// ENOENT says that there is no such file, EIDRM that it has lost its last name. After ENODATA the writer first puts the file's bytes into
+// the cache, by a patch that is Same.
+type PatchFile struct {
+	Header
+	Number int64
+	// ID, one of [ReserveIDs], has the Size new bytes: those of Writes in their order, and then those that are appended.
+	ID, Size  int64
+	BlockSize int64  // 0: the store's
+	Content   []byte // the new bytes, up to [MaxContent], if no worker has them
+
+	Base     int64  // the revision that the writer knew
+	Cut      *int64 // nil: the file loses nothing
+	WasEmpty bool   // at Base
+	Least    int64  // the file gets zeros up to this length
+	Writes   extent.Spans
+
+	Exact bool // ESTALE unless the file is at Base
+	Same  bool // Writes has the bytes that were there at Base, so only their source changes; ESTALE if they may have changed
+
+	ModTime, ModNanos int64 // 0: the time of the command
+	Persist           bool  // the UFS is to get it
+}
+
+const (
+	// OwnBytes is the length up to which a changed file takes no bytes from its UFS. So it is whole even if another program replaces the
+	// object there.
+	OwnBytes = 1 << 20
+	// mostExtents is far above what writers leave that follow [extent.List.Crowded].
+	mostExtents = 1 << 16
+)
+
+// Encode is the command as the log holds it.
+func (c PatchFile) Encode() []byte { return encode(c) }
+
+func (c PatchFile) name() string { return "patch" }
+
+func (c PatchFile) fill(m *metapb.Command) {
+	body := &metapb.PatchFile{
+		Number: c.Number, Id: c.ID, Size: c.Size, BlockSize: c.BlockSize, Content: c.Content, Base: c.Base, Cut: c.Cut, WasEmpty: c.WasEmpty,
+		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
+	}
+	m.Body = &metapb.Command_PatchFile{PatchFile: body}
+}
+
+func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
+	return PatchFile{
+		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
+		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
+	}
+}
+
+// patched is what a patch makes of one name.
+type patched struct {
+	found
+	list    list
+	length  int64
+	history History
+}
+
+func (c PatchFile) apply(t *tree) (*Result, error) {
+	c.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
+	versions, err := c.decide(t)
+	if err != nil {
+		return nil, err
+	}
+	if c.ID != 0 {
+		t.useReserved(c.ID)
+	}
+	result := &Result{}
+	for i, v := range versions {
+		n := c.publish(t, v, len(versions) == 1)
+		if t.reaped = append(t.reaped, v.inode.ID); i == 0 {
+			result.Inode, result.Path = *n, v.path
+		}
+		if n.Linked {
+			t.otherNames = append(t.otherNames, v.path)
+		}
+	}
+	return result, nil
+}
+
+// decide changes nothing.
+func (c PatchFile) decide(t *tree) (versions []patched, err error) {
+	names := t.namesOf(c.Number)
+	switch {
+	case c.ID != 0 && !t.isReserved(c.ID): // first: a writer that repeats its patch learns so that it was applied
+		return nil, errNotReserved(c.name(), "a file", c.ID)
+	case len(names) == 0 && t.retained(c.Number) != nil:
+		return nil, errorf(c.name(), "", syscall.EIDRM, "File %d has been removed", c.Number)
+	case len(names) == 0:
+		return nil, errNoInode(c.name(), c.Number)
+	}
+	for _, f := range names {
+		if err := c.allowed(t, f); err != nil {
+			return nil, err
+		}
+		v := c.over(t, f)
+		if len(v.list.extents) > mostExtents {
+			return nil, errorf(c.name(), f.path, syscall.EFBIG, "%s consists of more than %d pieces", f.path, mostExtents)
+		}
+		if !c.Same && t.takesStored(v) && (!c.Persist || c.kept(f.inode) <= OwnBytes || f.inode.Xattr[ArchivedXattr] != nil) {
+			return nil, errorf(c.name(), f.path, syscall.ENODATA, "The unchanged bytes of %s are only in the under file system", f.path)
+		}
+		versions = append(versions, v)
+	}
+	return versions, nil
+}
+
+func (c PatchFile) allowed(t *tree, f found) error {
+	switch n := f.inode; {
+	case !c.valid(n.Length):
+		return errorf(c.name(), f.path, syscall.EINVAL, "Invalid patch of %d bytes for %s", c.Size, f.path)
+	case n.Dir:
+		return errIsDir(c.name(), f.path)
+	case n.Symlink != "" || !n.Completed:
+		return errorf(c.name(), f.path, syscall.EBUSY, "%s cannot be changed: it is a link, or is being written", f.path)
+	case c.Persist && !t.logging():
+		return errorf(c.name(), f.path, syscall.ENOTSUP, "%s cannot be changed in part before the write-back log is open", f.path)
+	case c.Exact && n.Revision != c.Base, c.Same && (n.Edited > c.Base || c.Writes.End() > n.Length):
+		return errorf(c.name(), f.path, syscall.ESTALE, "%s has been changed since revision %d", f.path, c.Base)
+	}
+	return t.writable(c.name(), f.path)
+}
+
+// valid is what the command says by itself, and of a file with a length.
+func (c PatchFile) valid(length int64) bool {
+	const most = math.MaxInt64 / 4 // so that no sum overflows
+	written := c.Writes.Bytes()
+	return c.Writes.Valid() && max(length, c.Least, c.Writes.End(), c.Size) <= most && written <= c.Size && c.BlockSize > 0 && c.Least >= 0 &&
+		(c.Cut == nil || *c.Cut >= 0) && (c.ID != 0 || c.Size == 0) &&
+		(len(c.Content) == 0 || int64(len(c.Content)) == c.Size && c.Size <= MaxContent) &&
+		(!c.Same || written == c.Size && c.Cut == nil && c.Least == 0)
+}
+
+// kept is how many bytes from its start on a file keeps when it is cut.
+func (c PatchFile) kept(n *Inode) int64 {
+	begins := len(c.Writes) > 0 && c.Writes[0].From == 0
+	if c.Cut == nil || *c.Cut == 0 && !n.cuts(c.Base, c.WasEmpty, begins) {
+		return n.Length
+	}
+	return min(n.Length, *c.Cut)
+}
+
+// over lays the patch over the version under one name.
+func (c PatchFile) over(t *tree, f found) patched {
+	n, kept := f.inode, c.kept(f.inode)
+	var mine extent.List
+	at := int64(0)
+	for _, w := range c.Writes {
+		mine = append(mine, extent.Extent{Offset: w.From, Length: w.To - w.From, Source: c.ID, At: at})
+		at += w.To - w.From
+	}
+	v := patched{found: f, length: max(kept, c.Least, c.Writes.End()), history: n.History}
+	if at < c.Size {
+		mine = append(mine, extent.Extent{Offset: v.length, Length: c.Size - at, Source: c.ID, At: at})
+		v.length += c.Size - at
+	}
+	v.list = t.listOf(n)
+	if len(c.Content) == 0 {
+		v.list.parts = append(v.list.parts, c.ID)
+	}
+	v.list = v.list.of(v.list.extents.Within(0, kept).With(mine))
+	if !c.Same {
+		v.history = n.History.after(n.Length, kept, mine)
+	}
+	return v
+}
+
+// after is the history once a file of a length has been cut to kept bytes, and has got new ones.
+func (h History) after(length, kept int64, written extent.List) History {
+	h.Revision++
+	if kept < length || len(written) > 0 && written[0].Offset < kept {
+		h.Edited = h.Revision
+	}
+	if kept == 0 && length > 0 {
+		h.Emptied = h.Revision
+	}
+	if len(written) > 0 && written[0].Offset == 0 {
+		h.Begun = h.Revision
+	}
+	return h
+}
+
+// takesStored says whether a version has bytes of which only the UFS is sure to have a copy.
+func (t *tree) takesStored(v patched) bool {
+	for _, id := range v.list.parts {
+		if s := t.source(id); s != nil && s.Stored || s == nil && id == v.inode.ID && v.inode.Persistence == Persisted {
+			return true
+		}
+	}
+	return false
+}
+
+// publish puts a version in the place of the one before. It is plain if it can be.
+func (c PatchFile) publish(t *tree, v patched, alone bool) *Inode {
+	old, id := v.inode, c.ID
+	whole := alone && v.length == c.Size && len(v.list.extents) == 1 && v.list.extents[0] == extent.Extent{Length: c.Size, Source: c.ID}
+	if !whole {
+		id = t.newID()
+	}
+	small := len(v.list.parts) == 0 && v.length <= MaxContent && c.Persist
+	switch {
+	case v.length == 0, whole && len(c.Content) == 0:
+	case whole:
+		t.add(contentKey(id), c.Content)
+	case small:
+		t.add(contentKey(id), c.flatten(t, v))
+	default:
+		c.addSources(t, v)
+		t.setList(patchedVersion{old.FileNumber(), id}, v.list)
+	}
+	return t.replaceVersion(old, id, func(n *Inode) {
+		n.Length, n.BlockSize, n.History = v.length, c.BlockSize, v.history
+		n.Patched, n.Persistence = v.length > 0 && !whole && !small, NotPersisted
+		if !c.Same {
+			n.ModTime, n.ModNanos = cmp.Or(c.ModTime, t.header.Time), c.ModNanos
+		}
+		if c.Persist {
+			n.Persistence = ToBePersisted
+		}
+	})
+}
+
+// flatten gives all bytes of a version whose sources are all here.
+func (c PatchFile) flatten(t *tree, v patched) []byte {
+	all := make([]byte, v.length)
+	for _, e := range v.list.extents {
+		from := c.Content
+		if e.Source != c.ID {
+			from = t.get(contentKey(e.Source))
+		}
+		copy(all[e.Offset:e.End()], from[e.At:])
+	}
+	return all
+}
+
+// addSources has the patch, and the version before if that is plain, kept for a list.
+func (c PatchFile) addSources(t *tree, v patched) {
+	old := v.inode
+	if c.Size > 0 && t.source(c.ID) == nil {
+		if len(c.Content) > 0 {
+			t.add(contentKey(c.ID), c.Content)
+		}
+		t.setSource(c.ID, &metapb.SourceRecord{Number: old.FileNumber(), Length: c.Size, BlockSize: c.BlockSize, Inline: len(c.Content) > 0})
+	}
+	if !old.Patched && v.list.uses(old.ID) && t.source(old.ID) == nil {
+		t.setSource(old.ID, &metapb.SourceRecord{
+			Number: old.FileNumber(), Length: old.Length, BlockSize: old.BlockSize,
+			Stored: old.Persistence == Persisted, Inline: t.get(contentKey(old.ID)) != nil,
+		})
+	}
+}

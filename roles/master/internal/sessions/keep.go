@@ -1,0 +1,154 @@
+package sessions
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/metastore"
+)
+
+// Cache is what a Keeper needs of the workers.
+type Cache interface {
+	// Retain has workers cache all of a part, and not evict it.
+	Retain(metastore.Part)
+	// Retained says whether they have done so, or why they cannot.
+	Retained(metastore.Part) (done bool, failure string)
+	// Unretain takes Retain back.
+	Unretain(file int64)
+}
+
+// Keeper keeps the bytes of retained files until no mount has them open. Those that only a store has go into the cache, and the
+// store's object stays until they are there.
+type Keeper struct {
+	Table   *Table
+	Store   *metastore.Store
+	Cache   Cache
+	Release func(ctx context.Context, numbers []int64) error
+	Log     *slog.Logger
+
+	ordered map[int64]time.Time // when Retain was last called, by part; Run's own
+
+	mu     sync.Mutex
+	wanted map[int64]*wish // by number: files that records wait for
+}
+
+type wish struct {
+	metastore.Retained
+	asked  time.Time
+	unused bool
+}
+
+const (
+	lookEvery  = time.Second      // at retained files, if nothing else wakes the keeper
+	orderEvery = 10 * time.Second // a worker may have restarted, or have room by now
+	wishedFor  = 5 * time.Second  // after the last question
+)
+
+// Wake says that a file has been retained.
+func (k *Keeper) Wake() { offer(k.Table.closed) }
+
+// Secure says whether a record may run: it takes nothing from its store that an open file still needs. An error says why that will
+// not be so before the file is closed.
+func (k *Keeper) Secure(r *metastore.Record) (bool, error) {
+	for _, f := range k.Store.Endangered(r) {
+		if k.want(f) {
+			continue
+		}
+		for _, part := range f.Stored {
+			if done, failure := k.Cache.Retained(part); failure != "" {
+				return false, fmt.Errorf("a program has the file open, and the cache cannot keep its %d bytes meanwhile (%s): %w", part.Length, failure, syscall.EBUSY)
+			} else if !done {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// want has a file looked after even if it still has a name, and says whether nobody has it open.
+func (k *Keeper) want(f metastore.Retained) (unused bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	w := k.wanted[f.Number]
+	if w == nil {
+		if w = (&wish{}); k.wanted == nil {
+			k.wanted = map[int64]*wish{}
+		}
+		k.wanted[f.Number] = w
+		k.Wake()
+	}
+	w.Retained, w.asked = f, time.Now()
+	return w.unused
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	k.ordered = map[int64]time.Time{}
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		k.look(ctx)
+		select {
+		case <-tick.C:
+		case <-k.Table.closed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// look releases what has been closed, and has the rest cached.
+func (k *Keeper) look(ctx context.Context) {
+	retained, wished := k.Store.Retained(), k.wishes()
+	if len(retained)+len(wished) > 0 {
+		k.Table.Poll(ctx)
+	}
+	var closed []int64
+	needed := map[int64]bool{}
+	for i, f := range append(retained, wished...) {
+		use := k.Table.UseOf(f.Number)
+		if k.noteUse(f.Number, use); use == Unused && i < len(retained) {
+			closed = append(closed, f.Number)
+		}
+		for _, part := range f.Stored {
+			if needed[part.ID] = use != Unused; use == Open && time.Since(k.ordered[part.ID]) > orderEvery {
+				k.ordered[part.ID] = time.Now()
+				k.Cache.Retain(part)
+			}
+		}
+	}
+	if len(closed) > 0 && ctx.Err() == nil {
+		if err := k.Release(ctx, closed); err != nil && ctx.Err() == nil {
+			k.Log.Warn("cannot free removed files that have been closed", "files", len(closed), "err", err)
+		}
+	}
+	for id := range k.ordered {
+		if !needed[id] {
+			delete(k.ordered, id)
+			k.Cache.Unretain(id)
+		}
+	}
+}
+
+func (k *Keeper) wishes() (files []metastore.Retained) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	maps.DeleteFunc(k.wanted, func(_ int64, w *wish) bool { return time.Since(w.asked) > wishedFor })
+	for _, w := range k.wanted {
+		files = append(files, w.Retained)
+	}
+	return files
+}
+
+func (k *Keeper) noteUse(number int64, use Use) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if w := k.wanted[number]; w != nil {
+		w.unused = use == Unused
+	}
+}

@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"syscall"
+
+	"goosefs/client"
+	"goosefs/ufs"
+)
+
+// patched says whether a version consists of pieces of others.
+func (s *source) patched() bool { return len(s.GetPatched()) > 0 }
+
+// assemble fetches the bytes of a flight from the parts of a patched version, for readers that do not know of those. ESTALE says that the
+// version is gone, or is plain by now.
+func (f *fills) assemble(ctx context.Context, src *source, fl *flight, alive func()) error {
+	info, err := client.InfoOfPatched(src.FileSource)
+	if err != nil {
+		return err
+	}
+	file := f.assembler.OpenChecked(info)
+	defer file.Close()
+	for fl.progress() < fl.size() {
+		part := fl.rest()[:min(chunk, fl.size()-fl.progress())]
+		if err := file.ReadParts(ctx, part, fl.off+fl.progress()); err != nil {
+			return err
+		}
+		fl.advance(fl.progress() + int64(len(part)))
+		alive()
+	}
+	return nil
+}
+
+// splice sends a patched version to an upload. The under file system copies what it has already, and makes the holes.
+func (w *Worker) splice(ctx context.Context, from *client.File, to *uploadSink, store ufs.Splicer) error {
+	objects := map[int64]*source{} // of stored parts; nil: the store has it no more
+	for piece, err := range from.Pieces(ctx) {
+		if err != nil {
+			return err
+		}
+		if _, known := objects[piece.Stored]; piece.Stored != 0 && !known {
+			objects[piece.Stored] = w.storedPart(ctx, piece.Stored, to.src)
+		}
+		switch object := objects[piece.Stored]; {
+		case piece.Hole:
+			err = to.took(piece.Length, store.Skip(piece.Length))
+		case object != nil:
+			if err = store.Splice(ctx, ufs.Object{Name: object.GetName(), Version: ufs.Version(object.GetVersion())}, piece.At, piece.Length); errnoOf(err) == syscall.ENOENT {
+				err = sourceGone(object.GetPath(), err)
+			}
+			err = to.took(piece.Length, err)
+		default:
+			err = copyRange(ctx, to, from, piece.Offset, piece.Length)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storedPart finds a part in the under file system of an upload; nil if it is not there. The cache may still have it then.
+func (w *Worker) storedPart(ctx context.Context, id int64, upload *source) *source {
+	src, err := w.sources.ask(ctx, id)
+	if err != nil || !src.GetPersisted() || src.GetMountId() != upload.GetMountId() || readSource(ctx, src, make([]byte, 1), 0) != nil {
+		return nil
+	}
+	return src
+}
+
+// copyRange writes n bytes of a file from an offset on.
+func copyRange(ctx context.Context, to io.Writer, from *client.File, off, n int64) error {
+	buf := make([]byte, min(persistStep, n))
+	for end := off + n; off < end; {
+		part := buf[:min(int64(len(buf)), end-off)]
+		if err := readAll(ctx, from, part, off); err != nil {
+			return fmt.Errorf("at byte %d: %w", off, err)
+		}
+		if _, err := to.Write(part); err != nil {
+			return err
+		}
+		off += int64(len(part))
+	}
+	return nil
+}

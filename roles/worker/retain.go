@@ -1,0 +1,135 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+)
+
+// retained are the files of which the leader has blocks kept in the cache: programs have them open, and their under file system is about
+// to lose them. The leader repeats its orders, so nothing of this outlives the process.
+type retained struct {
+	mu    sync.Mutex
+	files map[int64]*retention
+}
+
+type retention struct {
+	stop context.CancelFunc // nil: no order is being obeyed
+	last *clusterpb.RetainedBlocks
+}
+
+// begin notes an order. The context is nil if one about that file is being obeyed.
+func (r *retained) begin(ctx context.Context, file int64) (context.Context, *retention) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.files == nil {
+		r.files = make(map[int64]*retention)
+	}
+	one := cmp.Or(r.files[file], &retention{})
+	if r.files[file] = one; one.stop != nil {
+		return nil, nil
+	}
+	ctx, one.stop = context.WithCancel(ctx)
+	return ctx, one
+}
+
+func (r *retained) end(one *retention, outcome *clusterpb.RetainedBlocks) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	one.stop()
+	one.stop, one.last = nil, outcome
+}
+
+// forget stops the work for files, and says whether any was retained.
+func (r *retained) forget(files ...int64) (was bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range files {
+		if one := r.files[id]; one != nil {
+			if was = true; one.stop != nil {
+				one.stop()
+			}
+			delete(r.files, id)
+		}
+	}
+	return was
+}
+
+func (r *retained) has(file int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.files[file] != nil
+}
+
+func (r *retained) report() (all []*clusterpb.RetainedBlocks) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, one := range r.files {
+		if one.last != nil {
+			all = append(all, one.last)
+		}
+	}
+	return all
+}
+
+// retain obeys an order in the background.
+func (w *Worker) retain(o *clusterpb.RetainOrder) {
+	file := o.GetFileId()
+	if len(o.GetBlocks()) == 0 {
+		if w.retained.forget(file) {
+			w.pin([]int64{file}, false)
+		}
+		return
+	}
+	ctx, one := w.retained.begin(w.ctx, file)
+	if ctx == nil {
+		return
+	}
+	w.wg.Go(func() {
+		outcome := &clusterpb.RetainedBlocks{FileId: file, Blocks: o.GetBlocks()}
+		if err := w.cacheAndPin(ctx, file, o.GetBlocks()); err != nil {
+			w.pin([]int64{file}, false) // a part of it is of no use
+			outcome.Failure = err.Error()
+		}
+		w.retained.end(one, outcome)
+		w.reports.reportNow()
+	})
+}
+
+func (w *Worker) cacheAndPin(ctx context.Context, id int64, blocks []int64) error {
+	w.pin([]int64{id}, true)
+	x, err := w.open(ctx, wire.BlockID(id, 0), true)
+	if err != nil {
+		return err
+	}
+	defer x.cached.Release()
+	size := x.info.BlockSize
+	var wanted, room int64
+	blocks = slices.DeleteFunc(slices.Clone(blocks), func(i int64) bool {
+		return w.cachedWritten(wire.BlockID(id, i)) == min(size, x.info.Length-i*size)
+	})
+	for _, i := range blocks {
+		wanted += min(size, x.info.Length-i*size)
+	}
+	for _, t := range w.cache.Usage() {
+		room += t.Quota
+	}
+	if wanted > room {
+		return fmt.Errorf("its cache holds %d bytes: %w", room, syscall.ENOSPC)
+	}
+	for _, i := range blocks {
+		for _, n := range []int64{1, min(size, x.info.Length-i*size)} { // only what is cached can be pinned
+			if err := w.fills.ensure(ctx, x, i*size, n); err != nil {
+				return err
+			}
+			w.cache.Pin(id, true)
+		}
+	}
+	return ctx.Err()
+}

@@ -13,7 +13,7 @@ TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # The longest first, so that none is left alone at the end.
 RACE := ./roles/master ./test/write ./test/mount ./fuse ./blockcache/... ./client/... ./fuse/... ./metastore/... ./raftlog/... ./roles/... ./ufs/... ./wire/...
 
-.PHONY: build packages image test quick clients check unit race sim mutants writeback chaos write-chaos mount-chaos failover eviction test-clients systemd test-kubernetes upgrade record prepare generate generated tools bench bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build packages image test quick clients check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients systemd test-kubernetes upgrade record prepare generate generated tools bench bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -116,6 +116,10 @@ chaos:
 # power is cut; needs root.
 write-chaos: prepare
 	$(GO) test -count=1 -timeout 0 -v -run 'TestWrites$$' ./test/chaos -writes $(or $(DURATION),15m)
+
+# shared-mounts has programs work side by side on two mounts, for 1000 seeds, or SEEDS=50 from FIRST=1 on; needs root.
+shared-mounts:
+	$(GO) test -count=1 -timeout 0 -v -run 'TestSharedMounts$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
 
 # mount-chaos has the processes of a mount killed, hung, starved of memory and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
 # the mount; needs root and Linux 6.9.

@@ -29,11 +29,10 @@ func (x *Files) mayGive(to ownership) bool {
 // SetAttributes changes mode and owner of an unannounced file: the masters hear of them with the file. It is false if they are to be asked
 // now, because they know the file or may refuse.
 func (f *File) SetAttributes(a client.Attributes) bool {
-	f.announcing.Lock()
-	defer f.announcing.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	was := f.unannounced.Load()
+	f.awaitAnnouncement()
+	was := f.made.Load()
 	if was == nil || a.Modified != nil || a.Accessed != nil || len(f.info.ACL) > 0 {
 		return false
 	}
@@ -51,10 +50,10 @@ func (f *File) SetAttributes(a client.Attributes) bool {
 	}
 	as.Changed = true
 	f.info.Mode, f.info.Owner, f.info.Group = as.Mode, to.owner, to.group
-	f.unannounced.Store(&as)
+	f.made.Store(&as)
 	if f.note() != nil {
 		f.info = info
-		f.unannounced.Store(was)
+		f.made.Store(was)
 		return false
 	}
 	return true
@@ -73,7 +72,9 @@ func (f *File) completeAttributes(ctx context.Context, as *NewFile) error {
 	if !as.Changed || a == (client.Attributes{}) {
 		return nil
 	}
-	if err := f.files.fs.SetAttributes(client.WithDefaultWriteType(ctx, f.files.opts.Type), f.info.Path, a); err != nil {
+	var err error
+	at := f.info.Path
+	if f.unlocked(func() { err = f.files.fs.SetAttributes(client.WithDefaultWriteType(ctx, f.files.opts.Type), at, a) }); err != nil {
 		return err
 	}
 	f.info.Mode, f.info.Owner, f.info.Group = as.Mode, to.owner, to.group

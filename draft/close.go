@@ -5,8 +5,8 @@ import "context"
 // Close ends an opening of the file. The last one frees what this host holds of it.
 func (f *File) Close() {
 	if f.files.close(f) {
-		f.publishing.Lock()
-		defer f.publishing.Unlock()
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		f.free()
 	}
 }
@@ -14,8 +14,8 @@ func (f *File) Close() {
 // Release is Close for an opening that a program closed a while ago. It first publishes what is left, as [File.Publish] does, and then
 // calls closing. If another program has the file open, what is left is its unfinished work: that waits, unless mapped pages were written.
 func (f *File) Release(ctx context.Context, path string, closing func()) error {
-	f.publishing.Lock()
-	defer f.publishing.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	err := f.publishLeft(ctx, path)
 	closing()
 	if f.files.close(f) {
@@ -25,46 +25,59 @@ func (f *File) Release(ctx context.Context, path string, closing func()) error {
 }
 
 func (f *File) publishLeft(ctx context.Context, path string) error {
-	if err := f.announce(ctx, false); err != nil {
+	if err := f.announceAlone(ctx); err != nil {
 		return err
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.openings() > 1 && !f.mapped {
+	if f.awaitTurn(); f.openings() > 1 && !f.mapped {
 		return nil
 	}
-	return f.publishLocked(ctx, path)
+	if err := f.publish(ctx, path, closing); f.Dirty {
+		return err
+	}
+	return nil // the masters have it, and say so if the under file system does not take it
 }
 
 // Mapped notes that pages of a mapping were written, which no close of a program may follow.
 func (f *File) Mapped() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mapped = f.dirty
+	f.mapped = f.Dirty
 }
 
-// free is called with publishing held.
+// free drops what is not published, unless the file has been opened again.
 func (f *File) free() {
-	f.announcing.Lock()
-	defer f.announcing.Unlock()
+	if f.awaitTurn(); f.IsOpen() {
+		return
+	}
+	defer f.takeTurn(false)()
+	if f.endUpload(nil); f.IsOpen() {
+		return
+	}
+	switch f.stage {
+	case removed: // no version has what was written, and programs may still read it
+		return
+	case unannounced: // the masters refused it
+		f.step(lostName)
+	}
+	f.dropChanges()
+	f.noteIfPossible()
+}
+
+func (f *File) dropChanges() {
+	data, used := f.data, f.used
+	f.changes, f.doubt, f.time = changes{}, nil, f.info.Modified
+	f.data, f.used, f.held, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, false
+	f.sums.cut(0)
+	f.useVersion(f.info) // which ends its reading
+	if data != nil {
+		f.files.closeData(f.number, data, used)
+	}
+}
+
+// forgotten frees all that is left of a file.
+func (f *File) forgotten() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.IsOpen() {
-		return // again, meanwhile
-	}
-	if u := f.endUpload(); u != nil {
-		f.discard(u)
-	}
-	if f.Unannounced() { // the masters refused it
-		f.removed = true
-		f.announced()
-	}
-	data, length := f.data, f.length
-	f.data, f.written = nil, nil
-	f.sums.cut(0)
-	f.rebase(f.info)
-	f.noteIfPossible()
-	if data != nil {
-		f.files.closeData(f.number, data, length)
-	}
+	f.awaitTurn()
+	f.dropChanges()
 }

@@ -58,7 +58,7 @@ func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, err
 	x.setModel(as, info)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.openNewLocked(info, nil), nil
+	return x.openNewLocked(info, as, true), nil
 }
 
 // createUnannounced makes a file without the masters; nil: they have to be asked. It is one step, so whoever has stopped a claim finds
@@ -73,10 +73,10 @@ func (x *Files) createUnannounced(at string, id int64, as NewFile) *File {
 	if !known || as.Directory == 0 || as.Claim == "" && !(as.Replace && x.fs.KnownAbsent(at)) {
 		return nil
 	}
-	now := time.Now().Truncate(time.Millisecond)
+	now := time.Now()
 	info.ID, info.Path, info.Name = id, at, path.Base(at)
 	info.Created, info.Modified, info.Accessed = now, now, now
-	return x.openNewLocked(info, &as)
+	return x.openNewLocked(info, as, false)
 }
 
 // kind is what files have in common of which the masters make the same. All directories of a claimed tree are new, and alike.
@@ -99,7 +99,7 @@ func (x *Files) setModel(as NewFile, info client.Info) {
 	if as.Directory == 0 || as.Changed {
 		return
 	}
-	info.Length, info.Blocks, info.UFSPath = 0, nil, ""
+	info.Length, info.Blocks, info.UFSPath, info.Number, info.Revision = 0, nil, "", 0, 0
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.mu.models) >= modelsMax {
@@ -113,12 +113,15 @@ func (x *Files) setModel(as NewFile, info client.Info) {
 	}
 }
 
-func (x *Files) openNewLocked(info client.Info, unannounced *NewFile) *File {
+func (x *Files) openNewLocked(info client.Info, as NewFile, announced bool) *File {
 	f := x.mu.numbers[info.ID] // a program may have found it already
 	if f == nil {
 		f = newFile(x, info)
-		f.unfinished = true
-		f.unannounced.Store(unannounced)
+		f.stage, f.Anew = unfinished, as.Replace
+		if !announced {
+			f.stage = unannounced
+			f.made.Store(&as)
+		}
 		x.addLocked(f)
 		f.noteIfPossible()
 	}
@@ -156,8 +159,8 @@ func (x *Files) announceIf(ctx context.Context, wanted func(*NewFile) bool) (err
 	files := slices.Collect(maps.Keys(x.mu.unannounced))
 	x.mu.Unlock()
 	for _, f := range files {
-		if as := f.unannounced.Load(); as != nil && wanted(as) {
-			err = errors.Join(err, f.announce(ctx, false))
+		if as := f.made.Load(); as != nil && wanted(as) {
+			err = errors.Join(err, f.announceNow(ctx))
 		}
 	}
 	return err
@@ -176,68 +179,80 @@ func (x *Files) HasUnannounced(name string) bool {
 }
 
 // Unannounced says whether the masters have not heard of the file.
-func (f *File) Unannounced() bool { return f.unannounced.Load() != nil }
+func (f *File) Unannounced() bool { return f.made.Load() != nil }
 
-// announce tells the masters of a file that they have not heard of. With publish, the bytes of a small one go along.
-func (f *File) announce(ctx context.Context, publish bool) error {
-	f.announcing.Lock()
-	defer f.announcing.Unlock()
-	as := f.unannounced.Load()
+// awaitAnnouncement returns when no turn is announcing the file. It does not wait for a long file to be sent.
+func (f *File) awaitAnnouncement() {
+	for f.turn != nil && f.Unannounced() {
+		f.changed.Wait()
+	}
+}
+
+func (f *File) announceNow(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.announceAlone(ctx)
+}
+
+// announceAlone announces the file without its bytes.
+func (f *File) announceAlone(ctx context.Context) error {
+	if f.awaitAnnouncement(); !f.Unannounced() {
+		return nil
+	}
+	defer f.takeTurn(true)()
+	return f.announce(ctx, false)
+}
+
+// announce tells the masters of a file that they have not heard of, in its turn. With publish, the bytes of a small one go along.
+func (f *File) announce(ctx context.Context, publish bool) (err error) {
+	as := f.made.Load()
 	if as == nil {
 		return nil
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	x := f.files
 	p := x.creation(f.info.Path, f.number, *as)
 	p.Directory = as.Directory // which may have been moved since
 	p.Claim, p.Modified = as.Claim, f.time
-	if publish && f.upload == nil && (f.length == 0 || x.fs.TakesContent(f.length)) {
+	if publish && f.upload == nil && (f.size() == 0 || x.fs.TakesContent(f.size())) {
 		if info, err := f.publishNew(ctx, p); err == nil {
 			x.setModel(*as, info)
-			f.rebase(info)
-			f.unfinished = false
-			defer f.announced()
+			f.settle(info, noEnd, false)
+			defer f.announced(publishedLast)
 			return f.completeAttributes(ctx, as)
 		}
 	}
-	switch info, err := x.fs.Publish(ctx, p); {
+	var info client.Info
+	switch f.unlocked(func() { info, err = x.fs.Publish(ctx, p) }); {
 	case err == nil:
-		f.info = info
-		defer f.announced()
+		f.useVersion(info)
+		defer f.announced(publishedOpen)
 		return f.completeAttributes(ctx, as)
 	case errors.Is(err, syscall.EEXIST) && as.Replace: // another client came just after this one: they are two writers of one file
 	case errors.Is(err, syscall.EAGAIN): // the id is used: an earlier try was carried out
 	default:
 		return err
 	}
-	f.announced()
+	f.announced(publishedOpen)
 	return nil
 }
 
 // publishNew makes a file with its bytes.
-func (f *File) publishNew(ctx context.Context, p client.Publication) (_ client.Info, err error) {
-	p.Written.Length, p.Unfinished = f.length, false
-	if p.Content, err = f.content(ctx); err != nil {
-		return client.Info{}, err
+func (f *File) publishNew(ctx context.Context, p client.Publication) (info client.Info, err error) {
+	if f.Tail != nil { // if no answer comes, the bytes are written again, and must not be appended
+		f.Tail = nil
+		f.noteIfPossible()
 	}
-	return f.files.fs.Publish(ctx, p)
+	p.Written.Length, p.Unfinished, p.Content = f.size(), false, make([]byte, f.size())
+	f.unlocked(func() {
+		if _, err = (reader{ctx, f}).ReadAt(p.Content, 0); err == nil {
+			info, err = f.files.fs.Publish(ctx, p)
+		}
+	})
+	return info, err
 }
 
-func (f *File) announced() {
-	f.unannounced.Store(nil)
+func (f *File) announced(e event) {
+	f.step(e)
 	f.noteIfPossible()
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	delete(f.files.mu.unannounced, f)
-}
-
-// finish has the under file system wait no longer for a new file that stays empty.
-func (f *File) finish(ctx context.Context, at string) error {
-	_, err := f.files.fs.Publish(ctx, client.Publication{Path: at, Written: f.info, Over: client.OverThisFile, Replaces: f.info.ID, Default: f.files.opts.Type})
-	if errors.Is(err, syscall.EAGAIN) { // it is gone, or the masters are older
-		err = nil
-	}
-	f.unfinished = err != nil
-	return err
+	f.changed.Broadcast()
 }

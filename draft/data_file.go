@@ -59,7 +59,11 @@ func (x *Files) closeData(number int64, data *os.File, length int64) {
 		}
 		os.Remove(x.nameOf(number))
 	}
-	data.Close()
+	if length <= client.MaxContent || tight(data) {
+		data.Close()
+	} else {
+		go data.Close() // the kernel takes a while to free many pages
+	}
 }
 
 func (x *Files) keepSpare(number int64, data *os.File) bool {

@@ -7,90 +7,101 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"goosefs/client"
 )
 
-// File is a file that is written, or was. Its methods are for any number of goroutines.
+// File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
+// any number of goroutines.
+//
+// Locks are taken in this order: mu, that of the set, that of the journal or the checksums. No call that changes something in the cluster
+// is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
 	number  int64
 	resumed bool // see [File.Resumed]
+	older   bool // see [File.NotesRequests]
 
-	publishing sync.Mutex // held before mu: one at a time
-	announcing sync.Mutex // held before mu and after publishing, so that nobody waits for a long file to be sent
-
-	unannounced atomic.Pointer[NewFile] // nil: the masters have heard of it; changed with mu held
+	made atomic.Pointer[NewFile] // how it was made, while it is unannounced; changed with mu held
 
 	// Guarded by the lock of the set.
-	published int64 // id of the version that others see
-	opens     int
+	identity identity
+	opens    int
 
-	mu         sync.RWMutex
-	changed    *sync.Cond  // with the lock for writing: bytes were written or sent, or an upload has ended
-	info       client.Info // of the published version
-	removed    bool        // no path leads here any more
-	unfinished bool        // the published version is the empty one that it was made with
+	mu      sync.RWMutex
+	changed *sync.Cond // with the lock for writing: bytes were written or sent, or a turn or an upload has ended
+	stage   stage
+	turn    *turn  // under way; nil: none
+	doubt   *doubt // see patch.go; nil: none
 
-	whole   bool         // nothing of what others wrote is in it
-	opening sync.Mutex   // guards base, with mu held for reading
-	base    *client.File // nil: not read yet
-	based   int64        // bytes from the start on that are those of base where data has none
-	data    *os.File     // what was written; nil: nothing
-	written ranges       // of data
-	sums    checksums    // of data
-	length  int64
-	time    time.Time // of the last change
-	dirty   bool      // it is another than the published version
-	mapped  bool      // by pages of a mapping, see [File.Mapped]
-	sent    int64     // id that was to be published, if it is not known whether that was done; 0: none
-	upload  *upload   // under way; nil: none
+	info    client.Info         // of the published version
+	base    func() *client.File // reads it
+	endBase func()
+	newer   *client.Info // a later version, which cannot be used yet; nil: none
+	foreign int64        // see [File.Foreign]
+
+	changes
+	data     *os.File  // what was written; nil: nothing
+	used     int64     // length of data
+	held     int64     // bytes that were written to it
+	looked   int64     // see [File.crowded]
+	sums     checksums // of data
+	time     time.Time // of the last change
+	since    time.Time // of the first change that is not published
+	mapped   bool      // pages of a mapping were written, see [File.Mapped]
+	appended uint64    // the last request that has appended, see [File.Append]
+
+	upload *upload // under way; nil: none
+	piece  int64   // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go
+
+	// For masters that take only whole files, see whole.go.
+	whole bool  // nothing of what others wrote is in it
+	sent  int64 // id that was to be published, if it is not known whether that was done; 0: none
 }
 
 func newFile(x *Files, info client.Info) *File {
-	f := &File{files: x, number: info.ID, published: info.ID, whole: info.Length == 0}
+	f := &File{files: x, number: info.FileNumber(), identity: identityOf(info), stage: finished, whole: info.Length == 0, foreign: info.Revision, time: info.Modified}
 	f.changed = sync.NewCond(&f.mu)
-	f.rebase(info)
+	f.useVersion(info)
 	return f
 }
 
-// rebase makes the file be what a published version is.
-func (f *File) rebase(info client.Info) {
-	f.closeBase()
-	f.info, f.length, f.based, f.time = info, info.Length, info.Length, info.Modified
-	f.dirty, f.mapped, f.sent = false, false, 0
-}
-
-// reader reads the published version.
-func (f *File) reader() *client.File {
-	f.opening.Lock()
-	defer f.opening.Unlock()
-	if f.base == nil {
-		f.base = f.files.fs.OpenChecked(f.info)
+// useVersion has the unchanged bytes read from a version.
+func (f *File) useVersion(info client.Info) {
+	if f.endBase != nil {
+		f.endBase()
 	}
-	return f.base
-}
-
-func (f *File) closeBase() {
-	f.opening.Lock()
-	defer f.opening.Unlock()
-	if f.base != nil {
-		f.base.Close()
-		f.base = nil
+	var open atomic.Pointer[client.File]
+	f.info = info
+	f.base = sync.OnceValue(func() *client.File {
+		open.Store(f.files.fs.OpenChecked(info))
+		return open.Load()
+	})
+	f.endBase = func() {
+		if file := open.Load(); file != nil {
+			file.Close()
+		}
 	}
 }
 
-// Number is by what programs know the file: the id of the first version that this mount saw.
+func (f *File) size() int64 { return f.length(f.info.Length) }
+
+// Number is by what the programs of this mount know the file.
 func (f *File) Number() int64 { return f.number }
 
-// Stat adds to what the masters say of the file, or what they said last, what they do not know yet.
+// Stat gives what the masters say of the file, or said last, with its bytes as they are here.
 func (f *File) Stat(info client.Info) client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	if f.dirty || f.removed || info.Length != f.length { // or info is of a version before
-		info.Length, info.Modified = f.length, f.time
+	if f.Dirty || f.stage == removed || info.Length != f.size() || info.Revision != f.info.Revision {
+		info.Length, info.Modified = f.size(), f.time
 	}
+	if info.ID != f.info.ID {
+		info.ID, info.Revision, info.Patched, info.BlockSize, info.Blocks = f.info.ID, f.info.Revision, f.info.Patched, f.info.BlockSize, f.info.Blocks
+	}
+	info.Number = f.number
 	return info
 }
 
@@ -115,146 +126,64 @@ func (f *File) Info() client.Info {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	info := f.info
-	info.Length, info.Modified = f.length, f.time
+	info.Length, info.Modified, info.Number = f.size(), f.time, f.number
 	return info
 }
 
 // ReadAt reads into p from off, like [io.ReaderAt]: with what was written, whether it is published or not.
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.readAt(ctx, p, off)
+	for try := 0; ; try++ {
+		var version int64
+		if n, version, err = f.read(ctx, p, off); !errors.Is(err, syscall.ESTALE) || !f.reload(ctx, version, try) {
+			return n, err
+		}
+	}
 }
 
-func (f *File) readAt(ctx context.Context, p []byte, off int64) (n int, err error) {
-	end := min(f.length, off+int64(len(p)))
+// read is ReadAt that fails if the version is gone. It says which one that is.
+func (f *File) read(ctx context.Context, p []byte, off int64) (n int, version int64, err error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	end, kept := min(f.size(), off+int64(len(p))), f.kept(f.info.Length)
 	for at := off; at < end; {
-		to, here := f.written.next(at, end)
+		to, here := f.Written.Next(at, end)
 		part := p[at-off : to-off]
 		switch {
 		case here:
 			_, err = f.checked().ReadAt(part, at)
-		case at < f.based:
-			part = part[:min(int64(len(part)), f.based-at)]
-			_, err = f.reader().ReadAt(ctx, part, at)
-			if errors.Is(err, io.EOF) {
-				err = nil
-			}
+		case at < kept:
+			part = part[:min(int64(len(part)), kept-at)]
+			_, err = f.base().ReadAt(ctx, part, at)
 		default:
 			clear(part)
 		}
 		if err != nil {
-			return int(at - off), err
+			return int(at - off), f.info.ID, err
 		}
 		at += int64(len(part))
 	}
 	if n = int(max(0, end-off)); n < len(p) {
-		return n, io.EOF
+		err = io.EOF
 	}
-	return n, nil
+	return n, f.info.ID, err
 }
 
-// WriteAt writes p at off, like [io.WriterAt].
-func (f *File) WriteAt(p []byte, off int64) (int, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if err := f.waitForRoom(); err != nil {
-		return 0, err
-	}
-	if err := f.writeAt(p, off); err != nil {
-		return 0, err
-	}
-	f.touch()
-	if err := f.files.journal.note(entry{File: f.number, Written: &span{off, off + int64(len(p))}, Time: f.time}); err != nil {
-		return 0, err
-	}
-	f.sendAhead(off)
-	return len(p), nil
+// reader is the file as an [io.ReaderAt], for a caller that has its turn and not its lock.
+type reader struct {
+	ctx  context.Context
+	file *File
 }
 
-func (f *File) writeAt(p []byte, off int64) error {
-	if f.data == nil {
-		data, err := f.files.openData(f.number)
-		if err != nil {
-			return err
-		}
-		f.data = data
-	}
-	if _, err := f.data.WriteAt(p, off); err != nil {
-		f.sums.cut(off) // some of it may be written
-		return err
-	}
-	f.sums.add(p, off)
-	f.written = f.written.add(off, off+int64(len(p)))
-	f.length = max(f.length, off+int64(len(p)))
-	return nil
-}
-
-// touch notes a change of the bytes. The masters know times in milliseconds.
-func (f *File) touch() { f.dirty, f.time = true, time.Now().Truncate(time.Millisecond) }
-
-// Truncate makes the file so long: it loses what is behind, or gets zeros.
-func (f *File) Truncate(length int64) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if length == 0 {
-		f.whole, f.mapped = true, false
-	}
-	if length == f.length && (length > 0 || f.info.Length == 0) {
-		return nil
-	}
-	shorter := length < f.length
-	if shorter {
-		f.based = min(f.based, length)
-		f.written = f.written.cut(length)
-		f.sums.cut(length)
-	}
-	f.length = length
-	f.touch()
-	f.sendAhead(length)
-	err := f.note()
-	if shorter && f.data != nil {
-		err = errors.Join(err, f.data.Truncate(length))
-	}
-	return err
-}
-
-// SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.
-func (f *File) SetTime(t time.Time) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.time = t
-	if !f.dirty && !f.removed && !f.Unannounced() {
-		return false
-	}
-	return f.note() == nil
-}
-
-// Keep brings all of the file to this host, for a moment when others lose it: its path is about to be removed or replaced.
-func (f *File) Keep(ctx context.Context) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	buf := make([]byte, min(f.based, piece))
-	for at := int64(0); at < f.based; {
-		to, here := f.written.next(at, f.based)
-		if !here {
-			to = min(to, at+int64(len(buf)))
-			if n, err := f.readAt(ctx, buf[:to-at], at); int64(n) < to-at {
-				return err
-			}
-			if err := f.writeAt(buf[:to-at], at); err != nil {
-				return err
-			}
-		}
-		at = to
-	}
-	return f.note()
+// ReadAt implements [io.ReaderAt].
+func (r reader) ReadAt(p []byte, off int64) (int, error) {
+	n, _, err := r.file.read(r.ctx, p, off)
+	return n, err
 }
 
 // Removed notes that no path leads to the file any more: it is there for those who have it open.
 func (f *File) Removed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.removed = true
+	f.step(lostName)
 	f.noteIfPossible()
 }

@@ -1,11 +1,15 @@
 // Package draft holds the files that are written through a mount.
 //
-// A [File] is a version of a file that nobody else sees yet. Its bytes are in a folder of this host, and those that were not written are
-// read from the version before. [File.Publish] sends it to workers and has the masters put it in the place of the version before, in one step:
-// what others open is one or the other, whole. The workers get the start of a long file while the rest is written. A small
-// file goes to the masters, with the call that publishes it.
+// A [File] is a published version, and the changes that nobody else sees yet. Their bytes are in a folder of this host. [File.Publish] sends
+// those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
 //
-// A file that is written anew has the same number all the time, whatever the ids of its versions are: its programs see one file.
+//	changes.go, write.go   what programs have done, and when they have to wait
+//	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
+//	publish.go, patch.go   one publication at a time; whole.go is for older clusters
+//	upload.go, spill.go    the way to the workers, and files that fit nowhere
+//	follow.go              versions that others have published
+//	timer.go               open files that are published without being asked
+//	journal.go, resume.go  what outlives the process
 package draft
 
 import (
@@ -13,6 +17,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"goosefs/client"
@@ -22,18 +27,22 @@ import (
 type Options struct {
 	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
+	// Published is told of each file that has got another version from here. No lock of the file is held. It may be nil.
+	Published func(*File)
 }
 
 // Files are the files that one mount writes, or has written.
 type Files struct {
-	fs      *client.FS
-	opts    Options
-	journal *journal // nil: files end with this process
+	fs        *client.FS
+	opts      Options
+	journal   *journal     // nil: files end with this process
+	refusedAt atomic.Int64 // when the masters last took no patch, Unix nanoseconds
 
 	mu struct {
 		sync.Mutex
 		numbers  map[int64]*File // by the number that programs see
-		versions map[int64]*File // by the id of the version that is published
+		versions map[int64]*File // by both parts of their identity
+		open     map[*File]bool
 
 		unannounced map[*File]string // and their names, see create.go
 		announcing  bool             // a timer runs for them
@@ -56,17 +65,18 @@ func New(fs *client.FS, o Options) *Files {
 	x := &Files{fs: fs, opts: o}
 	x.mu.numbers, x.mu.versions = make(map[int64]*File), make(map[int64]*File)
 	x.mu.unannounced, x.mu.models = make(map[*File]string), make(map[NewFile]client.Info)
+	x.mu.open = make(map[*File]bool)
 	x.mu.spares = make(map[int64]*os.File)
 	x.mu.givable = make(map[ownership]bool)
 	x.mu.newTrees, x.mu.claims = make(map[string]time.Time), make(map[string]*claimed)
 	return x
 }
 
-// Open opens the version of a file that info describes, by its id or by the number of the file that it is a version of.
+// Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	f := cmp.Or(x.mu.versions[info.ID], x.mu.numbers[info.ID])
+	f := cmp.Or(x.mu.versions[info.FileNumber()], x.mu.numbers[info.FileNumber()])
 	if f == nil {
 		f = newFile(x, info)
 		x.addLocked(f)
@@ -77,7 +87,8 @@ func (x *Files) Open(info client.Info) *File {
 }
 
 func (x *Files) addLocked(f *File) {
-	x.mu.numbers[f.number], x.mu.versions[f.published] = f, f
+	x.mu.numbers[f.number] = f
+	x.knowLocked(f)
 	if f.Unannounced() {
 		x.announceLaterLocked(f)
 	}
@@ -85,11 +96,15 @@ func (x *Files) addLocked(f *File) {
 
 // countLocked notes that a file is opened, or closed.
 func (x *Files) countLocked(f *File, more int) {
-	f.opens += more
+	if f.opens += more; f.opens > 0 {
+		x.mu.open[f] = true
+	} else {
+		delete(x.mu.open, f)
+	}
 	_ = x.journal.note(entry{File: f.number, Opens: &f.opens}) // or it is kept for too long
 }
 
-// Version is the file that a version belongs to, if this mount has written the file.
+// Version is the file that the masters know by a number, or by the id of its version, if this mount has written the file.
 func (x *Files) Version(id int64) *File {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -106,12 +121,15 @@ func (x *Files) Number(number int64) *File {
 // Forget forgets a file that no program knows any more.
 func (x *Files) Forget(number int64) {
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	if f := x.mu.numbers[number]; f != nil && f.opens == 0 {
+	f := x.mu.numbers[number]
+	unused := f != nil && f.opens == 0
+	if unused {
 		delete(x.mu.numbers, number)
-		delete(x.mu.versions, f.published)
-		f.closeBase()
+		x.unknowLocked(f)
 		_ = x.journal.note(entry{File: number, Forgotten: true})
+	}
+	if x.mu.Unlock(); unused {
+		f.forgotten()
 	}
 }
 
@@ -131,13 +149,29 @@ func (x *Files) Excess(most int) (numbers []int64) {
 	return numbers[:min(len(numbers), len(x.mu.numbers)-most*3/4)]
 }
 
-// republished notes that a file has another version now.
-func (x *Files) republished(f *File, id int64) {
+// identity is what the masters know a file by. The number differs from the one that programs see only after older masters.
+type identity struct{ number, version int64 }
+
+func identityOf(info client.Info) identity { return identity{info.FileNumber(), info.ID} }
+
+func (x *Files) knowLocked(f *File) {
+	x.mu.versions[f.identity.number], x.mu.versions[f.identity.version] = f, f
+}
+
+func (x *Files) unknowLocked(f *File) {
+	delete(x.mu.versions, f.identity.number)
+	delete(x.mu.versions, f.identity.version)
+}
+
+// identified notes what the masters know a file by.
+func (x *Files) identified(f *File, now identity) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	delete(x.mu.versions, f.published)
-	f.published = id
-	x.mu.versions[id] = f
+	if f.identity != now && x.mu.numbers[f.number] == f {
+		x.unknowLocked(f)
+		f.identity = now
+		x.knowLocked(f)
+	}
 }
 
 // close ends an opening, and says whether it was the last one.

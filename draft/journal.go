@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/extent"
 )
 
 // A process may be killed while files are written. What they are is in a journal, and their bytes in files with names, so that the next
@@ -34,13 +35,15 @@ type journal struct {
 
 // entry is a line of the journal.
 type entry struct {
-	File      int64     // its number
-	Now       *state    `json:",omitempty"` // all but Opens
-	New       *state    `json:",omitempty"` // the same of an unannounced file: older programs overlook it and answer EIO, or they would drop it in silence
-	Opens     *int      `json:",omitempty"`
-	Written   *span     `json:",omitempty"` // and so the last change was at Time
-	Time      time.Time `json:",omitzero"`
-	Forgotten bool      `json:",omitempty"`
+	File      int64        // its number
+	Now       *state       `json:",omitempty"` // all but Opens
+	New       *state       `json:",omitempty"` // the same of an unannounced file: older programs overlook it and answer EIO, or they would drop it in silence
+	Opens     *int         `json:",omitempty"`
+	Written   *extent.Span `json:",omitempty"` // and so the last change was at Time
+	Appended  bool         `json:",omitempty"` // by Request
+	Request   uint64       `json:",omitempty"`
+	Time      time.Time    `json:",omitzero"`
+	Forgotten bool         `json:",omitempty"`
 }
 
 // state is what the next process must know of a file.
@@ -50,11 +53,15 @@ type state struct {
 	Sent      int64 `json:",omitempty"` // see [File]
 	Removed   bool  `json:",omitempty"`
 	Whole     bool  `json:",omitempty"`
-	Dirty     bool  `json:",omitempty"`
-	Based     int64 `json:",omitempty"`
-	Length    int64 `json:",omitempty"`
 	Time      time.Time
-	Written   ranges `json:",omitempty"`
+	changes
+	Doubt    *doubt `json:",omitempty"`
+	Appended uint64 `json:",omitempty"`
+
+	// Length is that of the file, and Based how much it has of its version. Older programs noted no other changes than Written: Patches
+	// is false then.
+	Based, Length int64 `json:",omitempty"`
+	Patches       bool  `json:",omitempty"`
 
 	Unannounced *NewFile `json:",omitempty"`
 }
@@ -75,16 +82,19 @@ type version struct {
 	Modified              time.Time
 	Completed, Cacheable  bool
 	ReadPolicy            client.ReadPolicy `json:",omitempty"`
+	Number, Revision      int64             `json:",omitempty"`
+	Patched               bool              `json:",omitempty"`
 }
 
 func versionOf(i client.Info) version {
-	return version{i.Path, i.ID, i.Length, i.BlockSize, i.Mode, i.Owner, i.Group, i.Modified, i.Completed, i.Cacheable, i.ReadPolicy}
+	return version{i.Path, i.ID, i.Length, i.BlockSize, i.Mode, i.Owner, i.Group, i.Modified, i.Completed, i.Cacheable, i.ReadPolicy, i.Number, i.Revision, i.Patched}
 }
 
 func (v version) info() client.Info {
 	return client.Info{
 		Path: v.Path, Name: path.Base(v.Path), ID: v.ID, Length: v.Length, BlockSize: v.BlockSize, Mode: v.Mode, Owner: v.Owner, Group: v.Group,
 		Modified: v.Modified, Completed: v.Completed, Cacheable: v.Cacheable, ReadPolicy: v.ReadPolicy,
+		Number: v.Number, Revision: v.Revision, Patched: v.Patched,
 	}
 }
 
@@ -98,8 +108,8 @@ func (e entry) apply(files map[int64]*state) {
 	case e.Opens != nil:
 		s.Opens = *e.Opens
 	case e.Written != nil:
-		s.Written = s.Written.add(e.Written.From, e.Written.To)
-		s.Length, s.Dirty, s.Time = max(s.Length, e.Written.To), true, e.Time
+		s.write(*e.Written, s.Length, e.Appended)
+		s.Length, s.Time, s.Appended = max(s.Length, e.Written.To), e.Time, cmp.Or(e.Request, s.Appended)
 	}
 }
 

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"goosefs/internal/extent"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -31,8 +32,9 @@ func TestJournalSaysWhatWasNoted(t *testing.T) {
 				s.Opens, e.Opens = 5*random.IntN(3), &s.Opens
 			default:
 				at := random.Int64N(100)
-				e.Written = &span{at, at + 10}
-				s.Written, s.Length, s.Dirty = slices.Clone(s.Written).add(at, at+10), max(s.Length, at+10), true
+				e.Written = &extent.Span{From: at, To: at + 10}
+				s.Edited = s.Edited || at != s.Length
+				s.Written, s.Length, s.Dirty = slices.Clone(s.Written).Add(at, at+10), max(s.Length, at+10), true
 			}
 			if err := j.note(e); err != nil {
 				t.Fatal(err)

@@ -27,7 +27,9 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		if err != nil {
 			continue
 		}
-		x.addLocked(f)
+		if x.addLocked(f); f.opens > 0 {
+			x.mu.open[f] = true
+		}
 		if f.sent != 0 {
 			x.mu.versions[f.sent] = f // it may be published
 		}
@@ -40,19 +42,43 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 func (x *Files) resume(number int64, s *state) (*File, error) {
 	f := newFile(x, s.Published.info())
 	f.number, f.opens, f.resumed, f.sent = number, s.Opens, s.Opens > 0, s.Sent
-	f.removed, f.whole, f.dirty = s.Removed, s.Whole, s.Dirty
-	f.based, f.length, f.time, f.written = s.Based, s.Length, s.Time, s.Written
-	f.unannounced.Store(s.Unannounced)
-	if len(f.written) == 0 {
+	f.changes, f.doubt, f.appended, f.whole, f.time = s.changesNow(), s.Doubt, s.Appended, s.Whole, s.Time
+	f.older = !s.Patches
+	switch f.made.Store(s.Unannounced); {
+	case s.Removed:
+		f.stage = removed
+	case s.Unannounced != nil:
+		f.stage = unannounced
+	}
+	if len(f.Written) == 0 {
 		return f, nil
 	}
 	var err error
 	f.data, err = os.OpenFile(x.nameOf(number), os.O_RDWR, 0)
+	f.used, f.held = f.Written.End(), f.Written.Bytes()
 	return f, err
+}
+
+// changesNow are the changes of a file, also if an older program has noted it. That kept published bytes among the written ones.
+func (s *state) changesNow() changes {
+	c := s.changes
+	switch {
+	case s.Patches:
+	case !s.Dirty && !s.Removed:
+		return changes{}
+	default:
+		if c.Edited, c.Least = true, s.Length; s.Based < s.Published.Length {
+			c.Cut = &s.Based
+		}
+	}
+	return c
 }
 
 // Resumed says whether an earlier process had the file open, and this one goes on with it.
 func (f *File) Resumed() bool { return f.resumed }
+
+// NotesRequests is false if the earlier process was of a version that did not note which request appended, see [File.Append].
+func (f *File) NotesRequests() bool { return !f.older }
 
 // End removes what [Files.Resume] would go on with: no program has a file open any more.
 func (x *Files) End() error {
@@ -74,11 +100,20 @@ func (f *File) note() error {
 		return nil
 	}
 	s := &state{
-		Published: versionOf(f.info), Sent: f.sent, Removed: f.removed, Whole: f.whole, Dirty: f.dirty, Based: f.based, Length: f.length, Time: f.time, Written: f.written,
-		Unannounced: f.unannounced.Load(),
+		Published: versionOf(f.info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Time: f.time,
+		changes: f.changes, Doubt: f.doubt, Appended: f.appended, Based: f.kept(f.info.Length), Length: f.size(), Patches: true,
+		Unannounced: f.made.Load(),
 	}
 	return f.files.journal.note(s.entry(f.number))
 }
 
 // noteIfPossible is for changes that cannot be taken back. If the journal is not written, they are lost only if this process is killed.
 func (f *File) noteIfPossible() { _ = f.note() }
+
+// OpenNumbers lists the files that are open.
+func (x *Files) OpenNumbers() (numbers []int64) {
+	for _, f := range x.openFiles() {
+		numbers = append(numbers, f.number)
+	}
+	return numbers
+}

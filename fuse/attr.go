@@ -17,10 +17,10 @@ const (
 	modeBits    = 0o7777
 )
 
-// inoOf is the inode number of a file or directory: its id. Numbers that mean something else to the kernel or to
+// inoOf is the inode number of a file or directory: its number. Numbers that mean something else to the kernel or to
 // go-fuse (0, the root's, all ones), which the masters do not give to files, are moved out of the way.
 func inoOf(info client.Info) uint64 {
-	ino := uint64(info.ID)
+	ino := uint64(info.FileNumber())
 	if ino <= rootIno || ino == ^uint64(0) {
 		return 1<<62 | ino&0xff
 	}
@@ -52,7 +52,7 @@ func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 			out.Mode = syscall.S_IFLNK | 0o777 // as everywhere: nobody looks at it
 		}
 	}
-	out.Nlink = 1 // of a directory, 2 would say that it has no directories in it, and 1 says nothing
+	out.Nlink = uint32(max(1, info.Links)) // of a directory, 2 would say that it has no directories in it, and 1 says nothing
 	if !info.Dir {
 		out.Size = uint64(max(info.Length, 0))
 	}

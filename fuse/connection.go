@@ -127,6 +127,7 @@ func (m *Mounted) takeOver(ctx context.Context) error {
 		m.staleInodes.remember(node)
 	}
 	if m.handles.process > 1 {
+		m.inherit(ctx)
 		return nil // masters may be away
 	}
 	return m.findRoot(ctx)

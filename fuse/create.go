@@ -17,11 +17,13 @@ func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 	defer stop()
 	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 	if errno == syscall.EEXIST && in.Flags&syscall.O_EXCL == 0 {
+		s.m.retries.set(in.Pid, node{}, false)
 		errno = syscall.ESTALE // another host was faster: the kernel looks again, and opens that file if it may
 	}
 	if errno != 0 {
 		return status(errno)
 	}
+	node{s.m, out.NodeId}.hold(ctx)
 	s.openWriter(f, in.Flags, &out.OpenOut)
 	return gofuse.OK
 }

@@ -51,8 +51,8 @@ func (s *encodedDir) add(info client.Info) error {
 	if !pushed(info) {
 		return errNotEncodable
 	}
-	flags := uint64(info.ReadPolicy) << 5
-	for bit, on := range []bool{info.Dir, info.Completed, info.Cacheable, info.MountPoint, info.Symlink != ""} {
+	flags := uint64(info.ReadPolicy) << 7
+	for bit, on := range []bool{info.Dir, info.Completed, info.Cacheable, info.MountPoint, info.Symlink != "", info.ReadOnly, info.Number != 0} {
 		if on {
 			flags |= 1 << bit
 		}
@@ -70,6 +70,10 @@ func (s *encodedDir) add(info client.Info) error {
 	b = appendTime(b, info.Changed)
 	if info.Symlink != "" {
 		b = appendBytes(b, info.Symlink)
+	}
+	if info.Number != 0 {
+		patched := map[bool]uint64{true: 1}[info.Patched]
+		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, info.Number), info.Revision), uint64(info.Links)<<1|patched)
 	}
 	b = binary.AppendUvarint(b, uint64(len(info.Blocks)))
 	for i, block := range info.Blocks {
@@ -202,13 +206,19 @@ func (r *encodedDirReader) entry(name []byte) (info client.Info) {
 	info.Name = info.Path[len(info.Path)-len(name):]
 	flags := r.unsigned()
 	info.Dir, info.Completed, info.Cacheable, info.MountPoint = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0
-	info.ReadPolicy = client.ReadPolicy(flags >> 5)
+	info.ReadPolicy = client.ReadPolicy(flags >> 7)
+	info.ReadOnly = flags&32 != 0
 	info.ID, info.Length, info.BlockSize = r.signed(), r.signed(), r.signed()
 	info.Mode, info.Percent = uint32(r.unsigned()), int(r.unsigned())
 	info.Owner, info.Group = r.s.owners[r.unsigned()], r.s.owners[r.unsigned()]
 	info.Modified, info.Accessed, info.Changed = r.time(), r.time(), r.time()
 	if flags&16 != 0 {
 		info.Symlink = string(r.bytes())
+	}
+	if flags&64 != 0 {
+		info.Number, info.Revision = r.signed(), r.signed()
+		links := r.unsigned()
+		info.Links, info.Patched = int(links>>1), links&1 != 0
 	}
 	if blocks := int(r.unsigned()); blocks > 0 {
 		info.Blocks = make([]client.Block, blocks)

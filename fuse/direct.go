@@ -32,6 +32,7 @@ type openMode struct {
 	mu struct {
 		sync.Mutex
 		descriptor    *os.File // of all direct opens
+		revision      int64    // of its bytes
 		seen          stamp    // of the descriptor, when its worker vouched for it last
 		direct        int      // open handles
 		streams       int      // open handles
@@ -42,7 +43,7 @@ type openMode struct {
 
 // open decides how a new handle is read. It gives the descriptor, or nil and why there is none; errSpoiled says that there
 // is to be no handle. passed says whether the kernel may have the descriptor, if there was none before.
-func (w *openMode) open(ctx context.Context, file File, passed bool) (*os.File, error) {
+func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (*os.File, error) {
 	if f, err, settled := w.join(); settled {
 		return f, err
 	} else if f != nil {
@@ -57,7 +58,7 @@ func (w *openMode) open(ctx context.Context, file File, passed bool) (*os.File, 
 		f, err = nil, errOtherWay
 	}
 	if f != nil {
-		w.mu.descriptor, w.mu.seen, w.mu.noPassthrough = f, now, !passed
+		w.mu.descriptor, w.mu.revision, w.mu.seen, w.mu.noPassthrough = f, revision, now, !passed
 	}
 	if w.mu.descriptor == nil {
 		if w.mu.streams++; w.mu.streams == 1 {
@@ -135,11 +136,18 @@ func (w *openMode) close(direct bool) {
 	}
 }
 
-// passthroughFd is the descriptor for the kernel, if it may have it.
-func (w *openMode) passthroughFd() (fd int, ok bool) {
+// has says whether the descriptor is of a revision.
+func (w *openMode) has(revision int64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.descriptor == nil || w.mu.noPassthrough {
+	return w.mu.revision == revision
+}
+
+// passthroughFd is the descriptor of a revision for the kernel, if it may have it.
+func (w *openMode) passthroughFd(revision int64) (fd int, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.descriptor == nil || w.mu.noPassthrough || w.mu.revision != revision {
 		return 0, false
 	}
 	return int(w.mu.descriptor.Fd()), true
@@ -180,11 +188,11 @@ func (m *Mounted) wantsDirect(info client.Info) bool {
 func (h *handle) begin(ctx context.Context, info client.Info, flags uint32) error {
 	n, mode := h.n, &h.inode.mode
 	h.file = n.m.tree.OpenInfo(info)
-	if !n.m.wantsDirect(info) {
+	if !n.m.wantsDirect(info) || n.draft() != nil {
 		h.direct = mode.stream()
 	} else {
 		var err error
-		h.direct, err = mode.open(ctx, h.file, flags&syscall.O_DIRECT == 0)
+		h.direct, err = mode.open(ctx, h.file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
 			n.m.staleInodes.add(n.id)
@@ -203,7 +211,7 @@ func (h *handle) begin(ctx context.Context, info client.Info, flags uint32) erro
 
 // hasDescriptor says whether the file is open by a descriptor of a worker's file.
 func (n node) hasDescriptor() bool {
-	i := n.m.inodes.find(n.id)
+	i := n.m.openNodes.find(n.id)
 	if i == nil {
 		return false
 	}
@@ -226,10 +234,10 @@ func (h *handle) readDirect(want []byte, off int64) (gofuse.ReadResult, syscall.
 // readMode tells how the file is read now or, if it is not open, would be.
 func (n node) readMode(ctx context.Context, info client.Info) string {
 	by := "passthrough"
-	if n.m.passthrough.unable.Load() {
+	if n.m.passthrough.unable.Load() || !n.m.mayPass(info) {
 		by = "descriptor"
 	}
-	if inode := n.m.inodes.find(n.id); inode != nil {
+	if inode := n.m.openNodes.find(n.id); inode != nil {
 		mode := &inode.mode
 		mode.mu.Lock()
 		direct, streams, unmapped, why := mode.mu.direct > 0, mode.mu.streams > 0, mode.mu.noPassthrough, mode.mu.why
@@ -244,6 +252,8 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 		}
 	}
 	switch {
+	case n.draft() != nil:
+		return "mount: it was written through this mount"
 	case n.m.opts.NoOpen:
 		return "mount: the mount option no_open is set"
 	case n.m.opts.Passthrough < 0 || n.m.opts.DirectIO:

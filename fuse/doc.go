@@ -8,7 +8,7 @@
 //     from the workers; client/window.go decides how far. Small files of a directory can be prefetched before they are
 //     opened: access_pattern.go decides, prefetch.go loads them.
 //   - Changes. The masters push the paths that changed ([Tree] Watch). invalidate.go drops what the mount knows of them,
-//     and notify.go tells the kernel. trust.go decides how long an answer may be used.
+//     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of
 //     the worker's file, and the kernel reads it without the mount. All other reads go through read.go to [File] ReadAt,
 //     which is client/read.go. With the option no_open files are read without an open request: no_open.go.
@@ -18,18 +18,17 @@
 //     node.go says what is known of it.
 //   - Names. lookup.go finds one name and readdir.go lists a directory. Both use dir_cache.go first.
 //
-// # An inode is a version
+// # An inode is a file
 //
-// The number of an inode is the file id of the masters, and a changed file gets a new id. So the pages that the kernel
-// caches for an inode are always right, and stay from one open to the next. Only the mapping from a name to an inode can
-// be out of date. An open file keeps its version: reads return the bytes of that version, or ESTALE when they no longer
-// exist. A request for a version that its name no longer means fails with ESTALE too. The kernel then looks the name up
-// again, so programs do not notice.
+// The number of an inode is the file's number at the masters. The pages that the kernel caches stay from one open to the next, until
+// the file has a later revision: follow.go has them dropped before the kernel hears of that. What is open has one record, see
+// open_nodes.go, which also states the order of locks. A request for a file that its name no longer means fails with ESTALE, unless it is
+// open. The kernel then looks the name up again, so programs do not notice; retries.go sees to it that once is enough.
 //
 // # How long an answer is used
 //
-// While the invalidation stream is up, entries and attributes are used for minutes. Without the stream they are used for
-// a second. Each invalidation advances a counter, and each answer has the value that the counter had before the question
+// While the stream of the session is up and its lease holds, entries and attributes are used for minutes. Otherwise they are used for
+// a second, and an open asks the masters. Each invalidation advances a counter, and each answer has the value that the counter had before the question
 // was asked. An answer that is older than an invalidation of the same path is used for a second only.
 //
 // The kernel keeps directory entries for a second at most and then asks the mount, which answers from memory: to drop

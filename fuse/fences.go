@@ -22,10 +22,10 @@ const (
 )
 
 // pass notes fences among paths that the kernel was told of.
-func (f *fences) pass(paths map[string]bool) {
+func (f *fences) pass(paths []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for p := range paths {
+	for _, p := range paths {
 		if !strings.HasPrefix(p, fenceMark) {
 			continue
 		}

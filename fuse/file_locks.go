@@ -20,7 +20,7 @@ import (
 
 // locker is the ability of a [Tree] to lock files for all its mounts. Without it locks hold on one host.
 type locker interface {
-	Lock(ctx context.Context, path string, file client.LockedFile, l filelock.Lock, test bool, wait time.Duration) (client.LockReply, error)
+	LockNumber(ctx context.Context, path string, number int64, file client.LockedFile, l filelock.Lock, test bool, wait time.Duration) (client.LockReply, error)
 	Unlock(ctx context.Context, path string, file client.LockedFile, l filelock.Lock) error
 	KeepLocks(ctx context.Context, session uint64, locks map[client.LockedFile][]filelock.Lock) (lost map[client.LockedFile][]filelock.Lock, err error)
 }
@@ -73,11 +73,11 @@ func (s *fileSystem) setLock(cancel <-chan struct{}, in *gofuse.LkIn, wait bool)
 	}
 	n := node{s.m, in.NodeId}
 	if in.Lk.Typ == syscall.F_UNLCK {
-		if s.m.changes != nil {
-			s.publish(in.NodeId, in.Fh) // whoever locks the file next sees what was written; close reports errors
-		}
 		l.giveUp(n, l.lockOf(in))
 		return gofuse.OK
+	}
+	if in.Lk.Typ == syscall.F_RDLCK {
+		l.share(n)
 	}
 	return status(l.take(cancel, n, in, wait))
 }
@@ -139,6 +139,10 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 		switch {
 		case c == nil && !reply.Starting:
 			l.fences.await(ctx, reply.Fence, &l.m.trust)
+			if err := n.catchUp(ctx); err != nil {
+				l.giveUp(n, want)
+				return l.m.failed("lock", n.path(), err)
+			}
 			return 0
 		case c != nil && !wait && (c.Session != want.Session || try > closingTries):
 			return syscall.EAGAIN
@@ -189,7 +193,7 @@ func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bo
 		l.m.changes.files.Announce(ctx)
 	}
 	at, file := l.place(n)
-	reply, err := l.masters.Lock(ctx, at, file, want, test, wait)
+	reply, err := l.masters.LockNumber(ctx, at, n.number(), file, want, test, wait)
 	if errnoOf(err) != syscall.ENOTSUP {
 		return reply, err
 	}
@@ -210,8 +214,8 @@ func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bo
 	}
 }
 
-// place is what the masters know a file by: what they called it when it was locked before, or its path. A file without a name is
-// known to this mount only.
+// place is what the masters know a file by: what they called it when it was locked before, or its path. Where files are not retained, one
+// without a name is known to this mount only.
 func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -221,7 +225,7 @@ func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	}
 	if at == "" {
 		at = l.m.opts.Root
-		if file == "" {
+		if file == "" && (l.m.session == nil || !l.m.session.Retains()) {
 			b := binary.BigEndian.AppendUint64(nil, l.mu.session)
 			file = client.LockedFile(binary.BigEndian.AppendUint64(b, n.id))
 		}
@@ -229,8 +233,22 @@ func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	return at, file
 }
 
+// share is called before a lock is given up or made a shared one, so that whoever locks the file next sees what was written under it.
+func (l *fileLocks) share(n node) {
+	l.mu.Lock()
+	held := l.mu.files[n.id]
+	locked := held != nil && slices.ContainsFunc(held.locks, func(o filelock.Lock) bool { return o.Exclusive })
+	l.mu.Unlock()
+	if f := n.draft(); f != nil && locked {
+		if err := n.publish(f, f.Share); err != nil { // which the close of the file reports
+			l.m.unpublished(n.path(), err)
+		}
+	}
+}
+
 // giveUp gives up what a program has in a range.
 func (l *fileLocks) giveUp(n node, lock filelock.Lock) {
+	l.share(n)
 	l.calls.RLock()
 	defer l.calls.RUnlock()
 	at, _ := l.place(n)

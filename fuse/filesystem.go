@@ -34,6 +34,7 @@ func (m *Mounted) forgotten(id uint64) {
 	if m.changes != nil && m.staleInodes.current(id) { // or another inode stands for the file
 		m.changes.files.Forget(int64(fileIno(id)))
 	}
+	node{m, id}.releaseInherited(true)
 	m.answers.drop(id)
 	m.firstReads.drop(id)
 	m.pushes.drop(id)

@@ -69,8 +69,15 @@ func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno 
 		m.firstReads.note(h.n.id)
 		return 0
 	}
-	if errnoOf(err) == syscall.ESTALE && p != "" {
-		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
+	if errnoOf(err) != syscall.ESTALE {
+		return m.failed("open", p, err)
+	}
+	if p != "" {
+		now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true})
+		if statErr == nil && now.ID != info.ID && now.FileNumber() == info.FileNumber() {
+			return 0 // a client has written it, and reads follow that
+		}
+		if statErr == nil && now.ID != info.ID {
 			m.dirs.forget(p)
 			m.staleInodes.add(h.n.id)
 		}

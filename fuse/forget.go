@@ -75,7 +75,9 @@ func (m *Mounted) askToForget(nodes []uint64) {
 	dirs := make(map[uint64]bool)
 	for _, node := range nodes {
 		known, _ := m.nodes.get(node)
-		dirs[known.dir] = true
+		if dirs[known.dir] = true; m.nodes.forget(node, 0) { // the kernel was never told of it, see [node.moveTo]
+			m.forgotten(node)
+		}
 	}
 	m.listings.forgotten(dirs)
 	if m.notifier.PruneNotify(nodes) != gofuse.ENOSYS {

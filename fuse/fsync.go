@@ -10,15 +10,19 @@ import (
 
 // Fsync returns when what was written to the file, by any descriptor, is on disks and there for all.
 func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
-	if in.Fh&handleWritten != 0 {
-		return s.publish(in.NodeId, in.Fh)
+	if in.Fh&handleWritten != 0 && s.writer(in.NodeId, in.Fh) == nil {
+		return gofuse.EIO // what an earlier process had of it is gone
 	}
 	n := node{s.m, s.m.staleInodes.identity(fileIno(in.NodeId))} // the writers' node: the reader may have an older one
 	f := n.draft()
 	if f == nil {
 		return gofuse.OK
 	}
-	if err := n.publish(f, f.Publish); err != nil {
+	do := f.Sync
+	if !f.IsOpen() {
+		do = f.Publish
+	}
+	if err := n.publish(f, do); err != nil {
 		return status(s.m.failed("write", n.path(), err))
 	}
 	return gofuse.OK

@@ -1,6 +1,9 @@
 package fuse
 
 import (
+	"cmp"
+	"context"
+	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -8,45 +11,58 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// GetAttr answers stat. An open file shows the attributes of its version, whatever its name means by now and without
-// asking anyone: reads at its end need them, also while no master answers.
+// GetAttr answers stat.
 func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	n := node{s.m, in.NodeId}
-	last, left := n.cached()
-	var info client.Info
-	if last != nil {
-		info = last.info
-	}
-	if left <= 0 {
-		open, err := in.Flags()&gofuse.FUSE_GETATTR_FH != 0 || n.isOpen(), error(nil)
-		if last == nil || !open {
-			info, left, err = n.current(request(cancel, &in.InHeader))
-		}
-		if f := n.draft(); err != nil && f != nil {
-			info, err = f.Info(), nil // it has no name any more
-		}
-		if err != nil && open { // by an earlier process of the mount
-			if version, ok := n.version(); ok {
-				info, err = version, nil
-			}
-		}
-		if err != nil {
-			return status(s.m.failed("stat", n.path(), err))
-		}
-		if open {
-			left = max(left, min(unconfirmed, s.m.opts.AttrTimeout))
-		}
+	info, left, err := n.attributes(request(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0, in.Pid)
+	if err != nil {
+		return status(n.refuse("stat", in.Pid, err))
 	}
 	if s.m.opts.Writable {
 		s.m.writers.refresh(s.m.opts.WriterGroups)
 	}
-	n.fillAttr(info, &out.Attr)
-	if n.id != rootIno && n.m.nodes.parent(n.id) == 0 {
+	n.fillAttr(n.show(info), &out.Attr)
+	if info.Gone || n.id != rootIno && info.Links == 0 && n.m.nodes.parent(n.id) == 0 {
 		out.Attr.Nlink = 0
 	}
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
 }
 
-// isOpen says whether somebody has the file open, as far as it can be known.
-func (n node) isOpen() bool { return n.m.inodes.find(n.id) != nil || n.m.unopened.holds(n.id) }
+// attributes is what a node is, and how long the kernel may believe it.
+func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.Info, time.Duration, error) {
+	last, left := n.cached()
+	switch {
+	case left > 0:
+		return last.info, left, nil
+	case open || n.isOpen():
+		return n.attributesOfOpen(ctx, last)
+	case n.kind() == syscall.S_IFDIR || n.retried(thread):
+		return n.wherever(ctx)
+	}
+	return n.current(ctx)
+}
+
+// attributesOfOpen does without the masters if it has to: reads at the end of a file need its attributes, also while no master answers.
+func (n node) attributesOfOpen(ctx context.Context, last *answer) (client.Info, time.Duration, error) {
+	var err error
+	if last == nil || n.m.follows() && n.m.session.Leased() {
+		if last != nil {
+			var stop context.CancelFunc
+			ctx, stop = context.WithTimeout(ctx, unconfirmed)
+			defer stop()
+		}
+		info, left, failed := n.wherever(ctx)
+		if err = failed; err == nil {
+			return info, left, nil
+		}
+	}
+	left := min(unconfirmed, n.m.opts.AttrTimeout)
+	if f := n.draft(); f != nil && last == nil {
+		return f.Info(), left, nil
+	}
+	if info, known := n.version(); known {
+		return info, left, nil
+	}
+	return client.Info{}, 0, cmp.Or(err, error(syscall.ESTALE))
+}

@@ -23,6 +23,7 @@ const (
 	handleProcess = 48      // bits before the number of the process
 	handlePassed  = 1 << 40 // the kernel reads the file itself
 	handleWritten = 1 << 41 // the file is open for writing
+	handleDirect  = 1 << 42 // and bypasses the kernel's pages
 )
 
 func newHandles(process uint64) *handles {
@@ -84,11 +85,14 @@ func (h *handles) removeDir(number uint64) *dirHandle {
 }
 
 // addWriter is for a file that is open for writing.
-func (h *handles) addWriter(f *draft.File) (number uint64) {
+func (h *handles) addWriter(f *draft.File, direct bool) (number uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last++
 	number = h.process<<handleProcess | handleWritten | h.last
+	if direct {
+		number |= handleDirect
+	}
 	h.writers[number] = f
 	return number
 }

@@ -1,10 +1,9 @@
 package fuse
 
 import (
-	"context"
 	"path"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -13,43 +12,48 @@ import (
 // may reach the kernel just after it.
 const repeatAfter = time.Second
 
-// invalidator takes what Watch pushes and makes the mount and the kernel forget it. Marks are set at once, on Watch's
-// goroutine; the kernel is told by a goroutine of our own, as telling it waits for requests that are under way.
+// invalidator takes what the masters push, and makes the mount and the kernel forget it. Marks are set at once. The kernel is told by two
+// goroutines, see tell_kernel.go: of attributes and pages by one, and of names by another, as that waits for requests that are under way.
 type invalidator struct {
-	m    *Mounted
-	wake chan struct{} // holds one
-
-	mu struct {
-		sync.Mutex
-		paths map[string]bool // to be told
-		all   bool            // everything is
-	}
+	m            *Mounted
+	nodes, names *stage
+	expiring     atomic.Int64 // since when the kernel is being told of one name, Unix nanoseconds; 0: it is not
 }
 
 func newInvalidator(m *Mounted) *invalidator {
-	f := &invalidator{m: m, wake: make(chan struct{}, 1)}
-	f.mu.paths = make(map[string]bool)
-	return f
+	return &invalidator{m: m, nodes: newStage(), names: newStage()}
 }
 
 // changed is what Watch calls.
-func (f *invalidator) changed(paths []string, lost bool) {
+func (f *invalidator) changed(paths []string, lost bool) { f.Changed(paths, nil, lost) }
+
+// Changed implements [client.Observer].
+func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
+	back := false
 	if lost {
 		f.m.log.Warn("lost the invalidation stream of the masters: attributes are refreshed every second")
 		f.m.trust.lost()
 		f.m.dirs.clear()
 	} else {
-		f.m.trust.alive()
+		back = f.m.trust.alive()
 	}
-	if len(paths) == 0 && !lost {
-		return
+	var nodes []uint64
+	if back && f.m.follows() { // what is open may have changed meanwhile
+		nodes = f.m.openNodes.all()
 	}
-	f.m.stats.forgotten.Add(int64(len(paths)))
-	f.forget(paths, lost)
+	for _, number := range files {
+		if n := f.m.nodeOf(number); n.kind() != 0 {
+			nodes = append(nodes, n.id)
+		}
+	}
+	if len(paths)+len(nodes) > 0 || lost {
+		f.m.stats.forgotten.Add(int64(len(paths)))
+		f.forget(paths, nodes, lost)
+	}
 }
 
-// forget makes the mount forget paths now, and the kernel soon: those, or all that it knows.
-func (f *invalidator) forget(paths []string, all bool) {
+// forget makes the mount forget paths and nodes now, and the kernel soon: those, or all that it knows.
+func (f *invalidator) forget(paths []string, nodes []uint64, all bool) {
 	paths, parents := withoutParents(paths)
 	for _, dir := range parents {
 		f.m.dirs.forgetListing(path.Dir(dir)) // which has its time
@@ -64,16 +68,10 @@ func (f *invalidator) forget(paths []string, all bool) {
 	for _, dir := range parents {
 		f.m.mark(dir, at, false)
 	}
-	f.mu.Lock()
-	f.mu.all = f.mu.all || all
-	for _, p := range paths {
-		f.mu.paths[p] = true
+	for _, node := range nodes {
+		f.m.pushes.note(node, at, false)
 	}
-	f.mu.Unlock()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.nodes.add(batch{paths, nodes, all})
 }
 
 // withoutParents takes out the directories that directly follow one of their entries. Their other entries are what they were: to
@@ -87,46 +85,6 @@ func withoutParents(paths []string) (changed, parents []string) {
 		}
 	}
 	return changed, parents
-}
-
-// run tells the kernel, until ctx ends.
-func (f *invalidator) run(ctx context.Context) {
-	var again map[string]bool
-	var due <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.wake:
-			f.mu.Lock()
-			paths, all := f.mu.paths, f.mu.all
-			f.mu.paths, f.mu.all = make(map[string]bool), false
-			f.mu.Unlock()
-			if all {
-				f.m.notifyAll()
-			}
-			f.notify(paths)
-			if f.m.locks != nil {
-				f.m.locks.fences.pass(paths)
-			}
-			if again == nil {
-				again, due = paths, time.After(repeatAfter)
-				continue
-			}
-			for p := range paths { // told with the others, a little early: they wait a second from the first
-				again[p] = true
-			}
-		case <-due:
-			f.notify(again)
-			again, due = nil, nil
-		}
-	}
-}
-
-func (f *invalidator) notify(paths map[string]bool) {
-	for p := range paths {
-		f.m.notify(p)
-	}
 }
 
 // find walks to the node of path as far as the kernel knows it: dir is its directory, 0 if that is not known or it is the root. What
@@ -162,47 +120,4 @@ func (m *Mounted) mark(p string, at moment, below bool) {
 	if known.node != 0 {
 		m.pushes.note(known.node, at, below && known.kind == syscall.S_IFDIR)
 	}
-}
-
-// notify makes the kernel forget what it knows of path.
-func (m *Mounted) notify(p string) {
-	dir, name, known := m.find(p)
-	if dir != 0 {
-		m.notifier.attributes(dir, syscall.S_IFDIR)
-		if known.kind != syscall.S_IFDIR {
-			m.notifier.expire(dir, name)
-		}
-	}
-	if known.node != 0 {
-		m.notifyNode(known)
-	}
-}
-
-// notifyNode makes the kernel forget attributes and, of a directory, what it knows to be in it. Directories in it stay: the kernel
-// asks for them every second.
-func (m *Mounted) notifyNode(known knownNode) {
-	m.notifier.attributes(known.node, known.kind)
-	if known.kind != syscall.S_IFDIR {
-		return
-	}
-	for _, child := range m.nodes.children(known.node) {
-		if child.kind != syscall.S_IFDIR {
-			m.notifier.expire(known.node, child.name)
-			m.notifier.attributes(child.node, child.kind)
-		}
-	}
-}
-
-// notifyAll makes the kernel forget all it knows. unknown are nodes of which it knows nothing.
-func (m *Mounted) notifyAll() (unknown []uint64) {
-	for _, node := range m.nodes.nodes() {
-		known, _ := m.nodes.get(node)
-		if known.dir != 0 && known.kind != syscall.S_IFDIR {
-			m.notifier.expire(known.dir, known.name)
-		}
-		if !m.notifier.attributes(node, known.kind) {
-			unknown = append(unknown, node)
-		}
-	}
-	return unknown
 }

@@ -15,13 +15,22 @@ const nameMax = 255
 
 // Lookup finds a name in a directory.
 func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
-	errno := node{s.m, header.NodeId}.lookup(request(cancel, header), name, out)
-	if errno == syscall.ENOENT && s.m.opts.NegativeTimeout > 0 {
+	dir, ctx, asked := node{s.m, header.NodeId}, request(cancel, header), s.m.trust.now()
+	var errno syscall.Errno
+	if _, again := s.m.retries.of(header.Pid); again {
+		errno = dir.lookupAgain(ctx, header.Pid, name, out)
+	} else {
+		errno = dir.lookup(ctx, name, out)
+	}
+	if errno == syscall.ENOENT && s.m.opts.NegativeTimeout > 0 && s.m.changes == nil && !dir.overtaken(asked) {
 		out.SetEntryTimeout(s.m.opts.NegativeTimeout) // without a node: there is none
 		return gofuse.OK
 	}
 	return status(errno)
 }
+
+// overtaken says whether something has been pushed about directory n since a moment.
+func (n node) overtaken(asked moment) bool { return asked < n.m.pushes.of(n.id).self }
 
 func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) syscall.Errno {
 	if len(name) > nameMax {
@@ -35,10 +44,13 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 			return n.tell(info, name, e.asked, e.learned, out)
 		}
 	}
+	if n.knownAbsent(name) {
+		return syscall.ENOENT
+	}
 	n.m.stats.lookups.Add(1)
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
-	asked, dir := n.m.trust.now(), n.path()
+	asked, dir := n.m.trust.now(), n.placed(ctx)
 	if dir == "" {
 		return syscall.ESTALE
 	}
@@ -49,7 +61,12 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 		if errno != syscall.ENOENT {
 			return n.m.failed("lookup", at, err)
 		}
-		n.m.nodes.loseName(n.id, name)
+		if n.path() != dir && n.path() != "" { // the directory has been moved meanwhile
+			return n.lookup(ctx, name, out)
+		}
+		if n.m.nodes.loseName(n.id, name); n.m.changes != nil {
+			n.m.absent.add(n.id, name, asked)
+		}
 		return errno
 	}
 	n.missed()
@@ -65,7 +82,7 @@ func (n node) cachedLookup(name string, out *gofuse.EntryOut) bool {
 	}
 	child := node{n.m, known.node}
 	last, left := child.cached()
-	if left <= 0 || !n.m.nodes.toldAgain(child.id) {
+	if left <= 0 || last.info.Gone || last.info.Name != name || !n.m.nodes.toldAgain(child.id) {
 		return false
 	}
 	child.fillEntry(last.info, left, left, out)
@@ -79,15 +96,20 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 	if f := child.draft(); f != nil {
 		info = f.Stat(info)
 	}
-	if !n.m.nodes.told(n.id, name, child.id, typeOf(info), info.Length, info.BlockSize) {
+	if !n.m.nodes.told(n.id, name, child.id, typeOf(info), lengthInRow(info), info.BlockSize) {
 		return syscall.ENOMEM
 	}
+	n.m.absent.drop(n.id, name)
 	child.learn(info, asked, learned)
 	if at := n.m.pushes.of(n.id).entries(); asked < at {
 		n.m.pushes.note(child.id, at, false) // it was not there to be told when something in this directory changed
 	}
 	confirmed, age := n.confirms(asked) && pushed(info), time.Since(learned)
-	child.fillEntry(info, remaining(n.m.opts.AttrTimeout, age, confirmed), remaining(n.m.opts.EntryTimeout, age, confirmed), out)
+	attributes, entry := remaining(n.m.opts.AttrTimeout, age, confirmed), remaining(n.m.opts.EntryTimeout, age, confirmed)
+	if n.m.follows() && (n.overtaken(asked) || child.overtaken(asked)) { // the change may have been answered already
+		attributes, entry = 0, 0
+	}
+	child.fillEntry(info, attributes, entry, out)
 	return 0
 }
 
@@ -95,10 +117,21 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 // kernel asks again every second and is answered from memory; see the package doc.
 func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *gofuse.EntryOut) {
 	out.NodeId = n.id
-	n.fillAttr(info, &out.Attr)
-	if info.Dir {
+	n.fillAttr(n.show(info), &out.Attr)
+	switch {
+	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.staleInodes.current(n.id):
+		name = 0 // the kernel could not be told when the name goes
+	case info.Dir:
 		name = min(name, unconfirmed)
 	}
 	out.SetAttrTimeout(max(0, attributes))
 	out.SetEntryTimeout(max(0, min(name, n.m.opts.EntryTimeout)))
+}
+
+// lengthInRow is a file's length as the table of nodes keeps it: -1 if number and length are not enough to read it.
+func lengthInRow(info client.Info) int64 {
+	if info.FileNumber() != info.ID {
+		return -1
+	}
+	return info.Length
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/draft"
 	"goosefs/fuse/mountinfo"
 	"goosefs/latency"
 
@@ -46,7 +47,11 @@ type Mounted struct {
 	listings    kernelListings
 	autoLists   autoLists
 	handles     *handles
-	inodes      openInodes
+	openNodes   openNodes
+	retries     retries
+	absent      absentNames
+	sharer      sharer          // nil: the tree is none
+	session     *client.Session // the same
 	unopened    unopenedFiles
 	passthrough passthrough
 	changes     *changes   // nil: the mount takes no writes
@@ -130,7 +135,9 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	localReads, _ := tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
 	quotas, _ := tree.(quotaTeller)
 	masters, locks := tree.(locker)
-	changes, err := newChanges(tree, o)
+	shares, _ := tree.(sharer)
+	var m *Mounted
+	changes, err := newChanges(tree, o, func(f *draft.File) { m.published(f) })
 	if err != nil {
 		nodes.close()
 		k.unmap()
@@ -143,8 +150,12 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	if !o.ACL {
 		tree = modeTree{tree}
 	}
-	m := &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
+	m = &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
 	m.invalidator = newInvalidator(m)
+	if m.sharer = shares; shares != nil {
+		m.session = shares.NewSession(k.session.Load(), m.invalidator)
+		m.trust.leased = m.session.Leased
+	}
 	m.capacity.tree, m.prefetcher = tree, prefetcher
 	m.localReads, m.quotas.tree = localReads, quotas
 	m.kept, m.open, m.nodes, m.dirs.most = k, &openFiles{kept: k}, nodes, o.Memory/listingsShare
@@ -225,7 +236,7 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 		Logger:        slog.NewLogLogger(m.log.Handler(), slog.LevelWarn),
 		// A megabyte and its header do not fit into a pipe: every read would be tried, logged and copied.
 		DisableSplice: true,
-		// An inode is a version, so its pages are right for ever.
+		// The mount says when pages are outdated, see follow.go.
 		ExplicitDataCacheControl: true,
 		ExtraCapabilities:        gofuse.CAP_DIRECT_IO_ALLOW_MMAP | gofuse.CAP_READDIRPLUS_AUTO,
 	}
@@ -280,15 +291,14 @@ func (m *Mounted) start(server *gofuse.Server) {
 	if m.handles.process > 1 {
 		others.Go(func() { m.succeed(serving) })
 	}
-	others.Go(func() {
-		if err := m.tree.Watch(serving, f.changed); err != nil && serving.Err() == nil {
-			m.log.Warn("cannot receive invalidations", "err", err)
-			f.changed(nil, true)
-		}
-	})
+	if m.changes != nil {
+		others.Go(func() { m.changes.files.Run(serving, m.unpublished) })
+	}
+	others.Go(func() { m.watch(serving) })
 	go func() {
 		<-served
 		m.unopened.close()
+		m.publishOpen(m.unpublished) // some are left if the connection was cut
 		stop()
 		m.prefetcher.end()
 		others.Wait()
@@ -298,6 +308,20 @@ func (m *Mounted) start(server *gofuse.Server) {
 		m.log.Info("unmounted", "at", m.at.point)
 		close(m.ended)
 	}()
+}
+
+// watch hears what changes, until ctx ends.
+func (m *Mounted) watch(ctx context.Context) {
+	var err error
+	if m.session != nil {
+		err = m.session.Run(ctx)
+	} else {
+		err = m.tree.Watch(ctx, m.invalidator.changed)
+	}
+	if err != nil && ctx.Err() == nil {
+		m.log.Warn("cannot receive invalidations", "err", err)
+		m.invalidator.changed(nil, true)
+	}
 }
 
 // waitUntilServing waits until the mount answers, and makes the kernel learn by the way that we have nothing to poll: a Go
@@ -360,11 +384,13 @@ func (m *Mounted) Unmount(ctx context.Context) error {
 	if err := m.hide(context.WithoutCancel(ctx)); err != nil {
 		return &fs.PathError{Op: "unmount", Path: m.at.point, Err: err}
 	}
+	m.publishOpen(func(string, error) {}) // the process may be killed while it waits
 	ctx, cancel := context.WithTimeout(ctx, m.opts.UnmountWait)
 	defer cancel()
 	select {
 	case <-m.ended:
 	case <-ctx.Done():
+		m.publishOpen(m.unpublished)
 		m.log.Warn("files of the mount are still open: reads of them fail when this process ends", "at", m.at.point, "open", m.stats.openNow.Load())
 		close(m.hidden)
 	}
@@ -395,7 +421,8 @@ func (m *Mounted) hide(ctx context.Context) error {
 func (m *Mounted) failed(op, path string, err error) syscall.Errno {
 	errno := errnoOf(err)
 	switch errno {
-	case syscall.ENOENT, syscall.ESTALE, syscall.EINTR, syscall.EEXIST, syscall.ENOTEMPTY, syscall.ENOTDIR, syscall.EISDIR, syscall.EXDEV: // programs expect them
+	case syscall.ENOENT, syscall.ESTALE, syscall.EINTR, syscall.EEXIST, syscall.ENOTEMPTY, syscall.ENOTDIR, syscall.EISDIR, syscall.EXDEV,
+		syscall.ENAMETOOLONG: // programs expect them
 		m.log.Debug("request failed", "op", op, "path", path, "errno", errno, "err", err)
 	default:
 		m.stats.failed.Add(1)

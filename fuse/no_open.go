@@ -3,6 +3,7 @@ package fuse
 import (
 	"container/list"
 	"context"
+	"goosefs/client"
 	"sync"
 	"syscall"
 	"time"
@@ -11,11 +12,11 @@ import (
 )
 
 // A mount whose first OPEN is answered with ENOSYS (Options.NoOpen) is asked for no other: the kernel opens and closes
-// files by itself, so a small file whose pages it keeps costs no request at all. Reads then come without a handle. An
-// inode is a version, so they need none: what an open file would hold is kept with the inode from the first read until a
+// files by itself, so a small file whose pages it keeps costs no request at all. Reads then come without a handle. They
+// need none: what an open file would hold is kept with the inode from the first read until a
 // while after the last one.
 //
-// What an OPEN would find out is known by what it leaves: whether the name means another version by now, when the entry
+// What an OPEN would find out is known by what it leaves: whether the name means another file by now, when the entry
 // expires or is invalidated; that nothing can be written, by the mount being ro.
 
 const (
@@ -25,7 +26,8 @@ const (
 
 // unopenedFiles has the files of a mount that were read lately. The zero value is empty.
 type unopenedFiles struct {
-	mu struct {
+	any openNode // stands for each of them when the kernel drops pages
+	mu  struct {
 		sync.Mutex
 		nodes  map[uint64]*unopenedFile
 		idle   list.List // of *unopenedFile, the one read last in front
@@ -38,22 +40,19 @@ type unopenedFiles struct {
 type unopenedFile struct {
 	n       node
 	file    File
+	version int64 // id
+	retired bool  // another version has its place: it is closed after its last read
 	readers int
 	place   *list.Element // nil while there are readers
 	since   time.Time     // it has had none
 }
 
 // readUnopened reads without a handle.
-func (n node) readUnopened(ctx context.Context, dest []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	info, ok := n.version()
-	if !ok {
-		return nil, syscall.ESTALE // to say that the file is empty would be wrong
-	}
-	want := dest[:max(0, min(int64(len(dest)), info.Length-off))]
+func (n node) readUnopened(ctx context.Context, info *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	fresh := false
-	k := n.m.unopened.acquire(n, func() File {
+	k := n.m.unopened.acquire(n, info.ID, func() File {
 		fresh = true
-		return n.m.tree.OpenInfo(info)
+		return n.m.tree.OpenInfo(*info)
 	})
 	if fresh {
 		n.m.nodes.use(n.id)
@@ -61,20 +60,28 @@ func (n node) readUnopened(ctx context.Context, dest []byte, off int64) (gofuse.
 	}
 	result, errno := n.fill(ctx, k.file, want, off)
 	// After the whole of a file nothing is left to be read: the kernel has its pages.
-	n.m.unopened.release(k, errno == 0 && int64(len(want)) == info.Length)
+	n.m.unopened.release(k, errno == syscall.ESTALE || errno == 0 && int64(len(want)) == info.Length)
 	return result, errno
 }
 
 // acquire gives the node's file to a reader, and opens it if need be.
-func (s *unopenedFiles) acquire(n node, open func() File) *unopenedFile {
+func (s *unopenedFiles) acquire(n node, version int64, open func() File) *unopenedFile {
+	var off []File
+	defer func() { closeAll(off) }()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.mu.nodes[n.id]
+	if k != nil && k.version != version {
+		if k.readers == 0 {
+			off = append(off, s.removeLocked(k))
+		}
+		k.retired, k = true, nil
+	}
 	if k == nil {
 		if s.mu.nodes == nil {
 			s.mu.nodes = make(map[uint64]*unopenedFile)
 		}
-		k = &unopenedFile{n: n, file: open()}
+		k = &unopenedFile{n: n, file: open(), version: version}
 		s.mu.nodes[n.id] = k
 		n.m.stats.opens.Add(1)
 		n.m.stats.openNow.Add(1)
@@ -94,7 +101,7 @@ func (s *unopenedFiles) release(k *unopenedFile, done bool) {
 	if k.readers--; k.readers == 0 {
 		k.place, k.since = s.mu.idle.PushFront(k), time.Now()
 		switch {
-		case done || s.mu.closed:
+		case done || k.retired || s.mu.closed:
 			off = append(off, s.removeLocked(k))
 		case s.mu.idle.Len() > maxIdleFiles:
 			off = append(off, s.removeLocked(s.mu.idle.Back().Value.(*unopenedFile)))
@@ -115,7 +122,9 @@ func (s *unopenedFiles) holds(node uint64) bool {
 // removeLocked takes an idle file off; the caller closes it.
 func (s *unopenedFiles) removeLocked(k *unopenedFile) File {
 	s.mu.idle.Remove(k.place)
-	delete(s.mu.nodes, k.n.id)
+	if !k.retired {
+		delete(s.mu.nodes, k.n.id)
+	}
 	k.n.m.stats.openNow.Add(-1)
 	return k.file
 }

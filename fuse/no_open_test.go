@@ -105,9 +105,9 @@ func TestIdleUnopenedFiles(t *testing.T) {
 	var nodes []*unopenedFile
 	for i := range maxIdleFiles + 10 {
 		info := client.Info{Path: fmt.Sprintf("/%d", i)}
-		nodes = append(nodes, s.acquire(node{m, uint64(i + 2)}, func() File { return tree.OpenInfo(info) }))
+		nodes = append(nodes, s.acquire(node{m, uint64(i + 2)}, 1, func() File { return tree.OpenInfo(info) }))
 	}
-	again := s.acquire(nodes[0].n, func() File { t.Error("opened twice"); return nil })
+	again := s.acquire(nodes[0].n, 1, func() File { t.Error("opened twice"); return nil })
 	for _, n := range nodes {
 		s.release(n, false)
 	}

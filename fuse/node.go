@@ -16,7 +16,7 @@ type node struct {
 
 func (m *Mounted) root() node { return node{m, rootIno} }
 
-// ino is the inode number of the version that the node stands for.
+// ino is the inode number of the file that the node stands for.
 func (n node) ino() uint64 { return fileIno(n.id) }
 
 // kind is its type, as in a mode; 0: the kernel does not know the node.
@@ -89,11 +89,23 @@ func (n node) cached() (last *answer, left time.Duration) {
 }
 
 // current is what the node is now, from memory or from the tree, and how long the kernel may believe it. It fails with
-// ESTALE if the node's name is gone or means another version: the kernel then looks the name up again.
+// ESTALE if the node's name is gone or means another file: the kernel then looks the name up again.
 func (n node) current(ctx context.Context) (client.Info, time.Duration, error) {
-	if last, left := n.cached(); left > 0 {
+	if last, left := n.cached(); left > 0 && !last.info.Gone {
 		return last.info, left, nil
 	}
+	return n.askByName(ctx)
+}
+
+// verified is current for an open, which must see every change that has been answered.
+func (n node) verified(ctx context.Context) (client.Info, time.Duration, error) {
+	if n.certain() {
+		return n.current(ctx)
+	}
+	return n.askByName(ctx)
+}
+
+func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error) {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
 	asked, at := n.m.trust.now(), n.path()
@@ -102,7 +114,7 @@ func (n node) current(ctx context.Context) (client.Info, time.Duration, error) {
 	}
 	info, err := n.m.tree.Stat(ctx, at, client.StatOptions{})
 	if err != nil {
-		if errnoOf(err) == syscall.ENOENT && n.id != rootIno {
+		if errno := errnoOf(err); (errno == syscall.ENOENT || errno == syscall.ENOTDIR) && n.id != rootIno {
 			n.m.dirs.forget(at)
 			err = syscall.ESTALE
 		}
@@ -117,7 +129,7 @@ func (n node) current(ctx context.Context) (client.Info, time.Duration, error) {
 	return info, max(left, 0), nil
 }
 
-// version is what it takes to read the file, which never changes. It is false if the kernel does not know the node.
+// version is what it takes to read the file, as it was last known. It is false if nothing is.
 func (n node) version() (client.Info, bool) {
 	if last := n.last(); last != nil {
 		return last.info, true
@@ -126,5 +138,5 @@ func (n node) version() (client.Info, bool) {
 	return client.Info{
 		Path: n.path(), Name: known.name, ID: int64(n.ino()), Length: known.length, BlockSize: known.blockSize,
 		Mode: 0o444, Completed: true, Cacheable: true,
-	}, ok
+	}, ok && known.length >= 0
 }

@@ -16,7 +16,7 @@ type row struct {
 	parent            uint64 // the directory that has it by its newest name; 0: that name is gone
 	lookups           uint32 // how often the kernel was told of it, and did not yet forget; it ends at the greatest number
 	process           uint32 // which process of the mount told it last
-	length, blockSize int64  // of a file: with its number, all that it takes to read it
+	length, blockSize int64  // of a file: with its number, all that it takes to read it as it was made; see lengthInRow
 
 	// These hold for one process. Rows refer to each other by their places in memory; 0 is none.
 	nextNode, nextName uint32 // with the same hash

@@ -307,3 +307,34 @@ func (t *nodeTable) moveName(dir uint64, name string, newDir uint64, newName str
 	t.moveLocked(at, newDir, newName)
 	t.cleanLocked()
 }
+
+// unname notes that a node has lost the name that it has here.
+func (t *nodeTable) unname(node uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at := t.findLocked(node); at != 0 && t.row(at).parent != 0 {
+		t.loseNameLocked(at)
+	}
+}
+
+// place gives a node a name of which the kernel is not told. With a kind the node is added if it is not there.
+func (t *nodeTable) place(dir uint64, name string, node uint64, kind uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.full() || t.memory == nil || t.findLocked(dir) == 0 {
+		return
+	}
+	at, other := t.findLocked(node), t.findNameLocked(dir, name)
+	if at == 0 && kind == 0 || at != 0 && at == other {
+		return
+	}
+	if other != 0 {
+		t.loseNameLocked(other)
+	}
+	if at != 0 {
+		t.moveLocked(at, dir, name)
+	} else {
+		t.linkLocked(t.append(row{node: node, parent: dir, process: t.process, kind: uint8(kind >> 12)}, name))
+	}
+	t.cleanLocked()
+}

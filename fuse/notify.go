@@ -27,8 +27,8 @@ func newNotifier(connection int, b Backing) (*notifier, error) {
 // close is for when nobody tells the kernel anything any more.
 func (n *notifier) close() { unix.Close(n.fd) }
 
-// attributes has the kernel ask again for those of a file or link, and for what is in a directory. Pages of a file stay: they are of
-// this version. known says whether the kernel has the inode.
+// attributes has the kernel ask again for those of a file or link, and for what is in a directory. Pages of a file stay: see
+// [node.show]. known says whether the kernel has the inode.
 func (n *notifier) attributes(node uint64, kind uint32) (known bool) {
 	from := int64(-1)
 	if kind == unix.S_IFDIR {
@@ -39,6 +39,19 @@ func (n *notifier) attributes(node uint64, kind uint32) (known bool) {
 
 // pages has the kernel drop those of a file.
 func (n *notifier) pages(node uint64) { n.InodeNotify(node, 0, 0) }
+
+// pagesFrom has it drop those from an offset on.
+func (n *notifier) pagesFrom(node uint64, off int64) { n.InodeNotify(node, off, 0) }
+
+// mapsDirect says whether the kernel maps files that bypass its pages.
+func (n *notifier) mapsDirect() bool {
+	return n.KernelSettings().Flags64()&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+}
+
+// expires says whether the kernel can be told to ask for a name again, and not only to drop it.
+func (n *notifier) expires() bool {
+	return n.KernelSettings().Flags64()&gofuse.CAP_HAS_EXPIRE_ONLY != 0
+}
 
 // expire has the kernel ask for a name again. Kernels before 6.2 drop the entry.
 func (n *notifier) expire(dir uint64, name string) {

@@ -2,84 +2,27 @@ package fuse
 
 import (
 	"context"
+	"goosefs/client"
 	"os"
 	"sync"
 	"syscall"
 
-	"goosefs/draft"
-
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// handle is an open file: its own view of the version that its node stands for.
+// handle is a file that is open for reading.
 type handle struct {
 	n      node
-	inode  *openInode
-	file   File
-	direct *os.File // where it is read from, if not from file; the inode's
-	size   int64
+	inode  *openNode
+	direct *os.File // of the inode; nil: it has none
+	opened client.Info
+
+	mu      sync.RWMutex // held for reading while file is read
+	version *client.Info // of file
+	file    File
 }
 
-// openInode is a version that programs have open through this process.
-type openInode struct {
-	mode    openMode
-	handles int         // openInodes' lock guards it
-	held    *draft.File // has the bytes, since the last name was removed; the same
-}
-
-type openInodes struct {
-	mu    sync.Mutex
-	nodes map[uint64]*openInode
-}
-
-// open gives the inode to a new handle.
-func (o *openInodes) open(node uint64) *openInode {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	i := o.nodes[node]
-	if i == nil {
-		if o.nodes == nil {
-			o.nodes = make(map[uint64]*openInode)
-		}
-		i = &openInode{}
-		o.nodes[node] = i
-	}
-	i.handles++
-	return i
-}
-
-func (o *openInodes) close(node uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	i := o.nodes[node]
-	if i.handles--; i.handles > 0 {
-		return
-	}
-	delete(o.nodes, node)
-	if i.held != nil {
-		i.held.Close()
-	}
-}
-
-// hold closes a draft when the inode is closed.
-func (o *openInodes) hold(node uint64, f *draft.File) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if i := o.nodes[node]; i != nil && i.held == nil {
-		i.held = f
-		return
-	}
-	f.Close()
-}
-
-// find gives the inode, or nil if it is not open.
-func (o *openInodes) find(node uint64) *openInode {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.nodes[node]
-}
-
-// Open opens the version that a node stands for. If the name means another one by now, or the inode is stale, it says
+// Open opens the file that a node stands for. If the name means another one by now, or the inode is stale, it says
 // ESTALE, and the kernel looks the name up and opens that.
 func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	if s.m.opts.NoOpen {
@@ -91,7 +34,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}
-	h, errno := node{s.m, in.NodeId}.open(request(cancel, &in.InHeader), in.Flags)
+	h, errno := node{s.m, in.NodeId}.open(request(cancel, &in.InHeader), in)
 	if errno != 0 {
 		return status(errno)
 	}
@@ -107,25 +50,46 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	return gofuse.OK
 }
 
-func (n node) open(ctx context.Context, flags uint32) (*handle, syscall.Errno) {
-	info, _, err := n.current(ctx)
+// enter holds a file for an open, and says what it is. Unless it fails, the caller releases the node.
+func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info client.Info, err error) {
+	o = n.hold(ctx)
+	if info, _, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
+		info, err = n.locate(ctx)
+	}
+	if err == nil && in.Flags&syscall.O_TRUNC == 0 { // with which the kernel drops all pages by itself
+		if f := n.draft(); f != nil {
+			err = f.CatchUp(ctx)
+			info = f.Stat(info)
+		}
+		n.show(info)
+	}
 	if err == nil && n.givenUp() {
 		err = syscall.ESTALE
 	}
 	if err != nil {
-		return nil, n.m.failed("open", n.path(), err)
+		n.release()
+		return nil, info, err
+	}
+	n.m.retries.end(in.Pid, nil)
+	return o, info, nil
+}
+
+func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, syscall.Errno) {
+	o, _, err := n.enter(ctx, in)
+	if err != nil {
+		return nil, n.refuse("open", in.Pid, err)
 	}
 	n.m.stats.opens.Add(1)
 	n.m.stats.openNow.Add(1)
 	n.m.nodes.use(n.id)
 	n.m.prefetcher.opened(n)
-	h := &handle{n: n, inode: n.m.inodes.open(n.id), size: info.Length}
-	if h.begin(ctx, info, flags) != nil {
+	h := &handle{n: n, inode: o, version: o.version.Load()}
+	if h.opened = *h.version; h.begin(ctx, h.opened, in.Flags) != nil {
 		h.end()
 		return nil, syscall.ESTALE
 	}
-	if h.direct == nil && !firstBlockCached(info) {
-		if errno := h.firstRead(ctx, info); errno != 0 {
+	if h.direct == nil && !firstBlockCached(h.opened) && !h.opened.Patched && n.draft() == nil {
+		if errno := h.firstRead(ctx, h.opened); errno != 0 {
 			h.inode.mode.close(false)
 			h.end()
 			h.file.Close()
@@ -145,13 +109,16 @@ func (n node) givenUp() bool {
 
 // end is for a handle that is closed, but for its file.
 func (h *handle) end() {
-	h.n.m.inodes.close(h.n.id)
+	h.n.release()
 	h.n.m.stats.openNow.Add(-1)
 }
 
 // Release closes a file. The kernel asks for it when no read runs any more.
 func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, false) // when others can see what was written
+	if s.m.handles.process > 1 {
+		defer node{s.m, in.NodeId}.releaseInherited(false)
+	}
 	if in.Fh&handleWritten != 0 {
 		s.closeWriter(in)
 		return

@@ -65,6 +65,25 @@ func (o *openFiles) opened(node, request uint64, pass func() int32) (backing int
 	return s.backing, true
 }
 
+// nodes lists those that are open.
+func (o *openFiles) nodes() (nodes []uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for i := range o.kept.open {
+		if node := o.kept.open[i].node.Load(); node != 0 {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// has says whether a node is open for reading.
+func (o *openFiles) has(node uint64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.slotLocked(node, false) != nil
+}
+
 // passed says whether the kernel reads a worker's file for a node.
 func (o *openFiles) passed(node uint64) bool {
 	o.mu.Lock()

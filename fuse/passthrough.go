@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"goosefs/client"
 	"sync/atomic"
 	"syscall"
 
@@ -19,7 +20,7 @@ type passthrough struct {
 func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
 	mode := &h.inode.mode
 	backing, noted := m.open.opened(h.n.id, request, func() int32 {
-		fd, ok := mode.passthroughFd()
+		fd, ok := mode.passthroughFd(h.opened.Revision)
 		if !ok || m.passthrough.unable.Load() || h.n.wantedByWriter() {
 			return 0
 		}
@@ -35,6 +36,10 @@ func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
 	}
 	return backing
 }
+
+// mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
+// lock. So a writable mount allows it only for what nobody can write.
+func (m *Mounted) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
 
 // wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
 func (n node) wantedByWriter() bool {

@@ -22,9 +22,10 @@ type quotaTeller interface {
 }
 
 const (
-	quotasMax  = 256               // paths whose quotas are remembered
-	quotaPause = 10 * capacityWait // after no master answered: writes are not to wait again and again
-	largeHole  = 64 << 20          // bytes from which on a hole is compared with the size of the caches
+	quotasMax   = 256               // paths whose quotas are remembered
+	quotaPause  = 10 * capacityWait // after no master answered: writes are not to wait again and again
+	largeHole   = 64 << 20          // bytes from which on a hole is compared with largestHole
+	largestHole = 1 << 40           // bytes, unless the caches are larger
 )
 
 // quotas has df show the quota of a directory, where there is one, and refuses the write that exceeds it. The masters decide when the
@@ -95,7 +96,7 @@ func (q *quotas) ask(ctx context.Context, path string, unpublished int64) (quota
 	return quota
 }
 
-// mayGrow is why a file cannot reach up to an offset. Holes are stored like other bytes: one that is too large would only empty the caches.
+// mayGrow is why a file cannot reach up to an offset. Holes take no room in the cache, but a bucket has to get their zeros.
 func (n node) mayGrow(f *draft.File, end int64) error {
 	more, unpublished := end-f.Info().Length, end-f.Published().Length
 	at := n.path()
@@ -103,8 +104,8 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 		return nil
 	}
 	if more >= largeHole {
-		if total := n.m.capacity.usage(n.m.serving).total; total > 0 && end > total {
-			return fmt.Errorf("%d bytes are more than the caches of all workers hold: %w", end, syscall.EFBIG)
+		if total := n.m.capacity.usage(n.m.serving).total; total > 0 && end > max(total, largestHole) {
+			return fmt.Errorf("a hole up to byte %d is too large: %w", end, syscall.EFBIG)
 		}
 	}
 	// The directories of a new tree have no quotas of their own yet.

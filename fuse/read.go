@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"errors"
+	"goosefs/client"
 	"io"
 	"syscall"
 
@@ -15,21 +16,81 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	s.m.stats.reads.Add(1)
 	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
 	h := s.m.handles.file(in.Fh)
-	if f := n.draft(); f != nil {
-		result, errno := n.readDraft(ctx, f, buf, off)
-		return result, status(errno)
+	for try := 0; ; try++ {
+		if f := n.draft(); f != nil {
+			result, errno := n.readDraft(ctx, f, buf, off)
+			return result, status(errno)
+		}
+		version := n.readable(ctx)
+		if version == nil {
+			return nil, status(syscall.ESTALE) // to say that the file is empty would be wrong
+		}
+		read := n.readUnopened
+		if h != nil {
+			read = h.read
+		}
+		result, errno := read(ctx, version, buf[:max(0, min(int64(len(buf)), version.Length-off))], off)
+		if errno != syscall.ESTALE || !n.reload(ctx, version, try) {
+			return result, status(errno)
+		}
 	}
-	if h == nil {
-		result, errno := n.readUnopened(ctx, buf, off)
-		return result, status(errno)
+}
+
+// readable is the version that is to be read; nil if none is known.
+func (n node) readable(ctx context.Context) *client.Info {
+	o := n.m.openNodes.find(n.id)
+	if o != nil && o.version.Load() != nil {
+		return o.version.Load()
 	}
-	want := buf[:max(0, min(int64(len(buf)), h.size-off))]
-	if len(want) > 0 && h.direct != nil {
-		result, errno := h.readDirect(want, off)
-		return result, status(errno)
+	if n.lastAnswer() == nil {
+		_, _ = n.locate(ctx) // or the table of nodes has to do
 	}
-	result, errno := n.fill(ctx, h.file, want, off)
-	return result, status(errno)
+	info, known := n.version()
+	switch {
+	case !known:
+		return nil
+	case o == nil:
+		return &info
+	}
+	o.use(info, false)
+	return o.version.Load()
+}
+
+// reloads bounds how often one read follows a file that others keep changing.
+const reloads = 100
+
+// reload is for a read that found a version gone. It says whether another try may help: the file has a later one, or its bytes have moved.
+func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
+	if try >= reloads || !n.m.staleInodes.current(n.id) {
+		return false
+	}
+	info, err := n.locate(ctx)
+	if err != nil || info.ID == failed.ID && try > 0 {
+		return false
+	}
+	if o := n.m.openNodes.find(n.id); o != nil {
+		o.use(info, true)
+	}
+	go n.show(info) // the kernel holds the pages that are being read
+	return true
+}
+
+// read fills want with bytes of a version.
+func (h *handle) read(ctx context.Context, version *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+	if len(want) > 0 && h.direct != nil && h.inode.mode.has(version.Revision) {
+		return h.readDirect(want, off)
+	}
+	for h.mu.RLock(); h.version != version; h.mu.RLock() {
+		h.mu.RUnlock()
+		h.mu.Lock()
+		if h.version != version {
+			_ = h.file.Close() // what was read is right
+			h.version, h.file = version, h.n.m.tree.OpenInfo(*version)
+		}
+		h.mu.Unlock()
+	}
+	defer h.mu.RUnlock()
+	return h.n.fill(ctx, h.file, want, off)
 }
 
 // fill reads all of want.

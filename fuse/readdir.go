@@ -204,7 +204,7 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 // begin takes the listing from the directory cache. Else it lists the directory on a goroutine of its own, which runs a little
 // ahead and ends with stop, the end or the first error.
 func (h *dirHandle) begin() {
-	m, at, ino := h.n.m, h.n.path(), h.n.ino()
+	m, at, ino := h.n.m, h.n.placed(h.n.m.serving), h.n.ino()
 	if e := h.n.cachedListing(); e != nil {
 		h.asked, h.learned, h.known = e.asked, e.learned, e.list.read()
 		return

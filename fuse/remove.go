@@ -27,7 +27,9 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	if errno != 0 {
 		return errno
 	}
-	removed, err := s.keepOpen(ctx, dir, name)
+	ctx, done, err := s.losingName(ctx, dir, name)
+	lost := false
+	defer func() { done(lost) }()
 	if err == nil {
 		err = s.m.changes.masters(ctx).Remove(ctx, at, client.RemoveOptions{Quiet: true})
 	}
@@ -35,7 +37,7 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 		dir.changed(at) // it may be gone, and nothing is pushed about that
 		return s.m.failed("remove", at, err)
 	}
-	removed()
+	lost = true
 	if known, ok := s.m.nodes.child(dir.id, name); ok {
 		s.m.pushes.note(known.node, s.m.trust.tick(), false)
 	}
@@ -44,22 +46,41 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	return 0
 }
 
-// keepOpen brings to this host what is left of a file that is open here and is about to lose its name, and its bytes with it. removed is
-// to be called when it has lost it.
-func (s *fileSystem) keepOpen(ctx context.Context, dir node, name string) (removed func(), err error) {
+// losingName is called before a name is removed or replaced, so that programs here that have the file open can go on. done follows when the
+// call is over, and what is known of the name has been forgotten.
+func (s *fileSystem) losingName(ctx context.Context, dir node, name string) (call context.Context, done func(lost bool), err error) {
 	known, ok := s.m.nodes.child(dir.id, name)
 	n := node{s.m, known.node}
-	if !ok || known.kind != syscall.S_IFREG || !n.isOpen() && (n.draft() == nil || !n.draft().IsOpen()) {
-		return func() {}, nil
+	if !ok || known.kind != syscall.S_IFREG {
+		return ctx, func(bool) {}, nil
 	}
-	f := n.draft()
-	if f == nil || n.isOpen() {
-		info, there := n.version()
-		if !there || f == nil && n.hasDescriptor() {
-			return func() {}, nil // the worker's file is open
+	if session := s.m.session; session != nil && n.isOpen() && !session.Leased() {
+		session.Sync(ctx) // it may have just begun
+	}
+	if s.m.session == nil || !s.m.session.Retains() {
+		done, err = n.keepHere(ctx)
+		return ctx, done, err
+	}
+	call, lift := s.m.session.Doom(ctx, n.number())
+	return call, func(lost bool) {
+		if lift(); lost && n.draft() != nil && n.draft().IsOpen() {
+			_, _ = n.locate(ctx) // or its next publication tells whether it has another name
 		}
-		f = s.m.changes.files.Open(info)
-		s.m.inodes.hold(n.id, f)
+	}, nil
+}
+
+// keepHere brings what is left of an open file to this host, for a cluster that retains no files.
+func (n node) keepHere(ctx context.Context) (done func(lost bool), err error) {
+	f := n.draft()
+	info, known := n.version()
+	if !n.isOpen() || !known || f == nil && n.hasDescriptor() {
+		return func(bool) {}, nil // nobody reads it, or the worker's file is open
 	}
-	return f.Removed, f.Keep(ctx)
+	f = n.m.changes.files.Open(info)
+	n.m.openNodes.keep(n.id, f)
+	return func(lost bool) {
+		if lost {
+			f.Removed()
+		}
+	}, f.Keep(ctx)
 }

@@ -28,10 +28,11 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	defer s.m.changes.files.Renaming(ctx)()
-	replace, removed := in.Flags == 0, func() {}
+	replace, lost, done := in.Flags == 0, false, func(bool) {}
+	defer func() { done(lost) }()
 	var err error
 	if replace {
-		removed, err = s.keepOpen(ctx, to, newName)
+		ctx, done, err = s.losingName(ctx, to, newName)
 	}
 	moved, _ := s.m.nodes.child(from.id, oldName)
 	asked, info := s.m.trust.now(), client.Info{}
@@ -44,7 +45,8 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 		}
 		return status(s.m.failed("rename", src, err))
 	}
-	removed()
+	lost = true
+	s.m.absent.drop(to.id, newName)
 	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
 		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
 	}
@@ -65,7 +67,7 @@ func (c *changes) rename(ctx context.Context, src, dst string, replace, file boo
 	switch {
 	case file:
 		info, err := c.fs.RenameFile(ctx, src, dst, replace)
-		return writableTree{changes: c}.shown(info), err
+		return c.shown(info), err
 	case replace:
 		return client.Info{}, c.fs.Replace(ctx, src, dst)
 	}
@@ -86,5 +88,5 @@ func (n node) learnRenamed(file node, info client.Info, asked moment) bool {
 
 // mayHaveChanged stands in for the push that the masters leave out, after a rename that has failed and may have happened.
 func (m *Mounted) mayHaveChanged(src, dst string) {
-	m.invalidator.forget([]string{src, path.Dir(src), dst, path.Dir(dst)}, false)
+	m.invalidator.forget([]string{src, path.Dir(src), dst, path.Dir(dst)}, nil, false)
 }

@@ -24,13 +24,17 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 			return status(errno)
 		}
 	}
-	at, f, asked := n.path(), n.draft(), s.m.trust.now()
-	info, left, err := n.current(ctx)
-	if err != nil && f == nil {
-		return status(s.m.failed("setattr", at, err))
+	f, asked, ask := n.draft(), s.m.trust.now(), n.current
+	if n.isOpen() || n.kind() == syscall.S_IFDIR || n.retried(in.Pid) {
+		ask = n.wherever
+	}
+	info, left, err := ask(ctx)
+	at := n.path()
+	if err != nil && (f == nil || !f.IsOpen()) {
+		return status(n.refuse("setattr", in.Pid, err))
 	}
 	if err != nil { // it is open, and has no name any more
-		info, left = f.Info(), 0
+		info, left, at = f.Info(), 0, ""
 	}
 	before := info
 	change, wanted := s.m.attributes(&info, in, f)
@@ -58,6 +62,9 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	}
 	n.learn(info, asked, time.Now())
 	n.fillAttr(info, &out.Attr)
+	if info.Gone {
+		out.Attr.Nlink = 0
+	}
 	out.SetTimeout(max(left, time.Duration(0)))
 	return gofuse.OK
 }
@@ -119,14 +126,12 @@ func (m *Mounted) attributes(info *client.Info, in *gofuse.SetAttrIn, f *draft.F
 		info.Group, change.Group, wanted = group, &group, true
 	}
 	if t, ok := in.GetMTime(); ok {
-		t = t.Truncate(time.Millisecond) // as the masters know it
 		info.Modified = t
 		if f == nil || !f.SetTime(t) {
 			change.Modified, wanted = &t, true
 		}
 	}
 	if t, ok := in.GetATime(); ok && (wanted || f == nil || in.Valid&gofuse.FATTR_MTIME == 0) {
-		t = t.Truncate(time.Millisecond)
 		info.Accessed, change.Accessed, wanted = t, &t, true
 	}
 	return change, wanted

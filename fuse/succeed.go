@@ -13,7 +13,8 @@ const lostAfter = time.Minute
 // the kernel would have learned of the node.
 func (m *Mounted) succeed(ctx context.Context) {
 	began := time.Now()
-	unknown := m.notifyAll()
+	unknown := m.notifyAll(false)
+	m.notifyAll(true)
 	m.log.Info("took over the mount", "at", m.at.point, "process", m.handles.process, "took", time.Since(began))
 	select {
 	case <-ctx.Done():

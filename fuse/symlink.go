@@ -24,11 +24,3 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 	}
 	return status(dir.tellNew(ctx, at, name, header.Caller, 0, out))
 }
-
-// Link refuses: an object has one name.
-func (s *fileSystem) Link(<-chan struct{}, *gofuse.LinkIn, string, *gofuse.EntryOut) gofuse.Status {
-	if s.m.changes == nil {
-		return gofuse.EROFS
-	}
-	return gofuse.EPERM
-}

@@ -15,8 +15,9 @@ type moment uint64
 
 // trust says which answers the stream of invalidations stands behind.
 type trust struct {
-	clock atomic.Uint64 // the present moment; advanced by every invalidation
-	since atomic.Uint64 // the moment since which the stream lives; 0 while it is down
+	clock  atomic.Uint64 // the present moment; advanced by every invalidation
+	since  atomic.Uint64 // the moment since which the stream lives; 0 while it is down
+	leased func() bool   // whether the masters still wait for this mount; nil: they never do
 }
 
 // now dates a question that is about to be asked.
@@ -25,11 +26,9 @@ func (t *trust) now() moment { return moment(t.clock.Load()) }
 // tick begins a new moment, for an invalidation.
 func (t *trust) tick() moment { return moment(t.clock.Add(1)) }
 
-// alive notes that the stream lives. Answers from before stay unconfirmed: nobody watched over them.
-func (t *trust) alive() {
-	if t.since.Load() == 0 {
-		t.since.CompareAndSwap(0, uint64(t.tick()))
-	}
+// alive notes that the stream lives, and says whether that is new. Answers from before stay unconfirmed: nobody watched over them.
+func (t *trust) alive() (back bool) {
+	return t.since.Load() == 0 && t.since.CompareAndSwap(0, uint64(t.tick()))
 }
 
 // lost notes that the stream broke: from now on nothing is confirmed.
@@ -38,7 +37,7 @@ func (t *trust) lost() { t.since.Store(0) }
 // confirmed says if the stream stands behind an answer to a question asked at the moment asked.
 func (t *trust) confirmed(asked moment) bool {
 	since := t.since.Load()
-	return since != 0 && asked >= moment(since)
+	return since != 0 && asked >= moment(since) && (t.leased == nil || t.leased())
 }
 
 // pushed says if the masters push what is to be known of something: of what is in a consistent namespace the source

@@ -21,8 +21,7 @@ import (
 )
 
 // A mount with the option rw takes writes. Files that are written are those of package draft; the operations on them, and on names, have
-// files of their own here. A file that this mount has written keeps its node while its versions change: [writableTree] tells the rest of
-// the mount of it by the id that the node is named for.
+// files of their own here. [writableTree] tells the rest of the mount of a file with what has been written to it.
 
 // writer is the ability of a [Tree] to be changed.
 type writer interface{ Writer() *client.FS }
@@ -43,7 +42,7 @@ func (c *changes) masters(ctx context.Context) *client.FS {
 }
 
 // newChanges is nil for a mount that takes none.
-func newChanges(tree Tree, o Options) (*changes, error) {
+func newChanges(tree Tree, o Options, published func(*draft.File)) (*changes, error) {
 	if o.ReadOnly {
 		return nil, nil
 	}
@@ -51,7 +50,7 @@ func newChanges(tree Tree, o Options) (*changes, error) {
 	if !able {
 		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
-	return &changes{fs: w.Writer(), files: draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType})}, nil
+	return &changes{fs: w.Writer(), files: draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType, Published: published})}, nil
 }
 
 // resume has what is written outlive this process, and goes on with what those before left. kept is the memory that they share: it is the
@@ -77,7 +76,7 @@ func (c *changes) resume(kept *os.File, o Options, nodes *nodeTable) error {
 	return c.files.Resume(filepath.Join(cmp.Or(o.DraftDir, os.TempDir()), name), known)
 }
 
-// writableTree shows files that this mount writes, or has written, by the id of the version that it first knew, and as long as they are here.
+// writableTree shows files that this mount writes, or has written, as they are here.
 type writableTree struct {
 	Tree
 	*changes
@@ -104,47 +103,43 @@ func (t writableTree) List(ctx context.Context, path string, o client.StatOption
 	}
 }
 
-func (t writableTree) shown(info client.Info) client.Info {
-	f := t.files.Version(info.ID)
+// shown is a file as the masters describe it, with what this mount has written to it.
+func (c *changes) shown(info client.Info) client.Info {
+	f := cmp.Or(c.files.Version(info.FileNumber()), c.files.Version(info.ID)) // a process of an older version knew it by the latter
 	if f == nil {
 		return info
 	}
-	info = f.Stat(info)
-	info.ID = f.Number()
-	return info
+	f.Observe(info)
+	return f.Stat(info)
 }
 
-// OpenInfo opens a file for reading that may be written later.
-func (t writableTree) OpenInfo(info client.Info) File {
-	number := info.ID
-	if f := t.files.Number(number); f != nil {
-		info = f.Published()
+// published takes note of a version that this mount has made. The masters push nothing to it about that.
+func (m *Mounted) published(f *draft.File) {
+	n := node{m, m.staleInodes.identity(uint64(f.Number()))}
+	if at := n.path(); at != "" {
+		m.dirs.forget(at)
 	}
-	return &changingFile{File: t.Tree.OpenInfo(info), files: t.files, number: number}
-}
-
-// changingFile is read from where it is written, once it is.
-type changingFile struct {
-	File
-	files  *draft.Files
-	number int64
-}
-
-func (f *changingFile) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
-	if d := f.files.Number(f.number); d != nil {
-		return d.ReadAt(ctx, p, off)
+	if n.learnDraft(f); m.pushes.of(n.id).pages < f.Foreign() {
+		m.notifier.attributes(n.id, syscall.S_IFREG)
+		go n.showLast() // the kernel may hold back the writing of pages until the request has its answer
 	}
-	return f.File.ReadAt(ctx, p, off)
 }
 
-func (f *changingFile) Direct(ctx context.Context) (*os.File, error) {
-	if f.files.Number(f.number) != nil {
-		return nil, errWritten
+// publishWait bounds how long a mount that ends waits for masters and workers.
+const publishWait = 15 * time.Second
+
+// publishOpen publishes the files that are still open.
+func (m *Mounted) publishOpen(failed func(path string, err error)) {
+	if m.changes != nil {
+		ctx, stop := context.WithTimeout(context.Background(), publishWait)
+		defer stop()
+		m.changes.files.PublishOpen(ctx, failed)
 	}
-	return ask(ctx, f.File)
 }
 
-const errWritten reason = "it was written through this mount"
+func (m *Mounted) unpublished(path string, err error) {
+	m.log.Warn("others do not see yet what was written to an open file", "path", path, "err", err)
+}
 
 // draft is the file that a node stands for, if this mount writes it or has written it.
 func (n node) draft() *draft.File {
@@ -159,7 +154,7 @@ func (n node) learnDraft(f *draft.File) {
 	if last := n.last(); last != nil {
 		info := last.info
 		now := f.Info()
-		info.Length, info.Modified, info.Blocks = now.Length, now.Modified, now.Blocks
+		info.Length, info.Modified = now.Length, now.Modified
 		n.learn(info, last.asked, last.learned)
 	}
 }
@@ -167,7 +162,7 @@ func (n node) learnDraft(f *draft.File) {
 // place is where an operation on a name works: the directory's node, and the path of the name.
 func (s *fileSystem) place(dir uint64, name string) (node, string, syscall.Errno) {
 	n := node{s.m, dir}
-	at := n.path()
+	at := n.placed(s.m.serving)
 	switch {
 	case s.m.changes == nil:
 		return n, "", syscall.EROFS

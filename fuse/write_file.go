@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,34 +20,45 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return syscall.EROFS
 	}
 	n := node{s.m, in.NodeId}
-	info, _, err := n.current(ctx)
-	if err == nil && n.draft() == nil {
-		s.m.changes.files.Open(info).Close() // from now on no reader is the first to be passed through
-	}
-	if err == nil && n.givenUp() {
-		err = syscall.ESTALE
-	}
+	_, info, err := n.enter(ctx, in)
 	if err != nil {
-		return s.m.failed("open", n.path(), err)
+		return n.refuse("open", in.Pid, err)
 	}
 	f := s.openDraft(info, in.Unique)
-	if in.Flags&syscall.O_TRUNC != 0 {
-		if err := f.Truncate(0); err != nil {
-			f.Close()
-			return s.m.failed("open", n.path(), err)
-		}
-		if info.Length == 0 {
-			n.touchEmpty(ctx, f)
-		}
+	if err = n.prepareWriter(ctx, f, in.Flags); err != nil {
+		f.Close()
+		n.release()
+		return n.refuse("open", in.Pid, err)
 	}
 	s.openWriter(f, in.Flags, out)
 	return 0
 }
 
+func (n node) prepareWriter(ctx context.Context, f *draft.File, flags uint32) error {
+	if n.givenUp() { // which it may be only now that it has a draft
+		return syscall.ESTALE
+	}
+	if !n.certain() { // a change that came just before there was a draft has not reached it
+		_, _ = n.locate(ctx) // or the next publication tells
+	}
+	if last := n.lastAnswer(); last != nil && last.info.Revision > f.Published().Revision {
+		f.Observe(last.info)
+	}
+	if flags&syscall.O_TRUNC == 0 {
+		return nil
+	}
+	empty := f.Info().Length == 0
+	err := f.Truncate(0)
+	if err == nil && empty {
+		n.touchEmpty(ctx, f)
+	}
+	return err
+}
+
 // touchEmpty gives the present time to a file that was empty before it was truncated. That makes no new version of it. Masters that
 // enforce permissions let only the owner do it.
 func (n node) touchEmpty(ctx context.Context, f *draft.File) {
-	now := time.Now().Truncate(time.Millisecond)
+	now := time.Now()
 	if f.SetTime(now) {
 		return
 	}
@@ -58,7 +70,7 @@ func (n node) touchEmpty(ctx context.Context, f *draft.File) {
 // openDraft opens a file for a request, once: an earlier process may have done so, and died before it answered.
 func (s *fileSystem) openDraft(info client.Info, request uint64) *draft.File {
 	if s.m.kept.carriedOut(request) {
-		if f := s.m.changes.files.Number(info.ID); f != nil {
+		if f := s.m.changes.files.Number(info.FileNumber()); f != nil {
 			return f
 		}
 	}
@@ -82,30 +94,58 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 func (s *fileSystem) openWriter(f *draft.File, flags uint32, out *gofuse.OpenOut) {
 	s.m.stats.opens.Add(1)
 	s.m.stats.openNow.Add(1)
-	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // all changes of it go through the kernel
-	if s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 {
+	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
+	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
+	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.notifier.mapsDirect())
+	if direct {
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
 	}
-	out.Fh = s.m.handles.addWriter(f)
+	out.Fh = s.m.handles.addWriter(f, direct)
 }
 
-// Write writes at an offset.
+// Write writes at an offset, or appends.
 func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (uint32, gofuse.Status) {
-	f := s.writer(in.NodeId, in.Fh)
+	n, f, off := node{s.m, in.NodeId}, s.writer(in.NodeId, in.Fh), int64(in.Offset)
 	if f == nil {
 		return 0, gofuse.EIO
 	}
-	n, err := 0, node{s.m, in.NodeId}.mayGrow(f, int64(in.Offset)+int64(len(data)))
-	if err == nil {
-		n, err = f.WriteAt(data, int64(in.Offset))
+	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
+	var err error
+	if in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests()) {
+		err = n.append(f, data, off, in.Unique&^resentBit, in.Fh&handleDirect != 0)
+	} else if err = n.mayGrow(f, off+int64(len(data))); err == nil {
+		_, err = f.WriteAt(data, off)
 	}
 	if err != nil {
-		return 0, status(s.m.failed("write", node{s.m, in.NodeId}.path(), err))
+		return 0, status(s.m.failed("write", n.path(), err))
 	}
-	if in.WriteFlags&gofuse.WRITE_CACHE != 0 {
+	if mapped {
 		f.Mapped()
 	}
-	return uint32(n), gofuse.OK
+	return uint32(len(data)), gofuse.OK
+}
+
+// append writes at the end of a file. The kernel believes that to be at an offset. Unless direct is set, it has put the bytes into its
+// pages there.
+func (n node) append(f *draft.File, data []byte, believed int64, request uint64, direct bool) error {
+	o := n.m.openNodes.find(n.id)
+	if err := n.mayGrow(f, f.Info().Length+int64(len(data))); err != nil || o == nil {
+		return cmp.Or(err, error(syscall.EBADF))
+	}
+	if direct { // the kernel holds no page, and is told of no new length until it has dropped the last one
+		o.following.Lock()
+		defer o.following.Unlock()
+	}
+	off, err := f.Append(data, request)
+	switch {
+	case err != nil:
+	case direct:
+		n.m.notifier.pagesFrom(n.id, off)
+	case off != believed:
+		o.misplaced.Store(true)
+		n.showSoon(blockedAfter) // a page that this write holds is not shown to anybody
+	}
+	return err
 }
 
 // Fallocate makes a file longer. Room is not reserved, and no holes are made.
@@ -156,16 +196,13 @@ func (n node) publish(f *draft.File, do func(ctx context.Context, path string) e
 	if at == "" {
 		return do(context.Background(), "") // another host may have moved it
 	}
-	was, unannounced := f.Published().ID, f.Unannounced()
+	unannounced := f.Unannounced()
 	if err := do(context.Background(), at); err != nil {
 		return err
 	}
 	if unannounced {
 		node{n.m, n.m.nodes.parent(n.id)}.created(at, f.Published().Created)
-	}
-	if unannounced || f.Published().ID != was {
-		n.m.dirs.forget(at)
-		n.learnDraft(f)
+		n.m.published(f)
 	}
 	return nil
 }
@@ -173,10 +210,11 @@ func (n node) publish(f *draft.File, do func(ctx context.Context, path string) e
 // closeWriter ends a file that was opened for writing. Pages that were mapped may have been written after its close.
 func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 	f := s.writer(in.NodeId, in.Fh)
+	n := node{s.m, in.NodeId}
 	if s.m.handles.removeWriter(in.Fh) != nil {
 		defer s.m.stats.openNow.Add(-1)
+		defer n.release()
 	}
-	n := node{s.m, in.NodeId}
 	if s.m.kept.carriedOut(in.Unique) {
 		return
 	}

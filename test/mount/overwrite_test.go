@@ -79,32 +79,43 @@ func TestModeOfAnOpenFile(t *testing.T) {
 	}
 }
 
-// Another host takes the name of an open file, and a program here looks for it. What was written is not dropped in silence.
+// Another program replaces the object of a file that is being changed here. What was written is not dropped in silence.
+func TestOpenFileIsReplacedInTheStore(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	write(t, c, "f", []byte("the first version"))
+	dir := writable(t, c)
+	f, err := os.OpenFile(dir+"/f", os.O_WRONLY, 0)
+	check(t, err)
+	_, err = f.WriteString("written")
+	write(t, c, "f", []byte("another"))
+	_, synced := c.Client().Stat(t.Context(), "/f", client.StatOptions{Sync: true})
+	check(t, err, synced)
+	if err := f.Close(); errnoOf(err) != syscall.ESTALE {
+		t.Errorf("close says %v", err)
+	}
+	readOnce(t, dir+"/f", []byte("another"))
+}
+
+// Another host takes the name of a file that is being written. It is as on one host: the writer goes on with the file, whatever its name is.
 func TestOpenFileLosesItsName(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, other, ctx := writable(t, c), c.Client(), t.Context()
-	for name, test := range map[string]struct {
-		change func(at string) error
-		closes syscall.Errno
-	}{
-		"/renamed":  {change: func(at string) error { return other.Rename(ctx, at, "/new") }},
-		"/removed":  {change: func(at string) error { return other.Remove(ctx, at, client.RemoveOptions{}) }},
-		"/replaced": {func(at string) error { return errors.Join(other.Touch(ctx, "/next"), other.Replace(ctx, "/next", at)) }, syscall.ESTALE},
+	for name, change := range map[string]func(at string) error{
+		"/renamed":  func(at string) error { return other.Rename(ctx, at, "/new") },
+		"/removed":  func(at string) error { return other.Remove(ctx, at, client.RemoveOptions{}) },
+		"/replaced": func(at string) error { return errors.Join(other.Touch(ctx, "/next"), other.Replace(ctx, "/next", at)) },
 	} {
-		f, err := os.OpenFile(dir+name, os.O_CREATE|os.O_WRONLY, 0o644)
-		if err == nil {
-			_, err = f.WriteString("written")
+		f, err := os.OpenFile(dir+name, os.O_CREATE|os.O_RDWR, 0o644)
+		check(t, err)
+		_, err = f.WriteString("written")
+		check(t, err, change(name))
+		if now, err := os.Stat(dir + name); err == nil && now.Size() != 0 {
+			t.Errorf("the file is still at %s", name)
 		}
-		if err = errors.Join(err, test.change(name)); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "the mount knows that it is "+name, func() bool {
-			now, err := os.Stat(dir + name)
-			return err != nil || now.Size() == 0
-		})
-		if err := f.Close(); errnoOf(err) != test.closes {
-			t.Errorf("%s: close says %v", name, err)
-		}
+		check(t, f.Sync())
+		same(t, name, f, []byte("written"))
+		check(t, f.Close())
 	}
 	readOnce(t, dir+"/new", []byte("written"))
+	readOnce(t, dir+"/replaced", nil)
 }

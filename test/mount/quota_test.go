@@ -47,7 +47,7 @@ func TestGrowthIsRefusedAtTheCall(t *testing.T) {
 	_, exceeds := f.Write([]byte{1})
 	for i, c := range []struct{ got, want error }{
 		{fits, nil}, {exceeds, unix.EDQUOT}, {f.Truncate(301), unix.EDQUOT}, {unix.Fallocate(int(f.Fd()), 0, 0, 301), unix.EDQUOT}, {f.Close(), nil},
-		{os.Truncate(dir+"/free", 1<<40), unix.EFBIG},
+		{os.Truncate(dir+"/free", 1<<41), unix.EFBIG},
 		{os.Remove(dir + "/q/first"), nil}, {os.WriteFile(dir+"/q/third", make([]byte, 700), 0o644), nil},
 	} {
 		if errnoOf(c.got) != errnoOf(c.want) {

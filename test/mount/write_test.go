@@ -217,7 +217,6 @@ func TestRefusedWrites(t *testing.T) {
 	}
 	defer f.Close()
 	for what, c := range map[string]struct{ got, want error }{
-		"a hard link":       {os.Link(dir+"/f", dir+"/g"), syscall.EPERM},
 		"a hole":            {unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, 1), syscall.EOPNOTSUPP},
 		"an exchange":       {unix.Renameat2(unix.AT_FDCWD, dir+"/f", unix.AT_FDCWD, dir+"/f", unix.RENAME_EXCHANGE), nil},
 		"over what is":      {unix.Renameat2(unix.AT_FDCWD, dir+"/f", unix.AT_FDCWD, dir+"/f", unix.RENAME_NOREPLACE), syscall.EEXIST},

@@ -111,7 +111,7 @@ func TestDraftIsLikeAFile(t *testing.T) {
 	eventually(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
 }
 
-// Of two writers of a file on different hosts the last one wins if it wrote all of it. One that changed a part is told that the rest is gone.
+// Of two writers of a file on different hosts the last one wins where both wrote. What only one of them wrote stays.
 func TestTwoWriters(t *testing.T) {
 	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
@@ -149,10 +149,10 @@ func TestTwoWriters(t *testing.T) {
 	if err := a.Publish(t.Context(), "/f"); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Publish(t.Context(), "/f"); !errors.Is(err, syscall.ESTALE) {
-		t.Errorf("a file that another client replaced was changed in part: %v", err)
+	if err := b.Publish(t.Context(), "/f"); err != nil {
+		t.Fatal(err)
 	}
-	same(t, c.Client(), "/f", []byte("FROM one"))
+	same(t, c.Client(), "/f", []byte("FROM on2"))
 
 	// What was moved is written where it is; what was removed is not made again.
 	f := c.Client()
@@ -163,7 +163,7 @@ func TestTwoWriters(t *testing.T) {
 	if err := a.Publish(t.Context(), "/f"); err != nil {
 		t.Fatal(err)
 	}
-	same(t, c.Client(), "/g", []byte("movedone"))
+	same(t, c.Client(), "/g", []byte("movedon2"))
 	gone(t, f, "/f")
 	write(a, "removed", 0)
 	if err := f.Remove(t.Context(), "/g", client.RemoveOptions{}); err != nil {

@@ -43,6 +43,10 @@ func TestPublish(t *testing.T) {
 	if _, err := publish(client.Publication{Path: "/f", Written: written(t, f, two)}); !errors.Is(err, syscall.EEXIST) {
 		t.Errorf("over nothing: %v", err)
 	}
+	// A mount asks this if it was killed before it heard that the file was published.
+	if _, err := publish(client.Publication{Path: "/f", Written: client.Info{ID: first.ID}}); !errors.Is(err, syscall.EAGAIN) {
+		t.Errorf("an id that is used: %v", err)
+	}
 	second, err := publish(client.Publication{Path: "/f", Written: written(t, f, two), Over: client.OverAnyFile, Default: client.AsyncThrough})
 	if err != nil || second.Mode != 0o640 || second.ID == first.ID {
 		t.Fatalf("%+v, %v", second, err)

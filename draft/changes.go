@@ -1,0 +1,102 @@
+package draft
+
+import (
+	"math"
+
+	"goosefs/client"
+	"goosefs/internal/extent"
+)
+
+const noEnd = math.MaxInt64
+
+// changes are what programs have done to a file since its last version. The journal has them under these names.
+type changes struct {
+	Dirty   bool         `json:",omitempty"` // there is something to publish
+	Edited  bool         `json:",omitempty"` // it is more than bytes at the end
+	Written extent.Spans `json:",omitempty"` // of the data file
+	Cut     *int64       `json:",omitempty"` // the version's bytes from here on are gone
+	Least   int64        `json:",omitempty"` // the file was made so long
+	Tail    *int64       `json:",omitempty"` // what is written from here on goes to the end of the file, wherever that is by then
+
+	// Anew says that the file was emptied at revision AnewAt, or was empty then and was opened to be written anew.
+	Anew   bool  `json:",omitempty"`
+	AnewAt int64 `json:",omitempty"`
+
+	// Behind says that all below SentTo is published, but that the new version cannot be used yet: others have appended too, so the
+	// rest of the tail is not where it will be.
+	Behind bool  `json:",omitempty"`
+	SentTo int64 `json:",omitempty"`
+}
+
+// kept is how many bytes from its start on are left of a version that is so long.
+func (c *changes) kept(length int64) int64 {
+	if c.Cut != nil {
+		return min(length, *c.Cut)
+	}
+	return length
+}
+
+// length is that of the file, if its version is so long.
+func (c *changes) length(of int64) int64 { return max(c.kept(of), c.Least, c.Written.End()) }
+
+// write notes bytes in a file that is so long.
+func (c *changes) write(s extent.Span, length int64, appended bool) {
+	if appended && c.Tail == nil {
+		c.Tail = &s.From
+	}
+	c.Written, c.Dirty, c.Edited = c.Written.Add(s.From, s.To), true, c.Edited || s.From != length
+}
+
+// resize notes that a file that is so long gets another length.
+func (c *changes) resize(to, length int64) {
+	if to < length {
+		c.Cut, c.Written = new(c.kept(to)), c.Written.Cut(to)
+	}
+	if c.Tail != nil && to <= *c.Tail {
+		c.Tail = nil
+	}
+	c.Least, c.Dirty, c.Edited = to, true, true
+}
+
+// replaces says whether the changes would take all bytes of a version away.
+func (c *changes) replaces(version client.Info) bool {
+	return version.Length > 0 && c.kept(version.Length) == 0 && !c.Behind
+}
+
+// run is the written bytes that no version has, if they are in one piece.
+func (c *changes) run() (s extent.Span, is bool) {
+	if len(c.Written) == 0 || len(c.Written) > 1 && c.Written[len(c.Written)-2].To > c.SentTo {
+		return s, false
+	}
+	s = c.Written[len(c.Written)-1]
+	s.From = max(s.From, c.SentTo)
+	return s, s.From < s.To
+}
+
+// patch is the changes below an offset, for a version. spans are where its bytes are.
+func (c *changes) patch(of client.Info, upTo int64) (p client.Patch, spans extent.Spans) {
+	spans = c.Written.Within(c.SentTo, upTo)
+	p = client.Patch{Number: of.FileNumber(), Base: of.Revision, Writes: spans}
+	if c.Tail != nil {
+		p.Writes = spans.Within(0, *c.Tail)
+	}
+	if c.Behind {
+		return p, spans
+	}
+	if p.Cut, p.Least = c.Cut, c.Least; c.Anew {
+		p.Cut, p.WasEmpty, p.Base = new(int64(0)), c.Cut == nil, c.AnewAt
+	}
+	return p, spans
+}
+
+// rest is what is left when all below an offset is in the version.
+func (c *changes) rest(from int64) changes {
+	left := changes{Written: c.Written.Within(from, noEnd)}
+	if left.Dirty = len(left.Written) > 0; left.Dirty {
+		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
+		if c.Tail != nil {
+			left.Tail = new(max(*c.Tail, from))
+		}
+	}
+	return left
+}

@@ -1,0 +1,99 @@
+package draft
+
+import (
+	"context"
+
+	"goosefs/client"
+)
+
+// Observe takes note of what the masters say of the file. A later version is used as soon as that moves no byte that was appended here.
+func (f *File) Observe(info client.Info) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.observe(info)
+}
+
+func (f *File) observe(info client.Info) {
+	if info.Gone {
+		f.step(lostName)
+	}
+	switch {
+	case info.ID == f.info.ID:
+		f.info.Path, f.info.Persistence, f.info.Number = info.Path, info.Persistence, info.Number
+		f.files.identified(f, identityOf(info))
+	case info.Revision > f.info.Revision && (f.newer == nil || info.Revision >= f.newer.Revision):
+		f.newer = &info
+		f.catchUp()
+	}
+}
+
+// catchUp uses the later version, if there is one and that is possible.
+func (f *File) catchUp() {
+	switch n := f.newer; {
+	case n == nil:
+	case n.Revision < f.info.Revision:
+		f.newer = nil
+	case f.turn != nil || f.doubt != nil || f.Behind || f.Tail != nil && f.kept(n.Length) != f.kept(f.info.Length):
+	default:
+		f.newer = nil
+		f.adopt(*n, n.Revision != f.info.Revision)
+		f.noteIfPossible()
+	}
+}
+
+// adopt uses a version. foreign says that it has other bytes than programs here have seen.
+func (f *File) adopt(info client.Info, foreign bool) {
+	if f.useVersion(info); foreign {
+		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Dirty
+	}
+	if !f.Dirty {
+		f.time = info.Modified
+	}
+	f.files.identified(f, identityOf(info))
+}
+
+// Foreign is the last revision at which the file got bytes that were not written through this mount.
+func (f *File) Foreign() int64 {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.foreign
+}
+
+// CatchUp uses the latest version that [File.Observe] has heard of. Bytes that were appended here are published first, if they are in the way.
+func (f *File) CatchUp(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.newer == nil {
+		return nil
+	}
+	if f.awaitTurn(); f.newer == nil || f.stage == removed {
+		return nil
+	}
+	return f.publish(ctx, "", placing)
+}
+
+// reloads bounds how often one read follows a file that others keep changing.
+const reloads = 100
+
+// reload is for a read that found a version gone. It says whether another try may help.
+func (f *File) reload(ctx context.Context, version int64, try int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.awaitTurn(); f.info.ID != version || try >= reloads {
+		return try < reloads
+	}
+	var info client.Info
+	var err error
+	number := f.info.FileNumber()
+	f.unlocked(func() { info, err = f.files.fs.Find(ctx, number) })
+	if err != nil {
+		return false
+	}
+	if f.awaitTurn(); f.info.ID == version && info.Revision >= f.info.Revision {
+		f.newer = &info // also of the same revision: its bytes may have another source, or be on other workers
+		if f.catchUp(); f.newer != nil && f.publish(ctx, "", placing) != nil {
+			return false
+		}
+	}
+	return f.info.ID != version || try == 0
+}

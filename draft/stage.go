@@ -1,0 +1,43 @@
+package draft
+
+// stage is how far the masters and the under file system are with a file.
+type stage uint8
+
+const (
+	unannounced stage = iota // the masters have not heard of it, see create.go
+	unfinished               // the under file system waits for another version, or to hear that none follows
+	finished                 // it goes to the under file system as it is published
+	removed                  // no path leads to it: what is written stays on this host
+)
+
+// event is what moves a file to another stage.
+type event uint8
+
+const (
+	publishedOpen event = iota // the masters have a version, and expect another
+	publishedLast              // they have a version, and expect none
+	lostName
+)
+
+// after is the table of transitions.
+func (s stage) after(e event) stage {
+	return [...][3]stage{
+		// publishedOpen, publishedLast, lostName
+		unannounced: {unfinished, finished, removed},
+		unfinished:  {unfinished, finished, removed},
+		finished:    {unfinished, finished, removed},
+		removed:     {removed, removed, removed},
+	}[s][e]
+}
+
+// step moves the file on. The caller holds its lock, and notes the change in the journal.
+func (f *File) step(e event) {
+	was := f.stage
+	if f.stage = was.after(e); was != unannounced {
+		return
+	}
+	f.made.Store(nil)
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	delete(f.files.mu.unannounced, f)
+}

@@ -1,0 +1,73 @@
+package draft
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// publishAfter is how long bytes that were appended to an open file stay on this host.
+const publishAfter = 2 * time.Second
+
+// Run publishes the open files that are appended to, every few seconds, until ctx ends. failed is told why one could not be.
+func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	tick := time.NewTicker(publishAfter / 2)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		for _, f := range x.openFiles() {
+			running.Go(func() {
+				if err := f.publishIfDue(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errors.ErrUnsupported) {
+					failed(f.Published().Path, err)
+				}
+			})
+		}
+	}
+}
+
+func (x *Files) openFiles() []*File {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Collect(maps.Keys(x.mu.open))
+}
+
+func (f *File) publishIfDue(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	streaming := f.upload != nil && time.Since(f.time) < publishAfter // it is written in one go, and is best published as a whole
+	if !f.Dirty || f.Edited || f.replaces(f.info) || streaming || time.Since(f.since) < publishAfter || f.turn != nil || f.stage == removed || f.piece != 0 {
+		return nil
+	}
+	err := f.publish(ctx, "", timed)
+	if err != nil {
+		f.since = time.Now()
+	}
+	return err
+}
+
+// PublishOpen publishes what was written to the files that are still open, for a mount that ends. A file that is being written anew keeps
+// the version that it has: failed is told of that, and of errors.
+func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err error)) {
+	for _, f := range x.openFiles() {
+		f.mu.Lock()
+		err := errHalfWritten
+		if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
+			err = f.publish(ctx, "", closing)
+		}
+		path := f.info.Path
+		if f.mu.Unlock(); err != nil {
+			failed(path, err)
+		}
+	}
+}
+
+var errHalfWritten = errors.New("it is being written anew, and keeps the bytes that it had")

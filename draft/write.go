@@ -1,0 +1,179 @@
+package draft
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"time"
+
+	"goosefs/internal/extent"
+)
+
+// WriteAt writes p at off, like [io.WriterAt].
+func (f *File) WriteAt(p []byte, off int64) (int, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, err := f.store(p, &off, 0); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// Append writes p at the end of the file, and says where that is here. Others may append meanwhile: then p will be behind their bytes.
+// request, unless it is 0, tells a call that is repeated after the death of a process from a new one.
+func (f *File) Append(p []byte, request uint64) (off int64, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if request != 0 && request == f.appended {
+		return f.size() - int64(len(p)), nil
+	}
+	return f.store(p, nil, request)
+}
+
+// store writes at an offset, or at the end if that is nil.
+func (f *File) store(p []byte, at *int64, request uint64) (off int64, err error) {
+	if err := f.makeRoom(); err != nil {
+		return 0, err
+	}
+	for spilled := false; ; spilled = true {
+		if err := f.awaitWritable(at, int64(len(p))); err != nil {
+			return 0, err
+		}
+		if off = f.size(); at != nil {
+			off = *at
+		}
+		if err = f.writeData(p, off); err == nil {
+			break
+		}
+		if spilled || !errors.Is(err, syscall.ENOSPC) || !f.maySpill() || f.spill() != nil {
+			return 0, err
+		}
+	}
+	written, length := extent.Span{From: off, To: off + int64(len(p))}, f.size()
+	f.touch()
+	f.write(written, length, at == nil)
+	if at == nil {
+		f.appended = request
+	}
+	if err := f.files.journal.note(entry{File: f.number, Written: &written, Time: f.time, Appended: at == nil, Request: request}); err != nil {
+		return 0, err
+	}
+	f.sendAhead(off)
+	return off, nil
+}
+
+// awaitWritable returns when n bytes may be written at an offset, or at the end if that is nil. Bytes that are being published do not
+// change, and those that were appended get their place first.
+func (f *File) awaitWritable(at *int64, n int64) error {
+	for {
+		off := f.size()
+		if at != nil {
+			off = *at
+		}
+		inTail := at != nil && f.Tail != nil && off+n > *f.Tail
+		switch {
+		case f.turn != nil && (off < f.turn.frozen || inTail):
+			f.changed.Wait()
+		case f.stage == removed:
+			return nil
+		case inTail, off < f.SentTo, f.doubt != nil && off < f.doubt.UpTo:
+			if err := f.publish(context.Background(), "", placing); err != nil {
+				return err
+			}
+		default:
+			return nil
+		}
+	}
+}
+
+func (f *File) writeData(p []byte, off int64) error {
+	if f.data == nil {
+		data, err := f.files.openData(f.number)
+		if err != nil {
+			return err
+		}
+		f.data = data
+	}
+	f.used, f.held = max(f.used, off+int64(len(p))), f.held+int64(len(p))
+	if _, err := f.data.WriteAt(p, off); err != nil {
+		f.sums.cut(off) // some of it may be written
+		return err
+	}
+	f.sums.add(p, off)
+	return nil
+}
+
+// touch is called before a change of the bytes.
+func (f *File) touch() {
+	if f.time = time.Now(); !f.Dirty {
+		f.since = f.time
+	}
+}
+
+// Truncate makes the file so long: it loses what is behind, or gets zeros.
+func (f *File) Truncate(length int64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail); f.awaitTurn() {
+		if err := f.publish(context.Background(), "", placing); err != nil {
+			return err
+		}
+	}
+	was := f.size()
+	if length == 0 && !f.replaces(f.info) {
+		f.Anew, f.AnewAt = true, f.info.Revision
+	}
+	if length == 0 {
+		f.whole, f.mapped = true, false
+	}
+	if length == was {
+		return nil
+	}
+	f.touch()
+	f.resize(length, was)
+	f.sums.cut(length)
+	f.sendAhead(length)
+	err := f.note()
+	if length < f.used && f.data != nil {
+		f.used = length
+		err = errors.Join(err, f.data.Truncate(length))
+	}
+	return err
+}
+
+// SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.
+func (f *File) SetTime(t time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.awaitTurn()
+	f.time = t
+	if !f.Dirty && f.stage != removed && f.stage != unannounced {
+		return false
+	}
+	return f.note() == nil
+}
+
+// Keep brings all of the file to this host, for a moment when a cluster that retains no open files loses it: its path is about to be
+// removed or replaced.
+func (f *File) Keep(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.awaitTurn()
+	kept := f.kept(f.info.Length)
+	buf := make([]byte, min(kept, piece))
+	for at := int64(0); at < kept; {
+		to, here := f.Written.Next(at, kept)
+		if !here {
+			to = min(to, at+int64(len(buf)))
+			if _, err := f.base().ReadAt(ctx, buf[:to-at], at); err != nil {
+				return err
+			}
+			if err := f.writeData(buf[:to-at], at); err != nil {
+				return err
+			}
+			f.Written = f.Written.Add(at, to)
+		}
+		at = to
+	}
+	return f.note()
+}

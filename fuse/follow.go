@@ -1,0 +1,198 @@
+package fuse
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+)
+
+// A node is a file, whatever its name and version are. What others do to a file that is open here, or to a directory, is followed: the
+// mount asks for it by its number, and has the kernel drop the pages of an earlier revision.
+
+// sharer is the ability of a [Tree] to be shared with other mounts. Without it a file that has changed is another file.
+type sharer interface {
+	NewSession(id uint64, o client.Observer) *client.Session
+	Find(ctx context.Context, number int64) (client.Info, error)
+}
+
+// follows says whether files can be asked for by their numbers.
+func (m *Mounted) follows() bool { return m.session != nil && !m.session.Older() }
+
+// number is what the masters know the file by.
+func (n node) number() int64 {
+	if f := n.draft(); f != nil {
+		return f.Published().FileNumber()
+	}
+	return int64(n.ino())
+}
+
+// nodeOf is the node of a file that the masters name.
+func (m *Mounted) nodeOf(number int64) node {
+	if m.changes != nil {
+		if f := m.changes.files.Version(number); f != nil {
+			number = f.Number()
+		}
+	}
+	return node{m, m.staleInodes.identity(uint64(number))}
+}
+
+// shown is what the tree would say of a file that the masters have described.
+func (m *Mounted) shown(info client.Info) client.Info {
+	if m.changes != nil {
+		info = m.changes.shown(info)
+	}
+	if !m.opts.ACL {
+		info = withGroupMode(info)
+	}
+	return info
+}
+
+// locateTries is how often the mount asks where a node is that is changed meanwhile.
+const locateTries = 4
+
+// locate asks what the node is and where, by its number. ESTALE says that it is gone.
+func (n node) locate(ctx context.Context) (client.Info, error) {
+	if !n.m.follows() || n.id == rootIno {
+		return client.Info{}, syscall.ESTALE
+	}
+	ctx, stop := withInterruptGrace(ctx)
+	defer stop()
+	for try := 1; ; try++ {
+		asked, before := n.m.trust.now(), n.path()
+		info, err := n.m.sharer.Find(ctx, n.number())
+		if errors.Is(err, syscall.ENOENT) || errors.Is(err, errors.ErrUnsupported) {
+			err = syscall.ESTALE
+		}
+		if err != nil {
+			return client.Info{}, err
+		}
+		info = n.m.shown(info)
+		info.Number = int64(n.ino())                 // a process of an older version may have called the node after a later version
+		if n.path() != before && try < locateTries { // this mount has renamed it meanwhile, or removed it
+			continue
+		}
+		n.moveTo(ctx, info)
+		n.learn(info, asked, time.Now())
+		return info, nil
+	}
+}
+
+// moveTo gives the node the name that it has by now, in directories of which the kernel may never have heard.
+func (n node) moveTo(ctx context.Context, info client.Info) {
+	m, at := n.m, n.path()
+	if !info.Gone && at == info.Path {
+		return
+	}
+	if info.Gone || info.Path == m.opts.Root || !below(info.Path, m.opts.Root) {
+		m.nodes.unname(n.id)
+		return
+	}
+	dir, at := m.root(), m.opts.Root
+	for name := range strings.SplitSeq(strings.TrimPrefix(path.Dir(info.Path)[len(at):], "/"), "/") {
+		if name == "" {
+			break
+		}
+		at = childPath(at, name)
+		above, err := m.tree.Stat(ctx, at, client.StatOptions{})
+		if err != nil || !above.Dir { // it has been moved again
+			m.nodes.unname(n.id)
+			return
+		}
+		m.nodes.place(dir.id, name, inoOf(above), syscall.S_IFDIR)
+		dir = node{m, inoOf(above)}
+	}
+	m.nodes.place(dir.id, path.Base(info.Path), n.id, 0)
+}
+
+// wherever is [node.current] for a node that stays what it is if its name goes: a directory, or a file that is open.
+func (n node) wherever(ctx context.Context) (client.Info, time.Duration, error) {
+	if last, left := n.cached(); left > 0 {
+		return last.info, left, nil
+	}
+	info, left, err := n.current(ctx)
+	if err != syscall.ESTALE {
+		return info, left, err
+	}
+	info, err = n.locate(ctx)
+	_, left = n.cached()
+	return info, max(left, 0), err
+}
+
+// placed is the node's path, which is asked for if it is not known; empty if it has none.
+func (n node) placed(ctx context.Context) string {
+	if at := n.path(); at != "" {
+		return at
+	}
+	_, _ = n.locate(ctx) // then it has none
+	return n.path()
+}
+
+// show is called before the kernel is told what a file is, and gives what it is to be told. It has those who have the file open read that
+// version, and the kernel drop the pages of another. It must not be called for a request during which the kernel holds pages or writes back.
+func (n node) show(info client.Info) client.Info {
+	o := n.m.openNodes.find(n.id)
+	if o == nil && n.m.opts.NoOpen && info.Revision > 0 {
+		o = &n.m.unopened.any
+	}
+	if o == nil {
+		return info // its pages are looked at when it is opened
+	}
+	o.following.Lock()
+	defer o.following.Unlock()
+	changed, f := info.Revision, n.draft()
+	if f != nil {
+		changed = f.Foreign()
+	}
+	outdated := n.m.pushes.of(n.id).pages < changed
+	if outdated && n.m.open.passed(n.id) { // the kernel reads the old bytes by itself, until they are closed
+		n.m.staleInodes.add(n.id)
+	}
+	if !n.m.staleInodes.current(n.id) && f == nil {
+		if old := o.version.Load(); old != nil {
+			info.Length, info.Modified = old.Length, old.Modified
+		}
+		return info
+	}
+	if !n.m.opts.NoOpen {
+		o.use(info, false)
+	}
+	if o.misplaced.Swap(false) || outdated {
+		n.m.notifier.pages(n.id)
+		n.m.pushes.notePages(n.id, changed)
+	}
+	return info
+}
+
+// showLast is show of what is known.
+func (n node) showLast() {
+	if last := n.last(); last != nil {
+		n.show(last.info)
+	}
+}
+
+// certain says whether what is known of the node is sure to have all changes that have been answered.
+func (n node) certain() bool {
+	last, left := n.cached()
+	return left > 0 && (!n.m.follows() || n.m.trust.confirmed(last.asked))
+}
+
+// catchUp has programs see all that others have written to an open file.
+func (n node) catchUp(ctx context.Context) error {
+	if !n.certain() {
+		if _, err := n.locate(ctx); err != nil && err != syscall.ESTALE {
+			return err
+		}
+	}
+	if f := n.draft(); f != nil {
+		if err := f.CatchUp(ctx); err != nil {
+			return err
+		}
+	}
+	n.showLast()
+	return nil
+}

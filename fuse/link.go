@@ -1,0 +1,46 @@
+package fuse
+
+import (
+	"errors"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Link gives a file another name. The under file system gets a copy of it.
+func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, out *gofuse.EntryOut) gofuse.Status {
+	dir, at, errno := s.place(in.NodeId, name)
+	if errno != 0 {
+		return status(errno)
+	}
+	ctx, stop := s.m.change(cancel, &in.InHeader)
+	defer stop()
+	n := node{s.m, in.Oldnodeid}
+	s.m.changes.files.Announce(ctx)
+	if f := n.draft(); f != nil {
+		if err := n.publish(f, f.Share); err != nil {
+			return status(s.m.failed("link", at, err))
+		}
+	}
+	asked := s.m.trust.now()
+	info, err := s.m.changes.files.Link(ctx, n.number(), at)
+	if errnoOf(err) == syscall.EEXIST && repeated(&in.InHeader) {
+		info, err = s.m.changes.fs.Stat(ctx, at, client.StatOptions{})
+	}
+	switch dir.changed(at); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return gofuse.EPERM // of an older cluster: programs copy instead
+	case errors.Is(err, syscall.EIDRM):
+		return gofuse.ENOENT
+	case err != nil:
+		return status(s.m.failed("link", at, err))
+	}
+	s.m.pushes.note(n.id, s.m.trust.tick(), false)
+	if old := n.path(); old != "" {
+		s.m.dirs.forget(old)
+	}
+	return status(dir.tell(s.m.shown(info), name, asked, time.Now(), out))
+}

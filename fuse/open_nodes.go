@@ -1,0 +1,155 @@
+package fuse
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"goosefs/client"
+	"goosefs/draft"
+)
+
+// openNode is all that the mount knows of a file because programs have it open.
+//
+// Locks are taken in this order: following, that of a handle, that of mode, that of the file's draft, and last one of those of the tables
+// (openNodes, nodeTable, answers and the like), none of which is held while another is taken.
+type openNode struct {
+	number  int64                       // by which the masters hear that it is open
+	mode    openMode                    // how it is read
+	version atomic.Pointer[client.Info] // that is read, unless it has a draft; nil: not known yet. Its revision never falls
+
+	// following is held while the kernel drops the file's pages. That waits for requests that hold pages, so those never take it.
+	following sync.Mutex
+	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
+
+	// The lock of openNodes guards these.
+	opens     int
+	inherited bool        // one of the opens stands for all by earlier processes of the mount
+	kept      *draft.File // has the bytes since the last name was removed, if the cluster retains none
+}
+
+// use has a version read from now on, unless a later one is. Another of the same revision has the same bytes, and counts only with again.
+func (o *openNode) use(info client.Info, again bool) {
+	for {
+		old := o.version.Load()
+		if old != nil && (info.Revision < old.Revision || info.Revision == old.Revision && !again) || o.version.CompareAndSwap(old, &info) {
+			return
+		}
+	}
+}
+
+// openNodes are the files that are open, by node.
+type openNodes struct {
+	mu    sync.Mutex
+	nodes map[uint64]*openNode
+}
+
+// find gives the record of a node, or nil if it is not open.
+func (t *openNodes) find(node uint64) *openNode {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.nodes[node]
+}
+
+func (t *openNodes) all() []uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.nodes))
+}
+
+// keep closes a draft when the node is closed.
+func (t *openNodes) keep(node uint64, f *draft.File) {
+	t.mu.Lock()
+	o := t.nodes[node]
+	taken := o != nil && o.kept == nil
+	if taken {
+		o.kept = f
+	}
+	if t.mu.Unlock(); !taken {
+		f.Close()
+	}
+}
+
+// hold counts an open of a node. From its return on the cluster keeps the file's bytes, if the file is
+// still there then. release ends it.
+func (n node) hold(ctx context.Context) *openNode {
+	t, number := &n.m.openNodes, n.number()
+	t.mu.Lock()
+	o := t.nodes[n.id]
+	if o == nil {
+		if t.nodes == nil {
+			t.nodes = make(map[uint64]*openNode)
+		}
+		o = &openNode{number: number}
+		t.nodes[n.id] = o
+	}
+	o.opens++
+	if t.mu.Unlock(); n.m.session != nil {
+		n.m.session.Open(ctx, o.number, n.directories)
+	}
+	return o
+}
+
+func (n node) release() {
+	t := &n.m.openNodes
+	t.mu.Lock()
+	o := t.nodes[n.id]
+	o.opens--
+	last := o.opens == 0
+	if last {
+		delete(t.nodes, n.id)
+	}
+	if t.mu.Unlock(); n.m.session != nil {
+		n.m.session.Close(o.number)
+	}
+	if last && o.misplaced.Load() {
+		n.m.pushes.notePages(n.id, -1)
+	}
+	if last && o.kept != nil {
+		o.kept.Close()
+	}
+}
+
+// directories are the numbers of those above a node.
+func (n node) directories() (numbers []int64) {
+	for dir := n.m.nodes.parent(n.id); dir != 0 && len(numbers) < maxDepth; dir = n.m.nodes.parent(dir) {
+		numbers = append(numbers, int64(fileIno(dir)))
+	}
+	return numbers
+}
+
+// inherit holds the files that earlier processes of the mount have opened.
+func (m *Mounted) inherit(ctx context.Context) {
+	nodes := m.open.nodes()
+	if m.changes != nil {
+		for _, number := range m.changes.files.OpenNumbers() {
+			nodes = append(nodes, m.staleInodes.identity(uint64(number)))
+		}
+	}
+	slices.Sort(nodes)
+	for _, id := range slices.Compact(nodes) {
+		node{m, id}.hold(ctx).inherited = true // no request is served yet
+	}
+}
+
+// releaseInherited ends the open that stands for those of earlier processes, if none of them is left or the kernel has forgotten the node.
+func (n node) releaseInherited(forgotten bool) {
+	if f := n.draft(); !forgotten && (n.m.open.has(n.id) || f != nil && f.IsOpen()) {
+		return
+	}
+	t := &n.m.openNodes
+	t.mu.Lock()
+	o := t.nodes[n.id]
+	was := o != nil && o.inherited
+	if was {
+		o.inherited = false
+	}
+	if t.mu.Unlock(); was {
+		n.release()
+	}
+}
+
+// isOpen says whether somebody has the file open, as far as it can be known.
+func (n node) isOpen() bool { return n.m.openNodes.find(n.id) != nil || n.m.unopened.holds(n.id) }

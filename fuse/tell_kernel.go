@@ -1,0 +1,252 @@
+package fuse
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// settleWait bounds the time for which other hosts wait for this kernel.
+	settleWait = time.Second
+	// blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
+	// in the same state. So other hosts are let go on: an open and a stat of what is not open find out by themselves.
+	blockedAfter  = 5 * time.Millisecond
+	followsAtOnce = 32
+)
+
+// batch is what the kernel is to forget.
+type batch struct {
+	paths []string
+	nodes []uint64
+	all   bool
+}
+
+// stage is the work of one goroutine that tells the kernel.
+type stage struct {
+	wake chan struct{} // holds one
+
+	mu          sync.Mutex
+	next        batch
+	added, done uint64        // batches
+	progress    chan struct{} // closed and replaced when done rises
+}
+
+func newStage() *stage { return &stage{wake: make(chan struct{}, 1), progress: make(chan struct{})} }
+
+func (s *stage) add(b batch) {
+	s.mu.Lock()
+	s.next = batch{append(s.next.paths, b.paths...), append(s.next.nodes, b.nodes...), s.next.all || b.all}
+	s.added++
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run does all batches, until ctx ends.
+func (s *stage) run(ctx context.Context, do func(batch)) {
+	for {
+		select {
+		case <-s.wake:
+		case <-ctx.Done():
+			return
+		}
+		s.mu.Lock()
+		b, upTo := s.next, s.added
+		s.next = batch{}
+		s.mu.Unlock()
+		slices.Sort(b.paths)
+		slices.Sort(b.nodes)
+		do(batch{slices.Compact(b.paths), slices.Compact(b.nodes), b.all})
+		s.mu.Lock()
+		s.done = upTo
+		close(s.progress)
+		s.progress = make(chan struct{})
+		s.mu.Unlock()
+	}
+}
+
+// await returns when all that has been added is done, when ctx ends, or when the work is blocked.
+func (s *stage) await(ctx context.Context, blocked func() bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for upTo := s.added; s.done < upTo && ctx.Err() == nil && !blocked(); {
+		progress := s.progress
+		s.mu.Unlock()
+		select {
+		case <-progress:
+		case <-time.After(blockedAfter):
+		}
+		s.mu.Lock()
+	}
+}
+
+// Settle implements [client.Observer].
+func (f *invalidator) Settle(ctx context.Context) {
+	ctx, stop := context.WithTimeout(ctx, settleWait)
+	defer stop()
+	f.nodes.await(ctx, func() bool { return false })
+	f.names.await(ctx, func() bool {
+		since := f.expiring.Load()
+		return f.m.changes != nil && since != 0 && time.Since(time.Unix(0, since)) > blockedAfter
+	})
+}
+
+// run tells the kernel, until ctx ends.
+func (f *invalidator) run(ctx context.Context) {
+	var names sync.WaitGroup
+	defer names.Wait()
+	names.Go(func() { f.names.run(ctx, f.tellNames) })
+	again := newStage()
+	names.Go(func() { again.run(ctx, func(b batch) { f.repeat(ctx, b) }) })
+	f.nodes.run(ctx, func(b batch) {
+		if b.all {
+			f.m.notifyAll(false)
+		}
+		for _, p := range b.paths {
+			f.m.notifyAttributes(p)
+		}
+		f.follow(ctx, b.nodes)
+		f.names.add(b)
+		again.add(batch{paths: b.paths})
+	})
+}
+
+// repeat tells the kernel of paths once more, after a while.
+func (f *invalidator) repeat(ctx context.Context, b batch) {
+	select {
+	case <-time.After(repeatAfter):
+	case <-ctx.Done():
+		return
+	}
+	for _, p := range b.paths {
+		f.m.notify(p)
+	}
+}
+
+func (f *invalidator) tellNames(b batch) {
+	if b.all {
+		f.m.notifyAll(true)
+	}
+	for _, p := range b.paths {
+		f.m.notifyNames(p, func(dir uint64, name string) {
+			f.expiring.Store(time.Now().UnixNano())
+			f.m.notifier.expire(dir, name)
+			f.expiring.Store(0)
+		})
+	}
+	if f.m.locks != nil {
+		f.m.locks.fences.pass(b.paths)
+	}
+}
+
+// follow has the kernel ask again for nodes. Of directories and open files it finds out what has changed, and waits for that a while.
+func (f *invalidator) follow(ctx context.Context, nodes []uint64) {
+	var followed []node
+	for _, id := range nodes {
+		n := node{f.m, id}
+		known, _ := f.m.nodes.get(id)
+		f.m.notifier.attributes(id, known.kind)
+		if known.kind == syscall.S_IFDIR || n.isOpen() || f.m.opts.NoOpen && known.used {
+			followed = append(followed, n)
+		}
+	}
+	if len(followed) == 0 {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		var all errgroup.Group
+		all.SetLimit(followsAtOnce)
+		for _, n := range followed {
+			all.Go(func() error { n.follow(ctx); return nil })
+		}
+		_ = all.Wait()
+	}()
+	select {
+	case <-done:
+	case <-time.After(settleWait):
+	case <-ctx.Done():
+	}
+}
+
+// follow finds out what has become of a node, and has the kernel drop pages that are outdated.
+func (n node) follow(ctx context.Context) {
+	info, err := n.locate(ctx)
+	switch {
+	case err != nil: // it is gone, or is asked for again when the masters are back
+	case n.draft() == nil:
+		n.show(info)
+	default: // a write may hold a page, and wait for other hosts
+		n.showSoon(blockedAfter)
+	}
+}
+
+// showSoon is [node.showLast] that does not wait longer than so.
+func (n node) showSoon(wait time.Duration) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		n.showLast()
+	}()
+	select {
+	case <-done:
+	case <-time.After(wait):
+	}
+}
+
+// notify makes the kernel forget what it knows of path.
+func (m *Mounted) notify(p string) {
+	m.notifyAttributes(p)
+	m.notifyNames(p, m.notifier.expire)
+}
+
+// notifyAttributes makes the kernel forget those of path, of its directory, and of what is in it. That waits for no request.
+func (m *Mounted) notifyAttributes(p string) {
+	dir, _, known := m.find(p)
+	if dir != 0 {
+		m.notifier.attributes(dir, syscall.S_IFDIR)
+	}
+	if known.node == 0 {
+		return
+	}
+	m.notifier.attributes(known.node, known.kind)
+	for _, child := range m.nodes.children(known.node) {
+		if child.kind != syscall.S_IFDIR {
+			m.notifier.attributes(child.node, child.kind)
+		}
+	}
+}
+
+// notifyNames has expire make the kernel ask again for path, and for the files in it. For directories in it, it asks every second.
+func (m *Mounted) notifyNames(p string, expire func(dir uint64, name string)) {
+	dir, name, known := m.find(p)
+	if dir != 0 && (known.kind != syscall.S_IFDIR || m.notifier.expires()) {
+		expire(dir, name)
+	}
+	for _, child := range m.nodes.children(known.node) {
+		if child.kind != syscall.S_IFDIR {
+			expire(known.node, child.name)
+		}
+	}
+}
+
+// notifyAll makes the kernel forget all attributes, or all names. unknown are nodes of which it knows nothing.
+func (m *Mounted) notifyAll(names bool) (unknown []uint64) {
+	for _, node := range m.nodes.nodes() {
+		switch known, _ := m.nodes.get(node); {
+		case names && known.dir != 0 && known.kind != syscall.S_IFDIR:
+			m.notifier.expire(known.dir, known.name)
+		case !names && !m.notifier.attributes(node, known.kind):
+			unknown = append(unknown, node)
+		}
+	}
+	return unknown
+}

@@ -27,14 +27,13 @@ import (
 type Options struct {
 	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
-	// Published is told of each file that has got another version from here. No lock of the file is held. It may be nil.
-	Published func(*File)
 }
 
 // Files are the files that one mount writes, or has written.
 type Files struct {
 	fs        *client.FS
 	opts      Options
+	published func(*File)  // see [Files.OnPublished]; nil: nobody is told
 	journal   *journal     // nil: files end with this process
 	refusedAt atomic.Int64 // when the masters last took no patch, Unix nanoseconds
 
@@ -71,6 +70,9 @@ func New(fs *client.FS, o Options) *Files {
 	x.mu.newTrees, x.mu.claims = make(map[string]time.Time), make(map[string]*claimed)
 	return x
 }
+
+// OnPublished has tell called for each file that gets another version from here, without the file's lock. It is called before any file is opened.
+func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
 
 // Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {

@@ -79,7 +79,7 @@ func (f *File) publish(ctx context.Context, path string, why occasion) error {
 	was := f.info.ID
 	err := f.publishInTurn(ctx, path, why)
 	done()
-	if tell := f.files.opts.Published; tell != nil && f.info.ID != was {
+	if tell := f.files.published; tell != nil && f.info.ID != was {
 		f.unlocked(func() { tell(f) })
 	}
 	return err

@@ -50,7 +50,9 @@ func newChanges(tree Tree, o Options, published func(*draft.File)) (*changes, er
 	if !able {
 		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
-	return &changes{fs: w.Writer(), files: draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType, Published: published})}, nil
+	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType})
+	files.OnPublished(published)
+	return &changes{fs: w.Writer(), files: files}, nil
 }
 
 // resume has what is written outlive this process, and goes on with what those before left. kept is the memory that they share: it is the

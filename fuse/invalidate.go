@@ -3,7 +3,6 @@ package fuse
 import (
 	"path"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -12,16 +11,16 @@ import (
 // may reach the kernel just after it.
 const repeatAfter = time.Second
 
-// invalidator takes what the masters push, and makes the mount and the kernel forget it. Marks are set at once. The kernel is told by two
-// goroutines, see tell_kernel.go: of attributes and pages by one, and of names by another, as that waits for requests that are under way.
+// invalidator takes what the masters push, and makes the mount and the kernel forget it. Marks are set at once. The kernel is told in stages,
+// see tell_kernel.go: of attributes and pages first, and then of names, as that waits for requests that are under way.
 type invalidator struct {
 	m            *Mounted
 	nodes, names *stage
-	expiring     atomic.Int64 // since when the kernel is being told of one name, Unix nanoseconds; 0: it is not
+	expiries     *expiries
 }
 
 func newInvalidator(m *Mounted) *invalidator {
-	return &invalidator{m: m, nodes: newStage(), names: newStage()}
+	return &invalidator{m: m, nodes: newStage(), names: newStage(), expiries: newExpiries(func(dir uint64, name string) { m.notifier.expire(dir, name) })}
 }
 
 // changed is what Watch calls.

@@ -12,10 +12,7 @@ import (
 
 const (
 	// settleWait bounds the time for which other hosts wait for this kernel.
-	settleWait = time.Second
-	// blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
-	// in the same state. So other hosts are let go on: an open and a stat of what is not open find out by themselves.
-	blockedAfter  = 5 * time.Millisecond
+	settleWait    = time.Second
 	followsAtOnce = 32
 )
 
@@ -72,16 +69,16 @@ func (s *stage) run(ctx context.Context, do func(batch)) {
 	}
 }
 
-// await returns when all that has been added is done, when ctx ends, or when the work is blocked.
-func (s *stage) await(ctx context.Context, blocked func() bool) {
+// await returns when all that has been added is done, or ctx ends.
+func (s *stage) await(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for upTo := s.added; s.done < upTo && ctx.Err() == nil && !blocked(); {
+	for upTo := s.added; s.done < upTo && ctx.Err() == nil; {
 		progress := s.progress
 		s.mu.Unlock()
 		select {
 		case <-progress:
-		case <-time.After(blockedAfter):
+		case <-ctx.Done():
 		}
 		s.mu.Lock()
 	}
@@ -91,19 +88,19 @@ func (s *stage) await(ctx context.Context, blocked func() bool) {
 func (f *invalidator) Settle(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, settleWait)
 	defer stop()
-	f.nodes.await(ctx, func() bool { return false })
-	f.names.await(ctx, func() bool {
-		since := f.expiring.Load()
-		return f.m.changes != nil && since != 0 && time.Since(time.Unix(0, since)) > blockedAfter
-	})
+	f.nodes.await(ctx)
+	f.names.await(ctx)
+	f.expiries.await(ctx, f.m.changes != nil)
 }
 
 // run tells the kernel, until ctx ends.
 func (f *invalidator) run(ctx context.Context) {
 	var names sync.WaitGroup
+	defer f.expiries.running.Wait()
 	defer names.Wait()
-	names.Go(func() { f.names.run(ctx, f.tellNames) })
-	again := newStage()
+	again, fenced := newStage(), newStage()
+	names.Go(func() { f.names.run(ctx, func(b batch) { f.tellNames(b); fenced.add(batch{paths: b.paths}) }) })
+	names.Go(func() { fenced.run(ctx, func(b batch) { f.passFences(ctx, b) }) })
 	names.Go(func() { again.run(ctx, func(b batch) { f.repeat(ctx, b) }) })
 	f.nodes.run(ctx, func(b batch) {
 		if b.all {
@@ -135,13 +132,14 @@ func (f *invalidator) tellNames(b batch) {
 		f.m.notifyAll(true)
 	}
 	for _, p := range b.paths {
-		f.m.notifyNames(p, func(dir uint64, name string) {
-			f.expiring.Store(time.Now().UnixNano())
-			f.m.notifier.expire(dir, name)
-			f.expiring.Store(0)
-		})
+		f.m.notifyNames(p, f.expiries.add)
 	}
+}
+
+// passFences lets the takers of locks go on, when the kernel has been told of all names before their fences.
+func (f *invalidator) passFences(ctx context.Context, b batch) {
 	if f.m.locks != nil {
+		f.expiries.await(ctx, false)
 		f.m.locks.fences.pass(b.paths)
 	}
 }

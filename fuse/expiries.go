@@ -1,0 +1,109 @@
+package fuse
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
+// in the same state. So other hosts are let go on: an open and a stat of what is not open find out by themselves.
+const blockedAfter = 5 * time.Millisecond
+
+// expiries has the kernel forget names. That needs the lock of their directory, which a request may hold for long. So each directory has
+// its own goroutine, and holds up no other.
+type expiries struct {
+	expire  func(dir uint64, name string)
+	running sync.WaitGroup
+
+	mu   sync.Mutex
+	dirs map[uint64]*expiry
+}
+
+// expiry is the work in one directory.
+type expiry struct {
+	thread atomic.Int64 // that tells the kernel; 0: none yet
+
+	// Guarded by the lock of the expiries.
+	names map[string]bool // that come next
+	next  chan struct{}   // closed when those are done
+	last  chan struct{}   // closed when all that has been added is done
+}
+
+func newExpiries(expire func(dir uint64, name string)) *expiries {
+	return &expiries{expire: expire, dirs: map[uint64]*expiry{}}
+}
+
+func (x *expiries) add(dir uint64, name string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	e := x.dirs[dir]
+	if e == nil {
+		e = &expiry{}
+		x.dirs[dir] = e
+		x.running.Go(func() { x.work(dir, e) })
+	}
+	if e.names == nil {
+		e.names, e.next = map[string]bool{}, make(chan struct{})
+	}
+	e.names[name], e.last = true, e.next
+}
+
+func (x *expiries) work(dir uint64, e *expiry) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	e.thread.Store(int64(unix.Gettid()))
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for e.names != nil {
+		names, done := e.names, e.next
+		e.names = nil
+		x.mu.Unlock()
+		for name := range names {
+			x.expire(dir, name)
+		}
+		close(done)
+		x.mu.Lock()
+	}
+	delete(x.dirs, dir)
+}
+
+// await returns when the kernel has been told of all names so far, or ctx ends. With skipBlocked it does not wait for a locked directory.
+func (x *expiries) await(ctx context.Context, skipBlocked bool) {
+	pending := map[*expiry]chan struct{}{}
+	x.mu.Lock()
+	for _, e := range x.dirs {
+		pending[e] = e.last
+	}
+	x.mu.Unlock()
+	for e, done := range pending {
+		for pending[e] != nil {
+			select {
+			case <-done:
+				delete(pending, e)
+			case <-time.After(blockedAfter):
+				maps.DeleteFunc(pending, func(e *expiry, _ chan struct{}) bool { return skipBlocked && e.blocked() })
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// blocked says whether the thread waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.
+func (e *expiry) blocked() bool {
+	thread := e.thread.Load()
+	if thread == 0 {
+		return false
+	}
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/stat", thread))
+	return err != nil || bytes.Contains(stat, []byte(") D "))
+}

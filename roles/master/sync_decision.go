@@ -18,9 +18,11 @@ const (
 	cachedOnly maxAge = math.MinInt64
 )
 
-// stale says whether something compared with its source at ms is too old at now.
+// stale says whether something compared with its source at ms is too old at now. ms can be later than now: two listings in one
+// millisecond get different times, a clock is set back, or the last leader's was ahead. That makes nothing fresh for longer.
 func (f maxAge) stale(ms int64, now time.Time) bool {
-	return f >= 0 && now.UnixMilli()-ms >= time.Duration(f).Milliseconds()
+	age := now.UnixMilli() - ms
+	return f >= 0 && max(age, -age) >= time.Duration(f).Milliseconds()
 }
 
 // since is the moment that an answer must not be older than.

@@ -72,6 +72,9 @@ func TestDecideList(t *testing.T) {
 		{"listed lately", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: old}), maxAge(11 * time.Second), false},
 		{"listed long ago", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: old}), maxAge(9 * time.Second), true},
 		{"as it is now", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: now.UnixMilli()}), 0, true},
+		{"the same, listed twice in this millisecond", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: now.UnixMilli() + 1}), 0, true},
+		{"listed by a clock that was an hour ahead", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: now.Add(time.Hour).UnixMilli()}), maxAge(time.Minute), true},
+		{"listed by a clock that was a little ahead", mount, dir(metastore.Inode{Persistence: metastore.Persisted, ChildrenLoaded: true, SyncTime: now.UnixMilli() + 1}), maxAge(time.Minute), false},
 	} {
 		if got := decideList(metastore.Resolution{Mount: c.mount, Inode: c.n}, c.max, now); got != c.want {
 			t.Errorf("%s: %v, want %v", c.what, got, c.want)

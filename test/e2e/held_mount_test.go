@@ -73,6 +73,12 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 	for _, u := range users {
 		u.end()
 	}
+	// On a busy host the programs write faster than the folder follows. All arrives, without a conflict.
+	flush := exec.Command(program(t), append([]string{"fs"}, append(properties, "flush", "--timeout", "10min")...)...)
+	flush.Env = cluster.Env
+	if out, err := flush.CombinedOutput(); err != nil {
+		t.Errorf("fs flush: %v\n%s", err, out)
+	}
 }
 
 // smallMemoryGroup is a control group in which the kernel soon kills a process that takes more memory.

@@ -1,9 +1,11 @@
 package fuse
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io/fs"
+	"sync"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -14,6 +16,8 @@ type notifier struct {
 	*gofuse.Server
 	fd      int     // a copy of the connection, so that it cannot have become another file
 	backing Backing // nil: this process may do that itself
+
+	names sync.RWMutex // held for reading while the kernel is told of a name
 }
 
 func newNotifier(connection int, b Backing) (*notifier, error) {
@@ -63,10 +67,29 @@ func (n *notifier) drop(dir uint64, name string) { n.send(invalidation(dir, name
 
 // send tells the kernel something. Errors say that it knew nothing.
 func (n *notifier) send(message []byte) {
+	n.names.RLock()
+	defer n.names.RUnlock()
 	for {
 		if _, err := unix.Write(n.fd, message); err != unix.EINTR {
 			return
 		}
+	}
+}
+
+// Hush is for a process that is about to exit and leave the mount to another. It returns when no thread tells the kernel of a name, and
+// none does until ctx ends. The kernel may have such a thread wait for the answer to a request. The process could then not end before
+// its successor gives that answer, but a service manager starts the successor only when it has ended.
+func (m *Mounted) Hush(ctx context.Context) {
+	hushed := make(chan struct{})
+	go func() {
+		m.notifier.names.Lock()
+		defer m.notifier.names.Unlock()
+		close(hushed)
+		<-ctx.Done()
+	}()
+	select {
+	case <-hushed:
+	case <-ctx.Done():
 	}
 }
 

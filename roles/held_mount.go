@@ -257,9 +257,10 @@ func (e Env) serveHeld(ctx context.Context, point, root string, raw []string) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	told := make(chan struct{})
+	var served atomic.Pointer[fuse.Mounted]
 	go func() {
 		if n, _ := stop.Read(make([]byte, 1)); n == 0 {
-			os.Exit(1) // the holder is gone: programs get errors until somebody mounts again
+			exitWithoutHolder(served.Load())
 		}
 		close(told)
 		cancel()
@@ -276,6 +277,7 @@ func (e Env) serveHeld(ctx context.Context, point, root string, raw []string) er
 			if err != nil {
 				return service{}, err
 			}
+			served.Store(m)
 			s := e.mountService(fs, m, point, cfg, log)
 			unmount := s.stop
 			s.stop = func() error {
@@ -290,6 +292,19 @@ func (e Env) serveHeld(ctx context.Context, point, root string, raw []string) er
 		})
 	})
 }
+
+// exitWithoutHolder ends a child whose holder is gone. Programs wait, or get errors, until somebody mounts again. m may be nil.
+func exitWithoutHolder(m *fuse.Mounted) {
+	ctx, stop := context.WithTimeout(context.Background(), hushWait)
+	defer stop()
+	if m != nil {
+		m.Hush(ctx)
+	}
+	os.Exit(1)
+}
+
+// hushWait is longer than a request waits for a silent host.
+const hushWait = 5 * time.Second
 
 // toldWithin is how long after a signal that went to holder and child the holder has the child stop.
 const toldWithin = 300 * time.Millisecond

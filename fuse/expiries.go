@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"runtime"
 	"sync"
@@ -15,7 +14,7 @@ import (
 )
 
 // blockedAfter is when the kernel is taken to wait for a request of this mount. That request may wait for another mount, which may be
-// in the same state. So other hosts are let go on: an open and a stat of what is not open find out by themselves.
+// in the same state. So other hosts are let go on, and until the kernel has been told, each open has it look up its path again.
 const blockedAfter = 5 * time.Millisecond
 
 // expiries has the kernel forget names. That needs the lock of their directory, which a request may hold for long. So each directory has
@@ -23,9 +22,11 @@ const blockedAfter = 5 * time.Millisecond
 type expiries struct {
 	expire  func(dir uint64, name string)
 	running sync.WaitGroup
+	overdue atomic.Int64 // waits that have been given up, for names that the kernel still believes
 
 	mu   sync.Mutex
 	dirs map[uint64]*expiry
+	sent map[uint32]bool // threads that look up their path again now
 }
 
 // expiry is the work in one directory.
@@ -39,7 +40,7 @@ type expiry struct {
 }
 
 func newExpiries(expire func(dir uint64, name string)) *expiries {
-	return &expiries{expire: expire, dirs: map[uint64]*expiry{}}
+	return &expiries{expire: expire, dirs: map[uint64]*expiry{}, sent: map[uint32]bool{}}
 }
 
 func (x *expiries) add(dir uint64, name string) {
@@ -90,12 +91,52 @@ func (x *expiries) await(ctx context.Context, skipBlocked bool) {
 			case <-done:
 				delete(pending, e)
 			case <-time.After(blockedAfter):
-				maps.DeleteFunc(pending, func(e *expiry, _ chan struct{}) bool { return skipBlocked && e.blocked() })
+				for e, done := range pending {
+					if skipBlocked && e.blocked() {
+						x.giveUp(done)
+						delete(pending, e)
+					}
+				}
 			case <-ctx.Done():
+				for _, done := range pending {
+					x.giveUp(done)
+				}
 				return
 			}
 		}
 	}
+}
+
+func (x *expiries) giveUp(done <-chan struct{}) {
+	x.overdue.Add(1)
+	go func() {
+		<-done
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		if x.overdue.Add(-1) == 0 {
+			clear(x.sent)
+		}
+	}()
+}
+
+// sendsBack says whether an open has to look up its path again: the kernel may believe a name whose change has returned on another host.
+// The kernel tries only twice, so the next open of the thread goes on, however late it comes. retried says that this one is a second try.
+// Thread 0 stands for all threads of other PID namespaces, which cannot be told apart.
+func (x *expiries) sendsBack(thread uint32, retried bool) bool {
+	if x.overdue.Load() == 0 || thread == 0 {
+		return false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.sent[thread] = !x.sent[thread] && !retried && x.overdue.Load() > 0
+	return x.sent[thread]
+}
+
+// notFound is for a thread whose second try ends without an open.
+func (x *expiries) notFound(thread uint32) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.sent, thread)
 }
 
 // blocked says whether the thread waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.

@@ -18,7 +18,9 @@ func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, nam
 	dir, ctx, asked := node{s.m, header.NodeId}, request(cancel, header), s.m.trust.now()
 	var errno syscall.Errno
 	if _, again := s.m.retries.of(header.Pid); again {
-		errno = dir.lookupAgain(ctx, header.Pid, name, out)
+		if errno = dir.lookupAgain(ctx, header.Pid, name, out); errno != 0 {
+			s.m.invalidator.expiries.notFound(header.Pid)
+		}
 	} else {
 		errno = dir.lookup(ctx, name, out)
 	}

@@ -52,6 +52,9 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 
 // enter holds a file for an open, and says what it is. Unless it fails, the caller releases the node.
 func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info client.Info, err error) {
+	if n.m.follows() && n.m.invalidator.expiries.sendsBack(in.Pid, n.retried(in.Pid)) {
+		return nil, info, syscall.ESTALE
+	}
 	o = n.hold(ctx)
 	if info, _, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
 		info, err = n.locate(ctx)

@@ -23,6 +23,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type PackRequest_Part int32
+
+const (
+	PackRequest_NONE    PackRequest_Part = 0
+	PackRequest_RECORDS PackRequest_Part = 1
+	PackRequest_INDEX   PackRequest_Part = 2
+)
+
+// Enum value maps for PackRequest_Part.
+var (
+	PackRequest_Part_name = map[int32]string{
+		0: "NONE",
+		1: "RECORDS",
+		2: "INDEX",
+	}
+	PackRequest_Part_value = map[string]int32{
+		"NONE":    0,
+		"RECORDS": 1,
+		"INDEX":   2,
+	}
+)
+
+func (x PackRequest_Part) Enum() *PackRequest_Part {
+	p := new(PackRequest_Part)
+	*p = x
+	return p
+}
+
+func (x PackRequest_Part) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PackRequest_Part) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_cluster_proto_enumTypes[0].Descriptor()
+}
+
+func (PackRequest_Part) Type() protoreflect.EnumType {
+	return &file_cluster_cluster_proto_enumTypes[0]
+}
+
+func (x PackRequest_Part) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PackRequest_Part.Descriptor instead.
+func (PackRequest_Part) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36, 0}
+}
+
 type RecoverRequest_Mode int32
 
 const (
@@ -56,11 +105,11 @@ func (x RecoverRequest_Mode) String() string {
 }
 
 func (RecoverRequest_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[0].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[1].Descriptor()
 }
 
 func (RecoverRequest_Mode) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[0]
+	return &file_cluster_cluster_proto_enumTypes[1]
 }
 
 func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
@@ -69,7 +118,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -105,11 +154,11 @@ func (x RecoveryPlan_Member_Journal) String() string {
 }
 
 func (RecoveryPlan_Member_Journal) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[1].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[2].Descriptor()
 }
 
 func (RecoveryPlan_Member_Journal) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[1]
+	return &file_cluster_cluster_proto_enumTypes[2]
 }
 
 func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
@@ -118,7 +167,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -157,11 +206,11 @@ func (x QuorumChange_Action) String() string {
 }
 
 func (QuorumChange_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[2].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[3].Descriptor()
 }
 
 func (QuorumChange_Action) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[2]
+	return &file_cluster_cluster_proto_enumTypes[3]
 }
 
 func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
@@ -170,7 +219,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -3009,12 +3058,14 @@ type HandoutRequest struct {
 	FileId        int64                  `protobuf:"varint,2,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
 	Worker        string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"` // host:port of the worker that is meant; empty: whichever listens
 	Offset        int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
-	Length        int64                  `protobuf:"varint,5,opt,name=length,proto3" json:"length,omitempty"` // bytes that are wanted; 0: the file, whole
-	Ahead         int64                  `protobuf:"varint,6,opt,name=ahead,proto3" json:"ahead,omitempty"`   // bytes behind them that will be wanted soon
-	Lent          uint64                 `protobuf:"varint,7,opt,name=lent,proto3" json:"lent,omitempty"`     // which descriptor of the file the asker has; 0: none
-	Fill          bool                   `protobuf:"varint,8,opt,name=fill,proto3" json:"fill,omitempty"`     // no descriptor now: what is missing of the file should come in, in the background
-	Near          bool                   `protobuf:"varint,9,opt,name=near,proto3" json:"near,omitempty"`     // the asker is on the worker's host: what is missing and another worker's comes from there
-	Store         *StoreBlock            `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`   // instead of all but cluster_id: a descriptor comes with this
+	Length        int64                  `protobuf:"varint,5,opt,name=length,proto3" json:"length,omitempty"`                            // bytes that are wanted; 0: the file, whole
+	Ahead         int64                  `protobuf:"varint,6,opt,name=ahead,proto3" json:"ahead,omitempty"`                              // bytes behind them that will be wanted soon
+	Lent          uint64                 `protobuf:"varint,7,opt,name=lent,proto3" json:"lent,omitempty"`                                // which descriptor of the file the asker has; 0: none
+	Fill          bool                   `protobuf:"varint,8,opt,name=fill,proto3" json:"fill,omitempty"`                                // no descriptor now: what is missing of the file should come in, in the background
+	Near          bool                   `protobuf:"varint,9,opt,name=near,proto3" json:"near,omitempty"`                                // the asker is on the worker's host: what is missing and another worker's comes from there
+	Store         *StoreBlock            `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`                              // instead of all but cluster_id: a descriptor comes with this
+	ReadsPacks    bool                   `protobuf:"varint,11,opt,name=reads_packs,json=readsPacks,proto3" json:"reads_packs,omitempty"` // with a range: the asker can read a small file from a pack
+	Pack          *PackRequest           `protobuf:"bytes,12,opt,name=pack,proto3" json:"pack,omitempty"`                                // instead of all but cluster_id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3119,6 +3170,81 @@ func (x *HandoutRequest) GetStore() *StoreBlock {
 	return nil
 }
 
+func (x *HandoutRequest) GetReadsPacks() bool {
+	if x != nil {
+		return x.ReadsPacks
+	}
+	return false
+}
+
+func (x *HandoutRequest) GetPack() *PackRequest {
+	if x != nil {
+		return x.Pack
+	}
+	return nil
+}
+
+// PackRequest is about a pack of small files. The reply names the pack if the worker still has it.
+type PackRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Open          PackRequest_Part       `protobuf:"varint,2,opt,name=open,proto3,enum=goosefs.cluster.v1.PackRequest_Part" json:"open,omitempty"` // of which a descriptor is wanted
+	Used          []int64                `protobuf:"fixed64,3,rep,packed,name=used,proto3" json:"used,omitempty"`                                  // files that the asker has read from it since its last request
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackRequest) Reset() {
+	*x = PackRequest{}
+	mi := &file_cluster_cluster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackRequest) ProtoMessage() {}
+
+func (x *PackRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
+func (*PackRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *PackRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PackRequest) GetOpen() PackRequest_Part {
+	if x != nil {
+		return x.Open
+	}
+	return PackRequest_NONE
+}
+
+func (x *PackRequest) GetUsed() []int64 {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
 // StoreBlock writes a block of a new file, as WriteBlock does, from a range of the asker's file.
 type StoreBlock struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -3134,7 +3260,7 @@ type StoreBlock struct {
 
 func (x *StoreBlock) Reset() {
 	*x = StoreBlock{}
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3146,7 +3272,7 @@ func (x *StoreBlock) String() string {
 func (*StoreBlock) ProtoMessage() {}
 
 func (x *StoreBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3159,7 +3285,7 @@ func (x *StoreBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
 func (*StoreBlock) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StoreBlock) GetBlockId() int64 {
@@ -3209,13 +3335,14 @@ type HandoutReply struct {
 	WorkerId      int64                  `protobuf:"varint,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"` // who answers: sockets of workers on other hosts may have the same path
 	Held          bool                   `protobuf:"varint,9,opt,name=held,proto3" json:"held,omitempty"`                         // with refused: the worker has the range, and sends it by a stream
 	Stored        bool                   `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`                    // the block of StoreBlock is written
+	Pack          uint64                 `protobuf:"varint,11,opt,name=pack,proto3" json:"pack,omitempty"`                        // the pack that has the file, instead of a descriptor; or that of the PackRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3354,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3367,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -3313,6 +3440,13 @@ func (x *HandoutReply) GetStored() bool {
 	return false
 }
 
+func (x *HandoutReply) GetPack() uint64 {
+	if x != nil {
+		return x.Pack
+	}
+	return 0
+}
+
 type LoadTreeRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Path           string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -3323,7 +3457,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3469,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3482,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -3374,7 +3508,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3520,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3533,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -3417,7 +3551,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3563,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3576,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 type SourcesReport struct {
@@ -3456,7 +3590,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +3602,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +3615,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -3520,7 +3654,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3666,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3679,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -3599,7 +3733,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3745,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3758,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -3646,7 +3780,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3792,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3805,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -3710,7 +3844,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3856,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3869,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type ClusterStatus struct {
@@ -3763,7 +3897,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3909,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3922,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -3924,7 +4058,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4070,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4083,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Master) GetAddress() string {
@@ -4002,7 +4136,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4148,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4161,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 type WorkerList struct {
@@ -4039,7 +4173,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4051,7 +4185,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4064,7 +4198,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -4094,7 +4228,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4240,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4253,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -4214,7 +4348,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4360,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4373,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 type Invalidation struct {
@@ -4253,7 +4387,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4399,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4412,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -4306,7 +4440,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4452,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4465,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -4422,7 +4556,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4568,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4581,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -4533,7 +4667,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +4679,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +4692,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -4605,7 +4739,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4751,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4764,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -4648,7 +4782,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4660,7 +4794,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4673,7 +4807,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type JobList struct {
@@ -4685,7 +4819,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4831,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4844,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -4729,7 +4863,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +4875,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +4888,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -4792,7 +4926,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +4938,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +4951,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Job) GetId() int64 {
@@ -4970,7 +5104,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5116,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5129,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5024,7 +5158,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5170,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5183,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -5089,7 +5223,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5235,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5248,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -5138,7 +5272,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5150,7 +5284,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5163,7 +5297,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -5211,7 +5345,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5357,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5370,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -5261,7 +5395,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5273,7 +5407,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5286,7 +5420,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 type QuorumChange struct {
@@ -5299,7 +5433,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5445,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5458,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -5350,7 +5484,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5496,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5509,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -5393,7 +5527,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5539,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5552,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 type CheckpointDone struct {
@@ -5431,7 +5565,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5577,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5590,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -5482,7 +5616,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5628,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5641,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -5528,7 +5662,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5540,7 +5674,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5553,7 +5687,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -5586,7 +5720,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5598,7 +5732,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5611,7 +5745,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -5631,7 +5765,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5777,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5790,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -5685,7 +5819,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5831,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5844,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LostFile) GetPath() string {
@@ -5752,7 +5886,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5764,7 +5898,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5777,7 +5911,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -6053,7 +6187,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12&\n" +
 	"\x0flast_contact_ms\x18\x06 \x01(\x03R\rlastContactMs\x12\x12\n" +
 	"\x04near\x18\a \x01(\bR\x04near\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\x98\x02\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\xee\x02\n" +
 	"\x0eHandoutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -6066,14 +6200,25 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04fill\x18\b \x01(\bR\x04fill\x12\x12\n" +
 	"\x04near\x18\t \x01(\bR\x04near\x124\n" +
 	"\x05store\x18\n" +
-	" \x01(\v2\x1e.goosefs.cluster.v1.StoreBlockR\x05store\"\x92\x01\n" +
+	" \x01(\v2\x1e.goosefs.cluster.v1.StoreBlockR\x05store\x12\x1f\n" +
+	"\vreads_packs\x18\v \x01(\bR\n" +
+	"readsPacks\x123\n" +
+	"\x04pack\x18\f \x01(\v2\x1f.goosefs.cluster.v1.PackRequestR\x04pack\"\x95\x01\n" +
+	"\vPackRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x128\n" +
+	"\x04open\x18\x02 \x01(\x0e2$.goosefs.cluster.v1.PackRequest.PartR\x04open\x12\x12\n" +
+	"\x04used\x18\x03 \x03(\x10R\x04used\"(\n" +
+	"\x04Part\x12\b\n" +
+	"\x04NONE\x10\x00\x12\v\n" +
+	"\aRECORDS\x10\x01\x12\t\n" +
+	"\x05INDEX\x10\x02\"\x92\x01\n" +
 	"\n" +
 	"StoreBlock\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
 	"\tworker_id\x18\x04 \x01(\x03R\bworkerId\x12\x1c\n" +
-	"\tchecksums\x18\x05 \x03(\aR\tchecksums\"\xf9\x01\n" +
+	"\tchecksums\x18\x05 \x03(\aR\tchecksums\"\x8d\x02\n" +
 	"\fHandoutReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x14\n" +
 	"\x05later\x18\x02 \x01(\bR\x05later\x12\x12\n" +
@@ -6085,7 +6230,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tworker_id\x18\b \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04held\x18\t \x01(\bR\x04held\x12\x16\n" +
 	"\x06stored\x18\n" +
-	" \x01(\bR\x06stored\"i\n" +
+	" \x01(\bR\x06stored\x12\x12\n" +
+	"\x04pack\x18\v \x01(\x04R\x04pack\"i\n" +
 	"\x0fLoadTreeRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12-\n" +
 	"\x10sync_interval_ms\x18\x02 \x01(\x03H\x00R\x0esyncIntervalMs\x88\x01\x01B\x13\n" +
@@ -6340,196 +6486,200 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_cluster_proto_rawDescData
 }
 
-var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_cluster_cluster_proto_goTypes = []any{
-	(RecoverRequest_Mode)(0),         // 0: goosefs.cluster.v1.RecoverRequest.Mode
-	(RecoveryPlan_Member_Journal)(0), // 1: goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	(QuorumChange_Action)(0),         // 2: goosefs.cluster.v1.QuorumChange.Action
-	(*Route)(nil),                    // 3: goosefs.cluster.v1.Route
-	(*Peer)(nil),                     // 4: goosefs.cluster.v1.Peer
-	(*Recovery)(nil),                 // 5: goosefs.cluster.v1.Recovery
-	(*Position)(nil),                 // 6: goosefs.cluster.v1.Position
-	(*Member)(nil),                   // 7: goosefs.cluster.v1.Member
-	(*StateHash)(nil),                // 8: goosefs.cluster.v1.StateHash
-	(*RaftBatch)(nil),                // 9: goosefs.cluster.v1.RaftBatch
-	(*RaftAck)(nil),                  // 10: goosefs.cluster.v1.RaftAck
-	(*SnapshotChunk)(nil),            // 11: goosefs.cluster.v1.SnapshotChunk
-	(*WorkerReport)(nil),             // 12: goosefs.cluster.v1.WorkerReport
-	(*Departure)(nil),                // 13: goosefs.cluster.v1.Departure
-	(*TierUsage)(nil),                // 14: goosefs.cluster.v1.TierUsage
-	(*BlockChange)(nil),              // 15: goosefs.cluster.v1.BlockChange
-	(*Counters)(nil),                 // 16: goosefs.cluster.v1.Counters
-	(*SourceRequests)(nil),           // 17: goosefs.cluster.v1.SourceRequests
-	(*WorkerOrders)(nil),             // 18: goosefs.cluster.v1.WorkerOrders
-	(*RetainOrder)(nil),              // 19: goosefs.cluster.v1.RetainOrder
-	(*RetainedBlocks)(nil),           // 20: goosefs.cluster.v1.RetainedBlocks
-	(*TakeOrder)(nil),                // 21: goosefs.cluster.v1.TakeOrder
-	(*UploadOrder)(nil),              // 22: goosefs.cluster.v1.UploadOrder
-	(*LoadOrder)(nil),                // 23: goosefs.cluster.v1.LoadOrder
-	(*LoadPiece)(nil),                // 24: goosefs.cluster.v1.LoadPiece
-	(*CopyTarget)(nil),               // 25: goosefs.cluster.v1.CopyTarget
-	(*LoadedRequest)(nil),            // 26: goosefs.cluster.v1.LoadedRequest
-	(*LoadedPiece)(nil),              // 27: goosefs.cluster.v1.LoadedPiece
-	(*LoadedReply)(nil),              // 28: goosefs.cluster.v1.LoadedReply
-	(*SourceRequest)(nil),            // 29: goosefs.cluster.v1.SourceRequest
-	(*FileSource)(nil),               // 30: goosefs.cluster.v1.FileSource
-	(*BlockOwner)(nil),               // 31: goosefs.cluster.v1.BlockOwner
-	(*DestinationRequest)(nil),       // 32: goosefs.cluster.v1.DestinationRequest
-	(*PersistedRequest)(nil),         // 33: goosefs.cluster.v1.PersistedRequest
-	(*PersistedReply)(nil),           // 34: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 35: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 36: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 37: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 38: goosefs.cluster.v1.HandoutRequest
-	(*StoreBlock)(nil),               // 39: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 40: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 41: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 42: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 43: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 44: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 45: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 46: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 47: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 48: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 49: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 50: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 51: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 52: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 53: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 54: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 55: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 56: goosefs.cluster.v1.StartLoadRequest
-	(*StartCopyRequest)(nil),         // 57: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 58: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 59: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 60: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 61: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 62: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 63: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 64: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 65: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 66: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 67: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 68: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 69: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 70: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 71: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 72: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 73: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 74: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 75: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 76: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 77: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 78: goosefs.cluster.v1.LostFile
-	nil,                              // 79: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 80: goosefs.cluster.v1.RecoveryPlan.Member
+	(PackRequest_Part)(0),            // 0: goosefs.cluster.v1.PackRequest.Part
+	(RecoverRequest_Mode)(0),         // 1: goosefs.cluster.v1.RecoverRequest.Mode
+	(RecoveryPlan_Member_Journal)(0), // 2: goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	(QuorumChange_Action)(0),         // 3: goosefs.cluster.v1.QuorumChange.Action
+	(*Route)(nil),                    // 4: goosefs.cluster.v1.Route
+	(*Peer)(nil),                     // 5: goosefs.cluster.v1.Peer
+	(*Recovery)(nil),                 // 6: goosefs.cluster.v1.Recovery
+	(*Position)(nil),                 // 7: goosefs.cluster.v1.Position
+	(*Member)(nil),                   // 8: goosefs.cluster.v1.Member
+	(*StateHash)(nil),                // 9: goosefs.cluster.v1.StateHash
+	(*RaftBatch)(nil),                // 10: goosefs.cluster.v1.RaftBatch
+	(*RaftAck)(nil),                  // 11: goosefs.cluster.v1.RaftAck
+	(*SnapshotChunk)(nil),            // 12: goosefs.cluster.v1.SnapshotChunk
+	(*WorkerReport)(nil),             // 13: goosefs.cluster.v1.WorkerReport
+	(*Departure)(nil),                // 14: goosefs.cluster.v1.Departure
+	(*TierUsage)(nil),                // 15: goosefs.cluster.v1.TierUsage
+	(*BlockChange)(nil),              // 16: goosefs.cluster.v1.BlockChange
+	(*Counters)(nil),                 // 17: goosefs.cluster.v1.Counters
+	(*SourceRequests)(nil),           // 18: goosefs.cluster.v1.SourceRequests
+	(*WorkerOrders)(nil),             // 19: goosefs.cluster.v1.WorkerOrders
+	(*RetainOrder)(nil),              // 20: goosefs.cluster.v1.RetainOrder
+	(*RetainedBlocks)(nil),           // 21: goosefs.cluster.v1.RetainedBlocks
+	(*TakeOrder)(nil),                // 22: goosefs.cluster.v1.TakeOrder
+	(*UploadOrder)(nil),              // 23: goosefs.cluster.v1.UploadOrder
+	(*LoadOrder)(nil),                // 24: goosefs.cluster.v1.LoadOrder
+	(*LoadPiece)(nil),                // 25: goosefs.cluster.v1.LoadPiece
+	(*CopyTarget)(nil),               // 26: goosefs.cluster.v1.CopyTarget
+	(*LoadedRequest)(nil),            // 27: goosefs.cluster.v1.LoadedRequest
+	(*LoadedPiece)(nil),              // 28: goosefs.cluster.v1.LoadedPiece
+	(*LoadedReply)(nil),              // 29: goosefs.cluster.v1.LoadedReply
+	(*SourceRequest)(nil),            // 30: goosefs.cluster.v1.SourceRequest
+	(*FileSource)(nil),               // 31: goosefs.cluster.v1.FileSource
+	(*BlockOwner)(nil),               // 32: goosefs.cluster.v1.BlockOwner
+	(*DestinationRequest)(nil),       // 33: goosefs.cluster.v1.DestinationRequest
+	(*PersistedRequest)(nil),         // 34: goosefs.cluster.v1.PersistedRequest
+	(*PersistedReply)(nil),           // 35: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 36: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 37: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 38: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 39: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 40: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 41: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 42: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 43: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 44: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 45: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 46: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 47: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 48: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 49: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 50: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 51: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 52: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 53: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 54: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 55: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 56: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 57: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 58: goosefs.cluster.v1.StartLoadRequest
+	(*StartCopyRequest)(nil),         // 59: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 60: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 61: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 62: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 63: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 64: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 65: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 66: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 67: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 68: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 69: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 70: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 71: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 72: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 73: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 74: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 75: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 76: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 77: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),         // 78: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 79: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 80: goosefs.cluster.v1.LostFile
+	nil,                              // 81: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 82: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
-	7,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
-	8,  // 1: goosefs.cluster.v1.Peer.hashes:type_name -> goosefs.cluster.v1.StateHash
-	8,  // 2: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
-	5,  // 3: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
-	6,  // 4: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
-	6,  // 5: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
-	3,  // 6: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
-	3,  // 7: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
-	14, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	15, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
-	16, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
-	13, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	20, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
-	17, // 13: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	23, // 14: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	22, // 15: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	21, // 16: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	19, // 17: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	30, // 18: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	30, // 19: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	24, // 20: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	30, // 21: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	25, // 22: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	27, // 23: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	79, // 24: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	31, // 25: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	37, // 26: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	39, // 27: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	17, // 28: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	45, // 29: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	50, // 30: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	53, // 31: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	14, // 32: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	16, // 33: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	13, // 34: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	63, // 35: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	64, // 36: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	65, // 37: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	0,  // 38: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	80, // 39: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	2,  // 40: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	78, // 41: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	37, // 42: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	1,  // 43: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	6,  // 44: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	9,  // 45: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	11, // 46: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	4,  // 47: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	12, // 48: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	29, // 49: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	32, // 50: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	33, // 51: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	26, // 52: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	35, // 53: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	48, // 54: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	51, // 55: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	54, // 56: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	43, // 57: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	46, // 58: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	41, // 59: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	56, // 60: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	57, // 61: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	58, // 62: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	59, // 63: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	60, // 64: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	62, // 65: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	70, // 66: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	72, // 67: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	74, // 68: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	76, // 69: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	68, // 70: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	66, // 71: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	10, // 72: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	10, // 73: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	4,  // 74: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	18, // 75: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	30, // 76: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	30, // 77: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	34, // 78: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	28, // 79: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	36, // 80: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	49, // 81: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	52, // 82: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	55, // 83: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	44, // 84: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	47, // 85: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	42, // 86: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	63, // 87: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	63, // 88: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	63, // 89: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	63, // 90: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	61, // 91: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	63, // 92: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	71, // 93: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	73, // 94: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	75, // 95: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	77, // 96: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	69, // 97: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	67, // 98: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	72, // [72:99] is the sub-list for method output_type
-	45, // [45:72] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	8,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
+	9,  // 1: goosefs.cluster.v1.Peer.hashes:type_name -> goosefs.cluster.v1.StateHash
+	9,  // 2: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
+	6,  // 3: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
+	7,  // 4: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
+	7,  // 5: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
+	4,  // 6: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
+	4,  // 7: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
+	15, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	16, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
+	17, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
+	14, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
+	21, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	18, // 13: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	24, // 14: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	23, // 15: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	22, // 16: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	20, // 17: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	31, // 18: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	31, // 19: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	25, // 20: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	31, // 21: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	26, // 22: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	28, // 23: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	81, // 24: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	32, // 25: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	38, // 26: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	41, // 27: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	40, // 28: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	0,  // 29: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	18, // 30: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	47, // 31: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	52, // 32: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	55, // 33: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	15, // 34: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	17, // 35: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	14, // 36: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	65, // 37: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	66, // 38: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	67, // 39: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	1,  // 40: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	82, // 41: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	3,  // 42: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	80, // 43: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	38, // 44: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	2,  // 45: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	7,  // 46: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	10, // 47: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	12, // 48: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	5,  // 49: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	13, // 50: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	30, // 51: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	33, // 52: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	34, // 53: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	27, // 54: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	36, // 55: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	50, // 56: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	53, // 57: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	56, // 58: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	45, // 59: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	48, // 60: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	43, // 61: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	58, // 62: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	59, // 63: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	60, // 64: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	61, // 65: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	62, // 66: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	64, // 67: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	72, // 68: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	74, // 69: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	76, // 70: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	78, // 71: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	70, // 72: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	68, // 73: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	11, // 74: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	11, // 75: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	5,  // 76: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	19, // 77: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	31, // 78: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	31, // 79: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	35, // 80: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	29, // 81: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	37, // 82: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	51, // 83: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	54, // 84: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	57, // 85: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	46, // 86: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	49, // 87: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	44, // 88: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	65, // 89: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	65, // 90: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	65, // 91: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	65, // 92: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	63, // 93: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	65, // 94: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	73, // 95: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	75, // 96: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	77, // 97: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	79, // 98: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	71, // 99: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	69, // 100: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	74, // [74:101] is the sub-list for method output_type
+	47, // [47:74] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -6537,16 +6687,16 @@ func file_cluster_cluster_proto_init() {
 	if File_cluster_cluster_proto != nil {
 		return
 	}
-	file_cluster_cluster_proto_msgTypes[38].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[53].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[39].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[54].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   78,
+			NumEnums:      4,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

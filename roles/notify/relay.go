@@ -2,13 +2,17 @@ package notify
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Relay hears what a child process tells the service manager, which listens to its own child only.
@@ -19,6 +23,8 @@ type Relay struct {
 	heard  atomic.Int64 // when it last said that it lives, in nanoseconds since began; 0: it has not yet
 	ready  atomic.Int64 // when it first said that it is ready
 	within time.Duration
+	first  chan struct{} // closed when any child has said that it is ready
+	user   int           // whose messages count: every user of the host can send to the socket
 }
 
 // childWithin is how long a child may be silent.
@@ -31,7 +37,10 @@ func (m Manager) NewRelay() (*Relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Relay{conn: conn, to: m, began: time.Now(), within: childWithin}
+	if err := passCredentials(conn); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	r := &Relay{conn: conn, to: m, began: time.Now(), within: childWithin, first: make(chan struct{}), user: os.Getuid()}
 	if m.watchdog > 0 {
 		r.within = min(r.within, m.watchdog/2) // so that the child can be replaced before the manager ends all
 	}
@@ -50,10 +59,11 @@ func (r *Relay) Environment(env []string) []string {
 func (r *Relay) Run(ctx context.Context, stopping func() bool) {
 	defer r.conn.Close()
 	defer context.AfterFunc(ctx, func() { r.conn.SetReadDeadline(time.Unix(1, 0)) })()
-	buf := make([]byte, 4096)
+	buf, control := make([]byte, 4096), make([]byte, unix.CmsgSpace(unix.SizeofUcred)) // no room for descriptors
+	served := sync.OnceFunc(func() { close(r.first) })
 	for ctx.Err() == nil {
-		n, err := r.conn.Read(buf)
-		if err != nil {
+		n, nc, _, _, err := r.conn.ReadMsgUnix(buf, control)
+		if err != nil || sender(control[:nc]) != r.user {
 			continue
 		}
 		text := string(buf[:n])
@@ -63,12 +73,38 @@ func (r *Relay) Run(ctx context.Context, stopping func() bool) {
 			r.heard.Store(now)
 		case strings.HasPrefix(text, "READY=1"):
 			r.ready.CompareAndSwap(0, now)
+			served()
 		}
 		if !strings.HasPrefix(text, "STOPPING=1") || stopping() {
 			r.to.send(text)
 		}
 	}
 }
+
+// passCredentials has the kernel say who sent each message.
+func passCredentials(conn *net.UnixConn) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = raw.Control(func(fd uintptr) { failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PASSCRED, 1) })
+	return errors.Join(err, failed)
+}
+
+// sender is the user that a control message names, or -1.
+func sender(control []byte) int {
+	messages, _ := unix.ParseSocketControlMessage(control)
+	for _, m := range messages {
+		if cred, err := unix.ParseUnixCredentials(&m); err == nil {
+			return int(cred.Uid)
+		}
+	}
+	return -1
+}
+
+// Ready is closed when the first child is ready.
+func (r *Relay) Ready() <-chan struct{} { return r.first }
 
 // Begin is called when a new child starts.
 func (r *Relay) Begin() {

@@ -29,6 +29,7 @@ var mayImport = map[string][]string{
 	"roles/up":                        {"client", "fuse/mountinfo", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace"},
 	"roles/apply":                     {"client", "conf", "manifest"},
 	"roles/csi":                       {"fuse", "wire"},
+	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace"},
 	"roles/systemd":                   {"conf", "manifest"},
 	"roles/trial":                     {"conf", "ufs"},
 	"roles/rolestest":                 {"roles", "client", "wire", "blockcache"},

@@ -116,7 +116,7 @@ func clientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
 		host, _ = os.Hostname()
 	}
 	return client.Config{
-		Masters: c.MasterAddresses(), Source: c.MastersSource(), Network: wire.TCP{Hosts: c.HostTable()}, Host: host, Node: c.Node(), Log: log, Login: login,
+		Masters: c.MasterAddresses(), Source: c.MastersSource(), Network: network(c, wire.TCP{Hosts: c.HostTable()}), Host: host, Node: c.Node(), Log: log, Login: login,
 		Umask:            uint32(c.Mode("goosefs.security.authorization.permission.umask")),
 		ConnectTimeout:   c.Duration("goosefs.network.connect.timeout"),
 		RetryFor:         max(1, c.Duration("goosefs.user.rpc.retry.max.duration")), // 0 would be the default

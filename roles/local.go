@@ -174,7 +174,7 @@ func (e Env) localMaster(cfg *conf.Conf, log *slog.Logger) (*master.Master, erro
 	if err != nil {
 		return nil, err
 	}
-	o.Release = e.build()
+	o.Release, o.Network = e.build(), network(cfg, o.Network)
 	return master.Start(o)
 }
 
@@ -207,6 +207,7 @@ func (e Env) localWorker(properties []string, log *slog.Logger) (*worker.Worker,
 			}
 		}
 	}
+	o.Network = network(cfg, o.Network)
 	return worker.Start(o)
 }
 

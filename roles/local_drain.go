@@ -20,7 +20,7 @@ func localClient(cfg *conf.Conf) (*client.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Config{Masters: cfg.MasterAddresses(), Network: wire.TCP{Hosts: cfg.HostTable()}, Login: login})
+	return client.New(client.Config{Masters: cfg.MasterAddresses(), Network: network(cfg, wire.TCP{Hosts: cfg.HostTable()}), Login: login})
 }
 
 // drainLocal waits until the under file systems have all pending changes, or says what stays. A second signal ends the process.

@@ -47,7 +47,7 @@ func (e Env) runMasterOnce(ctx context.Context, restore string) error {
 		if err != nil {
 			return service{}, err
 		}
-		o.Release = e.build()
+		o.Release, o.Network = e.build(), network(cfg, o.Network)
 		o.Restore = cmp.Or(restore, o.Restore)
 		m, err := master.Start(o)
 		if err != nil {

@@ -48,7 +48,7 @@ func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server
 	if host == "" {
 		host = site.host(cfg)
 	}
-	l, err := wire.TCP{Hosts: cfg.HostTable()}.Listen(wire.HostPort(host, port))
+	l, err := network(cfg, wire.TCP{Hosts: cfg.HostTable()}).Listen(wire.HostPort(host, port))
 	if err != nil {
 		log.Warn("cannot serve metrics and health checks; choose another "+site.port+", or 0 for none", "err", err)
 		return nil

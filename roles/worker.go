@@ -38,6 +38,7 @@ func (e Env) runWorker(ctx context.Context) error {
 		if err != nil {
 			return service{}, err
 		}
+		o.Network = network(cfg, o.Network)
 		w, err := worker.Start(o)
 		if err != nil {
 			return service{}, err

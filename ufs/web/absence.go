@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // absence is how a server says that a name does not exist: with 404, or with a
@@ -36,7 +37,7 @@ func (u *UFS) confirm(ctx context.Context, op, name string) error {
 			return nil
 		}
 	}
-	return failed(op, u.urlOf(name, false), &ufs.Reason{Errno: syscall.ENOENT,
+	return fetch.Failed(op, u.urlOf(name, false), &ufs.Reason{Errno: syscall.ENOENT,
 		Text: "the server answers any name with a page, and its directory does not list this one"})
 }
 

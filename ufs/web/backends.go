@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // Several servers may stand behind one address, each with ETags of its own for the same file (Apache makes them of inode
@@ -62,7 +63,7 @@ func (u *UFS) learnSiblings(ctx context.Context, at *url.URL, want pin) bool {
 func (u *UFS) probeAlone(ctx context.Context, at *url.URL) (facts, error) {
 	x, err := u.fetch(ctx, http.MethodHead, at, http.Header{"Connection": {"close"}})
 	if err != nil {
-		return facts{}, unanswered("stat", at, err)
+		return facts{}, fetch.Unanswered("stat", at, err)
 	}
 	defer x.Close()
 	if x.StatusCode != http.StatusOK {

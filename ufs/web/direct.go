@@ -15,14 +15,11 @@ import (
 	"syscall"
 	"time"
 	"unicode/utf8"
+
+	"goosefs/ufs/internal/fetch"
 )
 
-const (
-	maxHeader  = 256 << 10 // bytes of an answer's header
-	idleFor    = time.Minute
-	bufferSize = 64 << 10
-	maxInterim = 5 // answers of status 1xx before the real one
-)
+const maxInterim = 5 // answers of status 1xx before the real one
 
 // direct sends requests without a body over plain HTTP/1.1, if there is no proxy in between; [http.Transport] does the rest.
 // That has two goroutines for each connection, and hands every request and every answer from one to the next: for small files
@@ -108,7 +105,7 @@ func (d *direct) send(ctx context.Context, r *http.Request) (*http.Response, err
 				return nil, err
 			}
 			c = &connection{Conn: conn, address: address}
-			c.in, c.out = bufio.NewReaderSize(c, bufferSize), bufio.NewWriter(conn)
+			c.in, c.out = bufio.NewReaderSize(c, fetch.BufferSize), bufio.NewWriter(conn)
 		}
 		if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.GotConn != nil {
 			trace.GotConn(httptrace.GotConnInfo{Conn: c.Conn, Reused: known})
@@ -136,7 +133,7 @@ func (d *direct) send(ctx context.Context, r *http.Request) (*http.Response, err
 
 // exchange writes a request, and reads the header of the answer.
 func (c *connection) exchange(r *http.Request) (*http.Response, error) {
-	c.got, c.most = 0, maxHeader
+	c.got, c.most = 0, fetch.MaxHeader
 	err := r.Write(c.out)
 	if err == nil {
 		err = c.out.Flush()
@@ -205,7 +202,7 @@ func (d *direct) put(c *connection) {
 	defer d.mu.Unlock()
 	d.mu.idle = append(d.mu.idle, c)
 	if d.mu.sweep == nil {
-		d.mu.sweep = time.AfterFunc(idleFor, func() { d.closeIdle(idleFor) })
+		d.mu.sweep = time.AfterFunc(fetch.IdleFor, func() { d.closeIdle(fetch.IdleFor) })
 	}
 }
 
@@ -224,7 +221,7 @@ func (d *direct) closeIdle(long time.Duration) {
 		d.mu.sweep = nil
 	}
 	if len(d.mu.idle) > 0 {
-		d.mu.sweep = time.AfterFunc(idleFor, func() { d.closeIdle(idleFor) })
+		d.mu.sweep = time.AfterFunc(fetch.IdleFor, func() { d.closeIdle(fetch.IdleFor) })
 	}
 }
 

@@ -1,119 +1,24 @@
 package web
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
-	"io/fs"
-	"net"
-	"net/http"
 	"net/url"
 	"syscall"
-	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/address"
-	"goosefs/ufs/limit"
+	"goosefs/ufs/internal/fetch"
 )
 
-// This file is the table from what servers and networks do to what callers see.
-
-// failed makes an error about one URL.
-func failed(op string, at *url.URL, reason *ufs.Reason) error {
-	return &fs.PathError{Op: op, Path: Mask(at.String()), Err: reason}
-}
-
 // answered is the error of a status that is not a success.
-func answered(op string, x *exchange) error {
-	reason := &ufs.Reason{Errno: syscall.EIO, Text: statusText(x.StatusCode), Object: true}
-	switch code := x.StatusCode; {
-	case code == http.StatusNotFound || code == http.StatusGone:
-		reason.Errno = syscall.ENOENT
-	case code == http.StatusUnauthorized || code == http.StatusForbidden || code == http.StatusUnavailableForLegalReasons:
-		reason.Errno = syscall.EACCES
-	case code == http.StatusPreconditionFailed:
-		reason.Errno = syscall.ESTALE
-	case code == http.StatusTooManyRequests:
-		reason.Errno, reason.Temporary, reason.Busy, reason.Object = syscall.EAGAIN, true, true, false
-	case code == http.StatusServiceUnavailable:
-		reason.Temporary, reason.Busy, reason.Object = true, true, false
-	case code == http.StatusRequestTimeout || code == http.StatusGatewayTimeout:
-		reason.Errno, reason.Temporary, reason.Object = syscall.ETIMEDOUT, true, false
-	case code == http.StatusBadGateway:
-		reason.Temporary, reason.Object = true, false
-	case code == http.StatusNotImplemented || code == http.StatusHTTPVersionNotSupported:
-	case code >= 500 || code == http.StatusMisdirectedRequest || code == http.StatusTooEarly:
-		reason.Temporary = true
-	}
-	if reason.Temporary {
-		reason.RetryAfter = limit.RetryAfter(x.Header, time.Now())
-	}
-	return failed(op, x.url, reason)
-}
-
-func statusText(code int) string {
-	return fmt.Sprintf("the server answered %d %s", code, http.StatusText(code))
-}
-
-// unanswered is the error of an exchange that brought no answer, or broke off.
-func unanswered(op string, at *url.URL, err error) error {
-	var known *fs.PathError
-	if errors.As(err, &known) {
-		return err
-	}
-	path := Mask(at.String())
-	if errors.Is(err, limit.ErrTurn) {
-		return &fs.PathError{Op: op, Path: path, Err: &ufs.Reason{Errno: syscall.ETIMEDOUT, Text: limit.ErrTurn.Error(), Temporary: true, Cause: err}}
-	}
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return ufs.Ended(op, path, err)
-	}
-	reason := &ufs.Reason{Errno: syscall.EIO, Text: err.Error(), Temporary: true}
-	var (
-		closed  *address.Denied
-		away    *strayed
-		timeout net.Error
-	)
-	switch {
-	case errors.As(err, &closed):
-		reason = &ufs.Reason{Errno: syscall.EACCES, Text: closed.Error(), Source: true}
-	case errors.As(err, &away):
-		reason = &ufs.Reason{Errno: syscall.EACCES, Text: away.Error(), Object: true}
-	case errors.Is(err, errSilent), errors.As(err, &timeout) && timeout.Timeout():
-		reason.Errno = syscall.ETIMEDOUT
-	case errors.Is(err, errRedirects):
-		reason.Temporary, reason.Object = false, true
-	case isCertificate(err):
-		reason.Temporary, reason.Source = false, true
-	}
-	return &fs.PathError{Op: op, Path: path, Err: reason}
-}
-
-// isCertificate reports an error of TLS that waiting does not mend.
-func isCertificate(err error) bool {
-	var (
-		verification *tls.CertificateVerificationError
-		unknown      x509.UnknownAuthorityError
-		host         x509.HostnameError
-		record       tls.RecordHeaderError
-	)
-	return errors.As(err, &verification) || errors.As(err, &unknown) || errors.As(err, &host) || errors.As(err, &record)
-}
+func answered(op string, x *exchange) error { return fetch.Failed(op, x.URL, fetch.Status(x.Exchange)) }
 
 // changedSince is the error of an object that is no longer the version asked for.
 func changedSince(op string, at *url.URL, text string) error {
-	return failed(op, at, &ufs.Reason{Errno: syscall.ESTALE, Text: "the object changed: " + text})
-}
-
-// malformed is the error of an answer that breaks the protocol; another try may be served better.
-func malformed(op string, at *url.URL, text string) error {
-	return failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: text, Temporary: true})
+	return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.ESTALE, Text: "the object changed: " + text})
 }
 
 // compressed is the error of an answer with a Content-Encoding.
 func compressed(op string, x *exchange) error {
-	return failed(op, x.url, &ufs.Reason{Errno: syscall.EIO, Object: true,
+	return fetch.Failed(op, x.URL, &ufs.Reason{Errno: syscall.EIO, Object: true,
 		Text: fmt.Sprintf("the server compressed the answer (Content-Encoding: %q) although asked not to", x.Header.Get("Content-Encoding"))})
 }

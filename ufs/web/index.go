@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 
 	"golang.org/x/net/html"
 )
@@ -218,7 +219,7 @@ func elsewhere(base *url.URL, href, text string) entry {
 		return entry{}
 	}
 	to := base.ResolveReference(ref)
-	if to.Opaque != "" || path.Base(to.Path) != text || sameOrigin(base, to) {
+	if to.Opaque != "" || path.Base(to.Path) != text || fetch.SameOrigin(base, to) {
 		return entry{}
 	}
 	return entry{name: text, hidden: "it is kept on another host, " + to.Host}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files of index pages anew; look at the difference")
@@ -260,17 +261,17 @@ func FuzzContentRange(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		r, ok := parseContentRange(s)
+		r, ok := fetch.ParseRange(s)
 		if !ok {
 			return
 		}
-		if r.first == -1 && r.last == -1 {
-			if r.total < 0 {
+		if r.First == -1 && r.Last == -1 {
+			if r.Total < 0 {
 				t.Errorf("%q: %+v", s, r)
 			}
 			return
 		}
-		if r.first < 0 || r.first > r.last || r.last >= r.total {
+		if r.First < 0 || r.First > r.Last || r.Last >= r.Total {
 			t.Errorf("%q: %+v", s, r)
 		}
 	})

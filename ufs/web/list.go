@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // List yields the children that the index page of a directory names, each with
@@ -101,7 +102,7 @@ func (u *UFS) describe(ctx context.Context, name string, entries []entry, parall
 				return
 			}
 			if e.hidden != "" {
-				err := failed("list", u.urlOf(name, true), &ufs.Reason{Errno: syscall.EACCES, Text: e.hidden, Object: true})
+				err := fetch.Failed("list", u.urlOf(name, true), &ufs.Reason{Errno: syscall.EACCES, Text: e.hidden, Object: true})
 				answer <- described{ufs.Info{Name: e.name}, err}
 				continue
 			}
@@ -140,7 +141,7 @@ func (u *UFS) isDirectory(ctx context.Context, op string, at *url.URL) error {
 func (u *UFS) pageOnce(ctx context.Context, op string, at *url.URL, enough bool) (listing, error) {
 	x, err := u.fetch(ctx, http.MethodGet, at, http.Header{"Accept": {"text/html"}})
 	if err != nil {
-		return listing{}, unanswered(op, at, err)
+		return listing{}, fetch.Unanswered(op, at, err)
 	}
 	defer x.Close()
 	switch {
@@ -152,25 +153,25 @@ func (u *UFS) pageOnce(ctx context.Context, op string, at *url.URL, enough bool)
 		return listing{}, notListing(op, at, fmt.Sprintf("it is a file (%s); name the directory that it is in", cmp.Or(x.Header.Get("Content-Type"), "without a Content-Type")))
 	}
 	body := &capped{r: x, left: u.opt.MaxPage}
-	l, err := parseIndex(body, x.url, pageRules{u.opt.Titles, u.opt.ParentNames, u.opt.MaxEntries, enough})
+	l, err := parseIndex(body, x.URL, pageRules{u.opt.Titles, u.opt.ParentNames, u.opt.MaxEntries, enough})
 	switch {
 	case body.over:
-		return listing{}, failed(op, at, &ufs.Reason{Errno: syscall.EFBIG, Text: fmt.Sprintf("the listing is longer than %d bytes; mount the directories below it one by one", u.opt.MaxPage)})
+		return listing{}, fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EFBIG, Text: fmt.Sprintf("the listing is longer than %d bytes; mount the directories below it one by one", u.opt.MaxPage)})
 	case errors.Is(err, errNotListing):
 		return listing{}, notListing(op, at, "it has neither a listing's title nor a link to its parent")
 	case body.err != nil:
-		return listing{}, unanswered(op, at, body.err)
+		return listing{}, fetch.Unanswered(op, at, body.err)
 	case err != nil:
-		return listing{}, failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: err.Error()})
+		return listing{}, fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: err.Error()})
 	case !l.closed && x.ContentLength < 0 && len(x.TransferEncoding) == 0:
-		return listing{}, malformed(op, at, "the listing has no end")
+		return listing{}, fetch.Malformed(op, at, "the listing has no end")
 	}
 	l.oneShot = !x.ProtoAtLeast(1, 1)
 	return l, nil
 }
 
 func notListing(op string, at *url.URL, why string) error {
-	return failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: "not a directory listing: " + why})
+	return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: "not a directory listing: " + why})
 }
 
 // capped reads at most left bytes, and remembers why it stopped.

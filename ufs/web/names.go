@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // urlOf is the URL of a clean name.
@@ -64,7 +65,7 @@ func childOf(at, base *url.URL, href string) (entry, verdict) {
 		return entry{}, foreign
 	}
 	to := base.ResolveReference(ref)
-	if to.Opaque != "" || !sameOrigin(at, to) {
+	if to.Opaque != "" || !fetch.SameOrigin(at, to) {
 		return entry{}, foreign
 	}
 	here, ok := elements(at)
@@ -134,27 +135,12 @@ func hasPrefix(path, prefix []string) bool {
 	return true
 }
 
-// sameOrigin compares scheme, host and port.
-func sameOrigin(a, b *url.URL) bool {
-	return strings.EqualFold(a.Scheme, b.Scheme) && strings.EqualFold(a.Hostname(), b.Hostname()) && port(a) == port(b)
-}
-
-func port(u *url.URL) string {
-	if p := u.Port(); p != "" {
-		return p
-	}
-	if strings.EqualFold(u.Scheme, "https") {
-		return "443"
-	}
-	return "80"
-}
-
 // within reports whether a redirect may lead from from to to, for a mount of base:
 // same host, no way down from HTTPS, and below the base.
 func within(base, from, to *url.URL) bool {
 	upgrade := strings.EqualFold(from.Scheme, "http") && strings.EqualFold(to.Scheme, "https") &&
-		strings.EqualFold(from.Hostname(), to.Hostname()) && port(from) == "80" && port(to) == "443"
-	if to.Opaque != "" || !upgrade && !sameOrigin(from, to) {
+		strings.EqualFold(from.Hostname(), to.Hostname()) && fetch.Port(from) == "80" && fetch.Port(to) == "443"
+	if to.Opaque != "" || !upgrade && !fetch.SameOrigin(from, to) {
 		return false
 	}
 	above, ok := elements(base)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // Stat describes the object or directory called name.
@@ -80,7 +81,7 @@ func (u *UFS) probeOnce(ctx context.Context, op string, at *url.URL) (facts, err
 	}
 	x, err := u.fetch(ctx, http.MethodHead, at, nil)
 	if err != nil {
-		return facts{}, unanswered(op, at, err)
+		return facts{}, fetch.Unanswered(op, at, err)
 	}
 	defer x.Close()
 	switch {
@@ -109,34 +110,34 @@ func (u *UFS) factsOf(x *exchange, size int64) facts {
 func (u *UFS) probeByGet(ctx context.Context, op string, at *url.URL) (facts, error) {
 	x, err := u.fetch(ctx, http.MethodGet, at, http.Header{"Range": {"bytes=0-0"}})
 	if err != nil {
-		return facts{}, unanswered(op, at, err)
+		return facts{}, fetch.Unanswered(op, at, err)
 	}
 	defer x.Close()
-	r, ranged := parseContentRange(x.Header.Get("Content-Range"))
+	r, ranged := fetch.ParseRange(x.Header.Get("Content-Range"))
 	switch {
 	case x.slash:
 		return facts{dir: true}, nil
-	case x.StatusCode == http.StatusRequestedRangeNotSatisfiable && ranged && r.total == 0:
+	case x.StatusCode == http.StatusRequestedRangeNotSatisfiable && ranged && r.Total == 0:
 		return u.factsOf(x, 0), nil
 	case x.StatusCode != http.StatusOK && x.StatusCode != http.StatusPartialContent:
 		return facts{}, answered(op, x)
 	case x.encoded():
 		return facts{}, compressed(op, x)
 	case x.StatusCode == http.StatusPartialContent:
-		if !ranged || r.first != 0 || r.last != 0 {
-			return facts{}, malformed(op, at, fmt.Sprintf("asked for bytes 0-0, the server says %q", x.Header.Get("Content-Range")))
+		if !ranged || r.First != 0 || r.Last != 0 {
+			return facts{}, fetch.Malformed(op, at, fmt.Sprintf("asked for bytes 0-0, the server says %q", x.Header.Get("Content-Range")))
 		}
-		return u.factsOf(x, r.total), nil
+		return u.factsOf(x, r.Total), nil
 	case x.ContentLength >= 0:
 		return u.factsOf(x, x.ContentLength), nil
 	}
 	size, err := io.CopyN(io.Discard, x, u.opt.MaxUnsized+1)
 	switch {
 	case err == nil:
-		return facts{}, failed(op, at, &ufs.Reason{Errno: syscall.EFBIG, Object: true,
+		return facts{}, fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EFBIG, Object: true,
 			Text: fmt.Sprintf("the server tells no length, and there are more than the %d bytes that are read to learn it", u.opt.MaxUnsized)})
 	case err != io.EOF:
-		return facts{}, unanswered(op, at, err)
+		return facts{}, fetch.Unanswered(op, at, err)
 	}
 	return u.factsOf(x, size), nil
 }

@@ -9,13 +9,14 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 )
 
 // transfer makes one attempt to read [off, off+n) of a pinned version (n > 0). The
 // bytes it returns are proven by the very response that brings them.
 func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64) (*ufs.Exact, error) {
 	if x, pos := u.parked.take(at.String(), want, off); x != nil {
-		x.link(ctx)
+		x.Link(ctx)
 		return u.fromWhole(ctx, x, at, want, pos, off, n)
 	}
 	header := http.Header{}
@@ -28,7 +29,7 @@ func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64)
 	}
 	x, err := u.fetch(ctx, http.MethodGet, at, header)
 	if err != nil {
-		return nil, unanswered("open", at, err)
+		return nil, fetch.Unanswered("open", at, err)
 	}
 	if err := u.judge(x, at, want, off, n, whole); err != nil {
 		x.Close()
@@ -36,13 +37,13 @@ func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64)
 			err = u.recheck(ctx, at, want, err)
 		}
 		if want.kind == byETag && isErrno(err, syscall.ESTALE) && u.learnSiblings(ctx, at, want) {
-			err = malformed("open", at, "another server answered, with an ETag of its own")
+			err = fetch.Malformed("open", at, "another server answered, with an ETag of its own")
 		}
 		return nil, err
 	}
 	if x.StatusCode == http.StatusPartialContent {
 		u.rangeless.Store(false)
-		return u.checked(ctx, reading{x, at}, at, want, n, true), nil
+		return u.checked(ctx, fetch.Body{Exchange: x.Exchange, At: at}, at, want, n, true), nil
 	}
 	if !whole {
 		u.rangeless.Store(true)
@@ -54,28 +55,28 @@ func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64)
 // for: nil if it is, as a range (206) or as the whole object (200).
 func (u *UFS) judge(x *exchange, at *url.URL, want pin, off, n int64, whole bool) error {
 	const op = "open"
-	r, ranged := parseContentRange(x.Header.Get("Content-Range"))
+	r, ranged := fetch.ParseRange(x.Header.Get("Content-Range"))
 	total := x.ContentLength // -1: not told
 	switch code := x.StatusCode; {
 	case x.slash:
-		return failed(op, at, &ufs.Reason{Errno: syscall.EISDIR, Text: "the server says that this is a directory now"})
-	case code == http.StatusRequestedRangeNotSatisfiable && ranged && r.total != want.size:
-		return changedSince(op, at, fmt.Sprintf("it has %d bytes now, had %d", r.total, want.size))
+		return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EISDIR, Text: "the server says that this is a directory now"})
+	case code == http.StatusRequestedRangeNotSatisfiable && ranged && r.Total != want.size:
+		return changedSince(op, at, fmt.Sprintf("it has %d bytes now, had %d", r.Total, want.size))
 	case (code == http.StatusOK || code == http.StatusPartialContent) && x.encoded():
 		return compressed(op, x)
 	case code == http.StatusPartialContent && whole:
-		return malformed(op, at, "a part (206) was sent where no range was asked for")
+		return fetch.Malformed(op, at, "a part (206) was sent where no range was asked for")
 	case code == http.StatusPartialContent:
-		if !ranged || r.first != off || r.last != off+n-1 {
-			if ranged && r.total != want.size {
-				return changedSince(op, at, fmt.Sprintf("it has %d bytes now, had %d", r.total, want.size))
+		if !ranged || r.First != off || r.Last != off+n-1 {
+			if ranged && r.Total != want.size {
+				return changedSince(op, at, fmt.Sprintf("it has %d bytes now, had %d", r.Total, want.size))
 			}
-			return malformed(op, at, fmt.Sprintf("asked for bytes %d-%d, the server says %q", off, off+n-1, x.Header.Get("Content-Range")))
+			return fetch.Malformed(op, at, fmt.Sprintf("asked for bytes %d-%d, the server says %q", off, off+n-1, x.Header.Get("Content-Range")))
 		}
 		if total >= 0 && total != n {
-			return malformed(op, at, fmt.Sprintf("asked for %d bytes, the server sends %d", n, total))
+			return fetch.Malformed(op, at, fmt.Sprintf("asked for %d bytes, the server sends %d", n, total))
 		}
-		total = r.total
+		total = r.Total
 	case code != http.StatusOK:
 		return answered(op, x)
 	}
@@ -86,7 +87,7 @@ func (u *UFS) judge(x *exchange, at *url.URL, want pin, off, n int64, whole bool
 		}
 		return changedSince(op, at, "its validator is another now")
 	case silent:
-		return failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: "the answer does not carry the validator that would prove the version"})
+		return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: "the answer does not carry the validator that would prove the version"})
 	}
 	if total >= 0 && total != want.size {
 		if want.kind != bySize { // same validator, other length: it was HEAD that lied
@@ -103,7 +104,7 @@ func (u *UFS) recheck(ctx context.Context, at *url.URL, want pin, failure error)
 	if u.unchanged(ctx, at, want) != nil || u.matchless.Swap(true) {
 		return failure
 	}
-	return malformed("open", at, "the server fails If-Match although the ETag is the same")
+	return fetch.Malformed("open", at, "the server fails If-Match although the ETag is the same")
 }
 
 // fromWhole cuts [off, off+n) out of an answer with the whole object, whose body
@@ -112,11 +113,11 @@ func (u *UFS) fromWhole(ctx context.Context, x *exchange, at *url.URL, want pin,
 	if _, err := io.CopyN(io.Discard, x, off-pos); err != nil {
 		x.Close()
 		if err == io.EOF {
-			return nil, malformed("open", at, fmt.Sprintf("the answer ended before byte %d of %d", off, want.size))
+			return nil, fetch.Malformed("open", at, fmt.Sprintf("the answer ended before byte %d of %d", off, want.size))
 		}
-		return nil, unanswered("open", at, err)
+		return nil, fetch.Unanswered("open", at, err)
 	}
-	body := &cut{reading: reading{x, at}, u: u, want: want, end: off + n, pos: off}
+	body := &cut{Body: fetch.Body{Exchange: x.Exchange, At: at}, x: x, u: u, want: want, end: off + n, pos: off}
 	// If the header told no length, and nothing else proves the version, count to the end.
 	if x.ContentLength < 0 && want.kind == bySize && off+n < want.size {
 		checked := u.checked(ctx, body, at, want, n, false)
@@ -150,7 +151,8 @@ func (u *UFS) unchanged(ctx context.Context, at *url.URL, want pin) error {
 // cut is a part of an answer with the whole object. When the part has been read to
 // its end, Close parks the transfer for the next part instead of ending it.
 type cut struct {
-	reading
+	fetch.Body
+	x        *exchange
 	u        *UFS
 	want     pin
 	pos, end int64
@@ -159,7 +161,7 @@ type cut struct {
 
 // Read implements io.Reader.
 func (c *cut) Read(p []byte) (int, error) {
-	n, err := c.reading.Read(p)
+	n, err := c.Body.Read(p)
 	c.pos += int64(n)
 	c.broken = c.broken || err != nil
 	return n, err
@@ -172,7 +174,7 @@ func (c *cut) countRest() error {
 		return err
 	}
 	if total := c.want.size; c.pos != total {
-		return changedSince("read", c.at, fmt.Sprintf("it has another length than %d now (after a part, %d more bytes came)", total, rest))
+		return changedSince("read", c.At, fmt.Sprintf("it has another length than %d now (after a part, %d more bytes came)", total, rest))
 	}
 	return nil
 }
@@ -180,8 +182,8 @@ func (c *cut) countRest() error {
 // Close implements io.Closer.
 func (c *cut) Close() error {
 	if !c.broken && c.pos == c.end && c.end < c.want.size {
-		c.u.parked.put(c.at.String(), c.want, c.pos, c.exchange)
+		c.u.parked.put(c.At.String(), c.want, c.pos, c.x)
 		return nil
 	}
-	return c.exchange.Close()
+	return c.x.Close()
 }

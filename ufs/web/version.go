@@ -115,38 +115,3 @@ func modTime(h http.Header, layout string) time.Time {
 	}
 	return t.UTC()
 }
-
-// contentRange is a parsed Content-Range: "bytes 0-9/100", or "bytes */100" (first is -1 then).
-type contentRange struct{ first, last, total int64 }
-
-// parseContentRange is strict: a total must be given, and bounds must lie in it.
-func parseContentRange(s string) (r contentRange, ok bool) {
-	unit, rest, found := strings.Cut(s, " ")
-	if !found || !strings.EqualFold(unit, "bytes") {
-		return r, false
-	}
-	bounds, total, found := strings.Cut(strings.TrimSpace(rest), "/")
-	if r.total, ok = parseSize(total); !found || !ok {
-		return r, false
-	}
-	if bounds == "*" {
-		r.first, r.last = -1, -1
-		return r, true
-	}
-	first, last, found := strings.Cut(bounds, "-")
-	var ok1, ok2 bool
-	r.first, ok1 = parseSize(first)
-	r.last, ok2 = parseSize(last)
-	return r, found && ok1 && ok2 && r.first <= r.last && r.last < r.total
-}
-
-// parseSize takes digits only: no sign, no space.
-func parseSize(s string) (int64, bool) {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return 0, false
-		}
-	}
-	n, err := strconv.ParseInt(s, 10, 64)
-	return n, err == nil
-}

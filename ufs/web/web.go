@@ -53,6 +53,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/fetch"
 	"goosefs/ufs/limit"
 )
 
@@ -87,6 +88,7 @@ type UFS struct {
 	base     *url.URL // path ends with a slash; no query, no fragment, no user
 	user     *url.Userinfo
 	line     *limit.Line
+	client   fetch.Client
 	direct   *direct
 	parked   parking
 	siblings siblings
@@ -141,6 +143,7 @@ func New(base string, opt Options) (*UFS, error) {
 	transport, direct := newTransport(opt)
 	m.direct = direct
 	m.line = limit.NewLine(transport, opt.Limits, opt.Retry.Base, isListing)
+	m.client = fetch.Client{Line: m.line, Idle: opt.IdleTimeout, Authorize: m.authorize}
 	m.parked.max = min(opt.Limits.Connections/4, maxParked)
 	return m, nil
 }
@@ -236,28 +239,7 @@ func (o Options) withDefaults() Options {
 }
 
 // Mask hides what is secret in a URL: user, password, query.
-func Mask(raw string) string {
-	u, err := url.Parse(raw)
-	if err == nil && u.Opaque == "" {
-		if u.User != nil {
-			u.User = url.User("******")
-		}
-		if u.RawQuery != "" {
-			u.RawQuery = "******"
-		}
-		return strings.ReplaceAll(u.String(), "%2A", "*")
-	}
-	// Not a URL: keep nothing between the scheme and the last @, nor after a ?.
-	raw, _, _ = strings.Cut(raw, "?")
-	if at := strings.LastIndexByte(raw, '@'); at >= 0 {
-		scheme, _, found := strings.Cut(raw, "://")
-		if found {
-			return scheme + "://******" + raw[at:]
-		}
-		return "******" + raw[at:]
-	}
-	return raw
-}
+func Mask(raw string) string { return fetch.Mask(raw) }
 
 // isErrno reports whether errno is what err means.
 func isErrno(err error, errno syscall.Errno) bool { return err != nil && ufs.Errno(err) == errno }

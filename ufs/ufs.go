@@ -14,6 +14,7 @@
 // An implementation ("kind") is one folder below this one:
 //
 //	web    index pages and files of an HTTP server, read-only
+//	hf     a commit of a repository on the Hugging Face hub, read-only
 //	file   a folder of this host
 //	s3     a bucket of S3
 //	cosn   a bucket of COS

@@ -38,11 +38,11 @@ func (s *fileService) Mount(ctx context.Context, req *pb.MountPRequest) (*pb.Mou
 
 func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error {
 	if !s.retryCache.applied(mount.OpID, s.now()) {
-		kind, err := s.probe(ctx, mount)
+		kind, options, err := s.probe(ctx, mount)
 		if err != nil {
 			return err
 		}
-		mount.ReadOnly = mount.ReadOnly || readOnlyKind(kind)
+		mount.ReadOnly, mount.Options = mount.ReadOnly || readOnlyKind(kind), options
 		// A mount may hide a directory, if that is empty.
 		r, err := s.metadata.stat(ctx, mount.Path, s.maxAgeFor(mount.Path, nil))
 		if err == nil {
@@ -56,13 +56,16 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 	return err
 }
 
-// probe looks whether the root of a mount to be can be read.
-func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind string, err error) {
+// probe looks whether the root of a mount to be can be read, and returns the options to store with it.
+func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind string, options map[string]string, err error) {
 	src := s.sources.new(metastore.Mount{Path: mount.Path, UFS: mount.UFS, Options: mount.Options})
 	defer src.close()
 	unused, err := scheme.Check(mount.UFS, mount.Options)
 	if err == nil {
 		err = src.connect()
+	}
+	if err == nil {
+		options, err = src.pinned(ctx)
 	}
 	if err == nil {
 		err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
@@ -82,7 +85,7 @@ func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind
 	if err == nil {
 		s.logUnused(mount.Path, unused)
 	}
-	return src.kind, err
+	return src.kind, options, err
 }
 
 // logUnused names the options of a mount that do nothing.
@@ -142,14 +145,15 @@ func (s *fileService) UpdateMount(ctx context.Context, req *pb.UpdateMountPReque
 				update.Options[name] = old
 			}
 		}
+		var err error
+		if update.Options, err = keepPins(m, update.Options); err != nil {
+			return nil, err
+		}
 		kind := ""
 		if maps.Equal(update.Options, m.Options) {
 			kind = s.sources.kindOf(m)
-		} else {
-			var err error
-			if kind, err = s.probe(ctx, metastore.AddMount{Path: m.Path, UFS: m.UFS, Options: update.Options}); err != nil {
-				return nil, err
-			}
+		} else if kind, _, err = s.probe(ctx, metastore.AddMount{Path: m.Path, UFS: m.UFS, Options: update.Options}); err != nil {
+			return nil, err
 		}
 		update.ReadOnly = update.ReadOnly || readOnlyKind(kind)
 	}

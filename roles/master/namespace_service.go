@@ -95,7 +95,11 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 	if set.SetOptions == nil && set.RemoveOptions == nil && set.ReadOnly == nil {
 		return nil
 	}
-	kind, err := s.probe(ctx, metastore.AddMount{Path: m.Path, UFS: m.UFS, Options: set.Changed(m).Options})
+	options := set.Changed(m).Options
+	if err := checkPins(m, options); err != nil {
+		return err
+	}
+	kind, _, err := s.probe(ctx, metastore.AddMount{Path: m.Path, UFS: m.UFS, Options: options})
 	if err == nil && set.ReadOnly != nil && !*set.ReadOnly && readOnlyKind(kind) {
 		err = &metastore.Error{
 			Text: fmt.Sprintf("Namespace %s cannot be written: its under file system %s is of the kind %s, which is readonly", set.Name, secrets.MaskURI(m.UFS), kind),

@@ -64,6 +64,9 @@ func (m *Master) mountRoot(ctx context.Context) error {
 	if err := src.connect(); err != nil {
 		return err
 	}
+	if mount.Options, err = src.pinned(ctx); err != nil {
+		return err
+	}
 	mount.ReadOnly = mount.ReadOnly || readOnlyKind(src.kind)
 	if _, err = m.propose(ctx, mount); err == nil {
 		m.logUnused("/", unused)

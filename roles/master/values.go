@@ -51,7 +51,7 @@ func errnoOf(err error) syscall.Errno {
 }
 
 // readOnlyKind says whether no under file system of the kind can be written.
-func readOnlyKind(kind string) bool { return kind == scheme.KindWeb }
+func readOnlyKind(kind string) bool { return kind == scheme.KindWeb || kind == scheme.KindHub }
 
 // nameable refuses to make what other file systems, or the wire, cannot name.
 func nameable(op, p string) error {

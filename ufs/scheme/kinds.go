@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 	"strings"
 
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"
+	"goosefs/ufs/hf"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 	"goosefs/ufs/s3"
@@ -28,19 +30,34 @@ func Kinds() []Kind {
 		{KindCOS, "cosn://bucket-appid/folder, cos://bucket-appid/folder", cosn.Options()},
 		{KindHDFS, "hdfs://nameservice/folder, hdfs://host:port/folder", hdfs.Options()},
 		{KindWeb, "https://host/folder/, http://host/folder/", webTable()},
+		{KindHub, "hf://owner/model, hf://datasets/owner/name@revision/folder", append(hf.Options(), addressTable()...)},
 		{KindLocal, "/folder, file:///folder, local:///folder", nil},
 	}
 }
 
 func webTable() options.Table {
-	return append(options.Table{
+	return slices.Concat(options.Table{
 		{Name: webTimeout, Aliases: []string{webTimeoutAsIs}, Default: "60s", Meaning: "How long a call may take."},
 		{Name: webLastModified, Default: "that of HTTP", Meaning: "The date format of the header Last-Modified, as a pattern of Java."},
 		{Name: webParentNames, Default: "Parent Directory,..,../", Meaning: "The texts of links to the parent folder."},
 		{Name: webTitles, Default: "Index of,Directory listing for", Meaning: "How the titles of index pages begin."},
+	}, addressTable(), limit.Options("32", webConnections))
+}
+
+// addressTable has the options for all sources that redirect: web directories and the hub.
+func addressTable() options.Table {
+	return options.Table{
 		{Name: webAllow, Meaning: "Addresses and networks that may be connected to although they are link-local."},
 		{Name: webDeny, Meaning: "Addresses and networks that must not be connected to; loopback and private stand for those."},
-	}, limit.Options("32", webConnections)...)
+	}
+}
+
+// Pins are those options of a mount that hold it to one state of its source. See [goosefs/ufs.Pinner].
+func Pins(uri string, given map[string]string) map[string]string {
+	if k, _ := kindOf(uri); k.Name == KindHub {
+		return hf.Pins(given)
+	}
+	return nil
 }
 
 // kindOf finds the kind of a URI.

@@ -5,6 +5,7 @@
 //	cosn://bucket-appid/dir  cos://…           a bucket of COS       kind "cosn"
 //	file:///dir  local:///dir  /dir            a folder of this host kind "local"
 //	hdfs://nameservice/dir  hdfs://host:port/  a folder in HDFS      kind "hdfs"
+//	hf://owner/model  hf://datasets/owner/name a commit on the hub   kind "hf"
 //	frozen:///dir                              a state of a tree     kind "frozen"
 //
 // and turns mount options, which are properties of GooseFS's names, into the kind's own.
@@ -24,6 +25,7 @@ import (
 	"goosefs/ufs/file"
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/hdfs"
+	"goosefs/ufs/hf"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/web"
@@ -36,6 +38,7 @@ const (
 	KindHDFS  = "hdfs"
 	KindS3    = "s3"
 	KindCOS   = "cosn"
+	KindHub   = "hf"
 
 	KindFrozen = "frozen" // see package frozen; "fs freeze" mounts them, not people
 )
@@ -80,6 +83,13 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 		opt.Logger = log
 		u, err = web.New(uri, opt)
 		kind = KindWeb
+	case found && scheme == "hf":
+		rule, ruleErr := addressRule(uri, options)
+		if ruleErr != nil {
+			return nil, "", ruleErr
+		}
+		u, err = hf.New(uri, options, rule)
+		kind = KindHub
 	case found && scheme == "hdfs":
 		u, err = hdfs.New(uri, own(KindHDFS, options), log)
 		kind = KindHDFS
@@ -95,9 +105,9 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 	case found && (scheme == "ofs" || scheme == "chdfs"):
 		return nil, "", refused(uri, scheme+" is not supported: mount its bucket as cosn://bucket-appid/, or a folder where its own client is mounted")
 	case found:
-		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hdfs, s3, s3a, cosn, cos, file, local, or an absolute path)")
+		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, file, local, or an absolute path)")
 	default:
-		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hdfs, s3, s3a, cosn, cos, file, local) nor an absolute path")
+		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hf, hdfs, s3, s3a, cosn, cos, file, local) nor an absolute path")
 	}
 	if err != nil {
 		return nil, "", err
@@ -128,9 +138,7 @@ func localPath(uri, rest string) (string, error) {
 
 // webOptions reads the options of a web directory.
 func webOptions(uri string, options map[string]string) (opt web.Options, err error) {
-	bad := func(key, why string) error {
-		return refused(uri, "option "+key+"="+options[key]+": "+why)
-	}
+	bad := func(key, why string) error { return badOption(uri, options, key, why) }
 	for _, key := range []string{webTimeoutAsIs, webTimeout} {
 		if value := options[key]; value != "" {
 			if opt.CallTimeout, err = duration(value); err != nil || opt.CallTimeout <= 0 {
@@ -148,13 +156,24 @@ func webOptions(uri string, options map[string]string) (opt web.Options, err err
 	}
 	opt.Titles = list(options[webTitles])
 	opt.ParentNames = list(options[webParentNames])
-	if opt.Allow, err = prefixes(options[webAllow]); err != nil {
-		return opt, bad(webAllow, "not a list of addresses and networks such as 10.0.0.0/8: "+err.Error())
+	rule, err := addressRule(uri, options)
+	opt.Allow, opt.Deny = rule.Allow, rule.Deny
+	return opt, err
+}
+
+func badOption(uri string, options map[string]string, key, why string) error {
+	return refused(uri, "option "+key+"="+options[key]+": "+why)
+}
+
+// addressRule reads the options of addressTable.
+func addressRule(uri string, options map[string]string) (r address.Rule, err error) {
+	if r.Allow, err = prefixes(options[webAllow]); err != nil {
+		return r, badOption(uri, options, webAllow, "not a list of addresses and networks such as 10.0.0.0/8: "+err.Error())
 	}
-	if opt.Deny, err = prefixes(options[webDeny]); err != nil {
-		return opt, bad(webDeny, "not a list of addresses, networks, or the words loopback and private: "+err.Error())
+	if r.Deny, err = prefixes(options[webDeny]); err != nil {
+		return r, badOption(uri, options, webDeny, "not a list of addresses, networks, or the words loopback and private: "+err.Error())
 	}
-	return opt, nil
+	return r, nil
 }
 
 // list splits at commas; nil if there is nothing.

@@ -37,7 +37,7 @@ func TestOpenRefuses(t *testing.T) {
 		errno   syscall.Errno
 		says    string
 	}{
-		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hdfs, s3, s3a, cosn, cos, file, local"},
+		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, file, local"},
 		{"ofs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"chdfs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"s3://", nil, syscall.EINVAL, "no bucket"},

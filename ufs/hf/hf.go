@@ -1,0 +1,140 @@
+// Package hf is the under file system of a repository on the Hugging Face hub: a model, a dataset or a space. It is read-only.
+//
+// # One commit
+//
+// A UFS shows one commit. It is the one in the URI, or in the option that [UFS.Pin] gives; the master stores that option with
+// the mount, so all processes agree on it, also after a restart. A version names its commit, and files are read by that
+// commit alone, never by a branch.
+//
+// A commit never changes, so listings are kept in memory, and Stat looks into the listing of the parent. That a name is absent
+// is concluded from a whole listing only, never from a 404: the hub also says that of a repository that the token may not see.
+//
+// # The token
+//
+// It is sent to the hub's own scheme, host and port, and to no server that a redirect leads to. A token of the process's
+// environment is sent only to the hub of that environment, not to one that an option names.
+package hf
+
+import (
+	"context"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+	"goosefs/ufs/address"
+	"goosefs/ufs/internal/fetch"
+	"goosefs/ufs/limit"
+)
+
+const (
+	callTimeout = time.Minute // one answer of the API, retries included
+	idleTimeout = 20 * time.Second
+	dialTimeout = 5 * time.Second
+)
+
+// UFS is one folder of one commit. Make it with New.
+type UFS struct {
+	settings
+	place
+	client fetch.Client
+	retry  ufs.Retry
+
+	head      atomic.Pointer[commit] // set once, by the first answer
+	listings  listings
+	downloads downloads
+}
+
+var (
+	_ ufs.UFS    = (*UFS)(nil)
+	_ ufs.Flat   = (*UFS)(nil)
+	_ ufs.Pinner = (*UFS)(nil)
+)
+
+// New opens hf://[datasets/|spaces/]OWNER/NAME[@REVISION][/FOLDER]. It does not connect.
+func New(uri string, options map[string]string, rule address.Rule) (*UFS, error) {
+	u := &UFS{retry: ufs.Retry{Budget: callTimeout / 2}}
+	var err error
+	if u.place, err = parsePlace(uri); err == nil {
+		u.settings, err = readSettings(options, os.Getenv)
+	}
+	if err == nil && u.pinned != "" && isCommit(u.revision) && u.pinned != u.revision {
+		err = invalid("the URI and the option " + optCommit + " name different commits; leave the option out")
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "mount", Path: fetch.Mask(uri), Err: err}
+	}
+	if u.pinned != "" {
+		u.revision = u.pinned
+	}
+	u.listings.room = listingsRoom
+	isListing := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, u.endpoint.Path+"/api/") }
+	line := limit.NewLine(fetch.NewTransport(rule, dialTimeout, u.limits.Connections), u.limits, 0, isListing)
+	u.client = fetch.Client{Line: line, Idle: idleTimeout, Authorize: u.authorize}
+	return u, nil
+}
+
+// Close ends idle connections. Readers that are open go on.
+func (u *UFS) Close() error {
+	u.client.Line.CloseIdleConnections()
+	return nil
+}
+
+// CountOn implements [limit.Metered].
+func (u *UFS) CountOn(m *limit.Meter) { u.client.Line.CountOn(m) }
+
+// Create fails: a commit cannot be written.
+func (u *UFS) Create(_ context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {
+	return nil, u.fail("create", name, syscall.EROFS)
+}
+
+// Mkdir fails: a commit cannot be written.
+func (u *UFS) Mkdir(_ context.Context, name string, _ fs.FileMode) error {
+	return u.fail("mkdir", name, syscall.EROFS)
+}
+
+// Remove fails: a commit cannot be written.
+func (u *UFS) Remove(_ context.Context, name string) error {
+	return u.fail("remove", name, syscall.EROFS)
+}
+
+// Rename fails: a commit cannot be written.
+func (u *UFS) Rename(_ context.Context, from, _ string) error {
+	return u.fail("rename", from, syscall.EROFS)
+}
+
+// call is one call of a method, as its errors name it.
+type call struct {
+	op string
+	at *url.URL // hf://…
+}
+
+func (u *UFS) call(op, name string) call {
+	owner, rest, _ := strings.Cut(u.prefix()+u.repo, "/")
+	return call{op, &url.URL{Scheme: "hf", Host: owner, Path: "/" + path.Join(rest, u.folder, name)}}
+}
+
+func (c call) fail(err error) error { return &fs.PathError{Op: c.op, Path: c.at.String(), Err: err} }
+
+func (u *UFS) fail(op, name string, err error) error { return u.call(op, name).fail(err) }
+
+// begin checks the name and the context of a call, and returns the name's path in the repository.
+func (u *UFS) begin(ctx context.Context, op, name string) (c call, inRepo string, err error) {
+	clean, err := ufs.CleanName(name)
+	if err != nil {
+		return c, "", u.fail(op, name, err)
+	}
+	c = u.call(op, clean)
+	if ctx.Err() != nil { // what is in memory would be answered
+		return c, "", ufs.Ended(op, c.at.String(), context.Cause(ctx))
+	}
+	return c, path.Join(u.folder, clean), nil
+}
+
+func invalid(text string) error { return &ufs.Reason{Errno: syscall.EINVAL, Text: text} }

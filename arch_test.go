@@ -72,6 +72,8 @@ var mayUse = map[string][]string{
 	"github.com/colinmarc/hdfs":        {"ufs/hdfs"},
 	"github.com/jcmturner/gokrb5":      {"ufs/hdfs"},
 	"github.com/minio/minio-go":        {"ufs", "test/speed"},
+	"github.com/aws":                   {"ufs/s3"},
+	"golang.org/x/oauth2":              {"ufs/internal/gs"},
 	"github.com/erofs/go-erofs":        {"ufs/frozen"},
 	"github.com/prometheus":            {"roles/metrics"},
 }

@@ -130,7 +130,7 @@ func ignoredOfClients() []ignoredGroup {
 		}},
 		{"All date formats of HTTP are read.", []string{"goosefs.underfs.web.header.last.modified"}},
 		{"A directory in a bucket has a marker only while it needs one.", []string{"goosefs.underfs.object.store.breadcrumbs.enabled"}},
-		{"Files are published whole, and options say where secrets are.", []string{"fs.cosn.flush.enabled", "fs.cosn.credentials.provider"}},
+		{"Files are published whole.", []string{"fs.cosn.flush.enabled"}},
 		{"The scheme ofs is not supported: mount the bucket by cosn.", []string{"fs.ofs.user.appid", "fs.ofs.tmp.cache.dir"}},
 	}
 }

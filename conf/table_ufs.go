@@ -17,6 +17,7 @@ func ufsProperties() []Property {
 		{Name: "goosefs.underfs.{option}", Template: true, Meaning: "Any other option of an under file system. It is passed on unchanged."},
 		{Name: "fs.cosn.userinfo.secretId", Secret: true, Meaning: "COS: the id of the secret for buckets."},
 		{Name: "fs.cosn.userinfo.secretKey", Secret: true, Meaning: "COS: the secret."},
+		{Name: "fs.cosn.credentials.provider", Meaning: "COS: Hadoop's classes that say where the secret is looked for."},
 		{Name: "fs.cosn.bucket.region", Meaning: "COS: the region of buckets, such as ap-guangzhou."},
 		{Name: "fs.cosn.bucket.endpoint_suffix", Meaning: "COS: what follows the bucket in the name of its host, where the region does not say it."},
 		{Name: "fs.cosn.upload.part.size", Meaning: "COS: the length of an upload's parts, such as 8MB."},

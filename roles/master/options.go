@@ -280,7 +280,7 @@ func FromConf(c *conf.Conf, version string, log *slog.Logger) (Options, error) {
 // UFSOptions are the properties that count for all under file systems: GooseFS's own, and those of Hadoop and Amazon for buckets.
 func UFSOptions(c *conf.Conf) map[string]string {
 	all := make(map[string]string)
-	for _, prefix := range []string{"goosefs.underfs.", "fs.cosn.", "fs.s3a.", "aws."} {
+	for _, prefix := range []string{"goosefs.underfs.", "fs.cosn.", "fs.s3a.", "aws.", "fs.oss.", "fs.gs.", "fs.gcs."} {
 		maps.Copy(all, c.Prefix(prefix))
 	}
 	return all

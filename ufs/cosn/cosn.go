@@ -5,18 +5,16 @@ package cosn
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"strings"
 
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
-	"goosefs/ufs/options"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
@@ -83,22 +81,6 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	default:
 		return opt, fmt.Errorf("option %s: only SSE-COS is supported", encryption)
 	}
-	opt.Credentials, err = credentialsOf(v, log)
+	opt.Credentials, err = credentialsOf(v, mayAskInstance(keys.CloudOf(os.DirFS("/sys")), opt.Endpoint), log)
 	return opt, err
-}
-
-// credentialsOf finds the first source of a secret that is named: by the options, then by the environment.
-func credentialsOf(v options.Values, log *slog.Logger) (*credentials.Credentials, error) {
-	id, key := os.Getenv("COS_SECRET_ID"), os.Getenv("COS_SECRET_KEY")
-	switch {
-	case v[secretID] != "" && v[secretKey] != "":
-		return credentials.NewStaticV4(v[secretID], v[secretKey], v[sessionToken]), nil
-	case v[secretID] != "" || v[secretKey] != "":
-		return nil, errors.New("options " + secretID + " and " + secretKey + " go together: one is missing")
-	case v[keyFile] != "":
-		return object.FromFile(v[keyFile], "", object.Keys{ID: "secretId", Secret: "secretKey", Token: "sessionToken"}, log)
-	case id != "" && key != "":
-		return credentials.NewStaticV4(id, key, os.Getenv("COS_SESSION_TOKEN")), nil
-	}
-	return nil, errors.New("no secret: set " + secretID + " and " + secretKey + ", or " + keyFile)
 }

@@ -13,6 +13,8 @@ const (
 	secretKey    = "fs.cosn.userinfo.secretKey"
 	sessionToken = "fs.cosn.userinfo.sessionToken"
 	keyFile      = "goosefs.underfs.cosn.credentials.file"
+	keyEndpoint  = "goosefs.underfs.cosn.credentials.endpoint"
+	provider     = "fs.cosn.credentials.provider"
 	region       = "fs.cosn.bucket.region"
 	suffix       = "fs.cosn.bucket.endpoint_suffix"
 	appid        = "fs.cosn.userinfo.appid"
@@ -30,8 +32,10 @@ func Options() options.Table {
 	return slices.Concat(options.Table{
 		{Name: secretID, Aliases: []string{"fs.cos.accessKeyId"}, Secret: true, Default: "$COS_SECRET_ID", Meaning: "id of the secret"},
 		{Name: secretKey, Aliases: []string{"fs.cos.accessKeySecret"}, Secret: true, Default: "$COS_SECRET_KEY", Meaning: "the secret"},
-		{Name: sessionToken, Aliases: []string{"fs.cosn.userinfo.token"}, Secret: true, Default: "$COS_SESSION_TOKEN", Meaning: "token of a temporary secret"},
+		{Name: sessionToken, Aliases: []string{"fs.cosn.userinfo.token", "fs.cosn.session.token"}, Secret: true, Default: "$COS_SESSION_TOKEN", Meaning: "token of a temporary secret"},
 		{Name: keyFile, Meaning: "file with the lines secretId=, secretKey= and sessionToken=, read again when it changes"},
+		{Name: keyEndpoint, Meaning: "URL of a role, or of the list of roles, in a service like the metadata service of CVM"},
+		{Name: provider, Meaning: "Hadoop's classes that say where the secret is looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
 		{Name: region, Aliases: []string{"fs.cosn.userinfo.region"}, Meaning: "region of the bucket, such as ap-guangzhou"},
 		{Name: suffix, Aliases: []string{"fs.cosn.userinfo.endpoint_suffix", "fs.cos.endpoint"}, Default: "cos.REGION.myqcloud.com", Meaning: "what follows the bucket in the host's name"},
 		{Name: appid, Meaning: "put behind the bucket's name, where that lacks it"},
@@ -41,7 +45,17 @@ func Options() options.Table {
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
 		{Name: uploads, Default: "4", Meaning: "parts of one file that go up at once"},
 		{Name: cleanAge, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
-	}, limit.Options("", connections), foreign())
+	}, limit.Options("", connections), foreign(), refused())
+}
+
+// refused are options about security that goosefs cannot follow.
+func refused() options.Table {
+	return options.Table{
+		{Name: "fs.cosn.server-side-encryption.key", Aliases: []string{"fs.cosn.server-side-encryption.context"}, Refused: true,
+			Meaning: "only SSE-COS can be asked for; for KMS, set the bucket's default encryption"},
+		{Name: "fs.cosn.client-side-encryption.enabled", Refused: true, Harmless: []string{"false"}, Meaning: "goosefs does not encrypt or decrypt objects itself"},
+		options.Rest("goosefs.underfs.cosn.", "fs.cosn.", "fs.cos.", "qcloud.object.storage."),
+	}
 }
 
 // foreign are options that manifests for Hadoop often have.
@@ -49,7 +63,6 @@ func foreign() (all options.Table) {
 	for _, o := range [][2]string{
 		{"fs.cosn.impl", "a class of Java"},
 		{"fs.AbstractFileSystem.cosn.impl", "a class of Java"},
-		{"fs.cosn.credentials.provider", "the options say where the secret is"},
 		{"fs.cosn.tmp.dir", "parts wait in memory"},
 		{"fs.cosn.upload.buffer", "parts wait in memory"},
 		{"fs.cosn.upload.buffer.size", "parts wait in memory"},

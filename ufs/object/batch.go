@@ -81,6 +81,9 @@ func (b *batch) read(answer *http.Response) error {
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns
 // an error for each. A key that is gone is fine.
 func (u *UFS) removeBatch(ctx context.Context, op string, keys []minio.ObjectInfo) []error {
+	if u.opt.SingleRemovals {
+		return u.removeEach(ctx, op, keys)
+	}
 	return u.removeChecked(ctx, op, keys, u.opt.Conditional && !u.plainRemovals.Load())
 }
 

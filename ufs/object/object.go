@@ -28,6 +28,7 @@ package object
 
 import (
 	"context"
+	"crypto/x509"
 	"io/fs"
 	"log/slog"
 	"net/netip"
@@ -58,6 +59,14 @@ type Options struct {
 	Credentials *credentials.Credentials // nil: requests are not signed
 	Encryption  encrypt.ServerSide       // of new objects; a key of the customer's own is sent with reads, too
 	Storage     string                   // storage class of new objects; "": the bucket's
+
+	ACL         string         // canned ACL of new objects; "": none
+	Authorities *x509.CertPool // that vouch for the store; nil: the system's
+	NoKeys      string         // what to do if the store refuses a request for which no keys were found
+
+	Dialect        Dialect // nil: S3's
+	WholeCopies    bool    // the store copies no ranges
+	SingleRemovals bool    // the store removes one key in a request
 
 	RequesterPays bool
 	Versioned     bool // pin reads by version id, and list versions to know them
@@ -124,6 +133,9 @@ func New(opt Options) (*UFS, error) {
 		return refuse("endpoint " + opt.Endpoint + ": " + err.Error())
 	}
 	u.store = *core
+	if opt.WholeCopies {
+		u.ranges.learn(refused)
+	}
 	return u, nil
 }
 

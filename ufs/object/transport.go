@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strings"
+	"syscall"
 	"time"
 
 	"goosefs/ufs"
@@ -50,6 +52,9 @@ type transport struct {
 	idle time.Duration
 	keys *credentials.Credentials // to sign a request anew; nil: requests are not signed
 	pays bool                     // the requester pays
+
+	acl, noKeys string // as in Options
+	dialect     Dialect
 }
 
 func newTransport(opt Options) *transport {
@@ -70,12 +75,24 @@ func newTransport(opt Options) *transport {
 		ReadBufferSize:         64 << 10,
 		WriteBufferSize:        64 << 10,
 	}
-	return &transport{idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing), keys: opt.Credentials, pays: opt.RequesterPays}
+	if opt.Authorities != nil {
+		base.TLSClientConfig = &tls.Config{RootCAs: opt.Authorities}
+	}
+	return &transport{
+		idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing),
+		keys: opt.Credentials, pays: opt.RequesterPays, acl: opt.ACL, noKeys: opt.NoKeys, dialect: opt.Dialect,
+	}
 }
 
 // isListing tells the requests for a page of keys.
 func isListing(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Query().Has("prefix")
+}
+
+// creates tells the requests that make an object, or begin to.
+func creates(r *http.Request) bool {
+	query := r.URL.Query()
+	return r.Method == http.MethodPut && !query.Has("uploadId") || r.Method == http.MethodPost && query.Has("uploads")
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -120,6 +137,14 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.end()
 		return nil, err
 	}
+	if t.dialect != nil {
+		t.dialect.Answer(answer)
+	}
+	if err := t.lacksKeys(r, answer.StatusCode); err != nil {
+		answer.Body.Close()
+		w.end()
+		return nil, err
+	}
 	c.status, c.retryAfter = answer.StatusCode, limit.RetryAfter(answer.Header, time.Now())
 	if _, err := http.ParseTime(answer.Header.Get("Expires")); err != nil {
 		answer.Header.Del("Expires") // such as "0", for which the library would refuse the whole answer
@@ -140,19 +165,40 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, nil
 }
 
+// lacksKeys is the error of a request that had no keys and needed some. A refusal to tell the bucket's region is none: the library reads the region from it.
+func (t *transport) lacksKeys(r *http.Request, status int) error {
+	refused := status == http.StatusForbidden || status == http.StatusUnauthorized
+	if !refused || t.noKeys == "" || r.Header.Get("Authorization") != "" || r.URL.Query().Has("location") {
+		return nil
+	}
+	if t.keys != nil {
+		t.keys.Expire() // the next request looks for keys again
+	}
+	return &ufs.Reason{Errno: syscall.EACCES, Text: "no keys were found, and the store refuses the request without: " + t.noKeys}
+}
+
 // amend adds to a request what the library has no option for, and signs it anew.
 func (t *transport) amend(r *http.Request, c *call) error {
 	conditional := len(c.conditions) > 0 && r.Method != http.MethodGet // the library may ask for the region first
 	batched := c.batch != nil && len(c.batch.etags) > 0 && r.Method == http.MethodPost
-	if !conditional && !batched && !t.pays {
+	shared := t.acl != "" && creates(r)
+	if !conditional && !batched && !shared && !t.pays && t.dialect == nil {
 		return nil
 	}
 	r.Header = r.Header.Clone()
 	if conditional {
 		maps.Copy(r.Header, c.conditions)
 	}
+	if shared {
+		r.Header.Set("X-Amz-Acl", t.acl)
+	}
 	if batched {
 		if err := c.batch.write(r); err != nil {
+			return err
+		}
+	}
+	if t.dialect != nil {
+		if err := t.dialect.Request(r); err != nil {
 			return err
 		}
 	}

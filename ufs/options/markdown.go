@@ -7,10 +7,17 @@ import (
 
 // Markdown is the table for a page: the options that are read, and below them those that are not.
 func (t Table) Markdown() string {
-	var used, unused strings.Builder
+	var used, unused, refused, rest strings.Builder
 	for _, o := range t {
 		name := "`" + strings.Join(o.names(), "`<br>`") + "`"
-		if o.Unused {
+		switch {
+		case o.prefixes != nil:
+			fmt.Fprintf(&rest, "\nAny other option that begins with `%s` is refused if it is about security, and else named in the log.\n", strings.Join(o.prefixes, "`, `"))
+			continue
+		case o.Refused:
+			fmt.Fprintf(&refused, "| %s | %s | %s |\n", name, strings.Join(o.Harmless, ", "), o.Meaning)
+			continue
+		case o.Unused:
 			fmt.Fprintf(&unused, "| %s | %s |\n", name, o.Meaning)
 			continue
 		}
@@ -24,5 +31,8 @@ func (t Table) Markdown() string {
 	if unused.Len() > 0 {
 		text += "\nAccepted, and without a meaning here:\n\n| option | why |\n|---|---|\n" + unused.String()
 	}
-	return text
+	if refused.Len() > 0 {
+		text += "\nRefused:\n\n| option | unless it is | why |\n|---|---|---|\n" + refused.String()
+	}
+	return text + rest.String()
 }

@@ -32,6 +32,13 @@ type Option struct {
 	// Unused marks an option that users of Hadoop or Alluxio write and that has no
 	// meaning here. It is accepted, and the log names it.
 	Unused bool
+
+	// Refused marks an option about security that cannot be followed; Meaning says why. A mount that has it is refused, unless its value
+	// is empty or one of Harmless, which ask for what is done anyway.
+	Refused  bool
+	Harmless []string
+
+	prefixes []string // see Rest
 }
 
 // Table is all the options of one kind.
@@ -43,18 +50,28 @@ type Values map[string]string
 
 // Read picks the options of this kind from all that were given to a mount, which may
 // be other kinds' and the cluster's too. A name that is nearly one of the table's is a
-// mistake: EINVAL, with the name that was meant. unused are the given options that
-// change nothing.
+// mistake: EINVAL, with the name that was meant. So is an option about security that
+// would have no effect. unused are the given options that change nothing.
 func (t Table) Read(given map[string]string) (values Values, unused []string, err error) {
 	values, unused = t.pick(given)
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if _, known := t.Find(key); known {
+		if o, known := t.Find(key); known {
+			if err := o.judge(key, given[key]); err != nil {
+				return nil, nil, err
+			}
 			continue
 		}
 		if near := conf.Nearest(key, t.literal()); near != "" {
 			return nil, nil, &ufs.Reason{Errno: syscall.EINVAL, Text: fmt.Sprintf("no option %s; did you mean %s?", key, near)}
 		}
+		if t.claims(key) {
+			if err := judgeUnknown(key, given[key]); err != nil {
+				return nil, nil, err
+			}
+			unused = append(unused, key)
+		}
 	}
+	slices.Sort(unused)
 	return values, unused, nil
 }
 
@@ -70,7 +87,7 @@ func (t Table) pick(given map[string]string) (values Values, unused []string) {
 		for _, name := range slices.Backward(o.names()) {
 			for key, value := range given {
 				switch {
-				case !matches(name, key):
+				case !matches(name, key), o.Refused:
 				case o.Unused:
 					unused = append(unused, key)
 				case strings.Contains(name, "{"):
@@ -161,7 +178,12 @@ func (v Values) Bool(name string, fallback bool) (bool, error) {
 	return false, &ufs.Reason{Errno: syscall.EINVAL, Text: name + "=" + v[name] + ": neither true nor false"}
 }
 
-func (o Option) names() []string { return append([]string{o.Name}, o.Aliases...) }
+func (o Option) names() []string {
+	if o.prefixes != nil {
+		return nil
+	}
+	return append([]string{o.Name}, o.Aliases...)
+}
 
 // matches reports whether a key is a name, or one that a template stands for.
 func matches(name, key string) bool {

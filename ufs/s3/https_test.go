@@ -50,6 +50,16 @@ func TestHTTPS(t *testing.T) {
 		if ufs.Retryable(err) || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("a server that nobody vouches for: %v", err)
 		}
+		t.Run("AWS_CA_BUNDLE", func(t *testing.T) {
+			t.Setenv("AWS_CA_BUNDLE", filepath.Join(dir, "ca.pem"))
+			if _, err := mountTLS(t, costest.StartTLS(t, certificate), nil).Stat(t.Context(), ""); err != nil {
+				t.Error(err)
+			}
+			t.Setenv("AWS_CA_BUNDLE", filepath.Join(dir, "server.key"))
+			if _, err := New("s3://b", nil, nil); err == nil || !strings.Contains(err.Error(), "AWS_CA_BUNDLE") {
+				t.Errorf("a file without certificates: %v", err)
+			}
+		})
 		again := exec.Command(os.Args[0], "-test.run=^TestHTTPS$", "-test.v")
 		again.Env = append(os.Environ(), certificates+"="+dir, "SSL_CERT_FILE="+filepath.Join(dir, "ca.pem"))
 		if said, err := again.CombinedOutput(); err != nil || !bytes.Contains(said, []byte("--- PASS: TestHTTPS/SSE-C")) {
@@ -72,6 +82,17 @@ func TestHTTPS(t *testing.T) {
 		}},
 		{"SSE-S3", map[string]string{encryption: "SSE-S3"}, func(r *http.Request) string { return encrypted(r, "AES256", "") }},
 		{"SSE-KMS", map[string]string{encryption: "SSE-KMS", encryptionKey: "key-7"}, func(r *http.Request) string { return encrypted(r, "aws:kms", "key-7") }},
+		{"encryption of Alluxio", map[string]string{"alluxio.underfs.s3.server.side.encryption.enabled": "true"}, func(r *http.Request) string { return encrypted(r, "AES256", "") }},
+		{"context and ACL", map[string]string{encryption: "SSE-KMS", "fs.s3a.encryption.context": "a=b, c=d", "fs.s3a.acl.default": "BucketOwnerFullControl"}, func(r *http.Request) string {
+			var context, acl string
+			if yes, _ := creates(r); yes {
+				context, acl = base64.StdEncoding.EncodeToString([]byte(`{"a":"b","c":"d"}`)), "bucket-owner-full-control"
+			}
+			if r.Header.Get("X-Amz-Server-Side-Encryption-Context") != context || r.Header.Get("X-Amz-Acl") != acl {
+				return "another context or ACL"
+			}
+			return ""
+		}},
 		{"SSE-C", map[string]string{encryption: "SSE-C", encryptionKey: own}, func(r *http.Request) string { return ownKeyed(r, own) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -24,6 +24,15 @@ const (
 	tokenFile     = "goosefs.underfs.s3.web.identity.token.file"
 	role          = "goosefs.underfs.s3.role.arn"
 	stsEndpoint   = "goosefs.underfs.s3.sts.endpoint"
+	stsRegion     = "goosefs.underfs.s3.sts.region"
+	roleProvider  = "fs.s3a.assumed.role.credentials.provider"
+	roleSession   = "goosefs.underfs.s3.role.session.name"
+	roleDuration  = "goosefs.underfs.s3.role.session.duration"
+	rolePolicy    = "goosefs.underfs.s3.role.policy"
+	externalID    = "goosefs.underfs.s3.role.external.id"
+	acl           = "goosefs.underfs.s3.acl"
+	encrypts      = "goosefs.underfs.s3.server.side.encryption.enabled"
+	kmsContext    = "goosefs.underfs.s3.encryption.context"
 	requesterPays = "goosefs.underfs.s3.requester.pays.enabled"
 	versioned     = "goosefs.underfs.s3.versions.enabled"
 	listV1        = "goosefs.underfs.s3.list.objects.v1"
@@ -39,30 +48,53 @@ const (
 // Options are all the options of an S3 mount, as GooseFS's, Alluxio's and Hadoop's users write them.
 func Options() options.Table {
 	return slices.Concat(options.Table{
-		{Name: endpoint, Aliases: []string{"alluxio.underfs.s3.endpoint", "fs.s3a.endpoint"}, Default: "s3.amazonaws.com", Meaning: "host[:port] or URL of the store, without the bucket"},
-		{Name: region, Aliases: []string{"alluxio.underfs.s3.region", "alluxio.underfs.s3.endpoint.region", "fs.s3a.endpoint.region", "aws.region"}, Meaning: "region of the bucket; Amazon is asked for it, other stores get us-east-1"},
+		{Name: endpoint, Aliases: []string{"alluxio.underfs.s3.endpoint", "fs.s3a.endpoint"}, Default: "$AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, the profile's, or s3.amazonaws.com", Meaning: "host[:port] or URL of the store, without the bucket"},
+		{Name: region, Aliases: []string{"alluxio.underfs.s3.region", "alluxio.underfs.s3.endpoint.region", "fs.s3a.endpoint.region", "aws.region"}, Meaning: "region of the bucket; Amazon is asked for it, other stores get $AWS_REGION, the profile's, or us-east-1"},
 		{Name: secure, Aliases: []string{"alluxio.underfs.s3.secure.http.enabled", "fs.s3a.connection.ssl.enabled"}, Default: "true", Meaning: "https; a URL as endpoint says it itself"},
 		{Name: pathStyle, Aliases: []string{"alluxio.underfs.s3.disable.dns.buckets", "fs.s3a.path.style.access"}, Default: "false for Amazon, else true", Meaning: "the bucket is in the path of URLs, not in the host's name"},
 		{Name: accessKey, Aliases: []string{"s3a.accessKeyId", "fs.s3a.access.key", "fs.s3.awsAccessKeyId", "access-key"}, Secret: true, Meaning: "access key"},
 		{Name: secretKey, Aliases: []string{"s3a.secretKey", "fs.s3a.secret.key", "fs.s3.awsSecretAccessKey", "secret-key"}, Secret: true, Meaning: "its secret"},
 		{Name: sessionToken, Aliases: []string{"fs.s3a.session.token"}, Secret: true, Meaning: "token of temporary keys"},
-		{Name: provider, Meaning: "a class of Hadoop's; one with Anonymous in its name: requests are not signed. Others have no effect: the options say where keys are"},
-		{Name: keyFile, Default: "$AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials", Meaning: "file with keys, read again when it changes"},
-		{Name: profile, Default: "$AWS_PROFILE or default", Meaning: "section of that file"},
-		{Name: keyEndpoint, Meaning: "URL that answers with temporary keys, as a cloud's metadata service does; none is ever asked that is not named here"},
+		{Name: provider, Meaning: "Hadoop's classes that say where keys are looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
+		{Name: keyFile, Meaning: "file with keys, in the form of ~/.aws/credentials, read again when it changes"},
+		{Name: profile, Default: "$AWS_PROFILE or default", Meaning: "section of that file, or else profile in ~/.aws"},
+		{Name: keyEndpoint, Meaning: "URL that answers with temporary keys, as the agents of containers and the metadata service of EC2 do"},
 		{Name: tokenFile, Default: "$AWS_WEB_IDENTITY_TOKEN_FILE", Meaning: "web identity: file with the token, read again for each new key"},
-		{Name: role, Aliases: []string{"fs.s3a.assumed.role.arn"}, Default: "$AWS_ROLE_ARN", Meaning: "web identity: the role to take"},
-		{Name: stsEndpoint, Aliases: []string{"fs.s3a.assumed.role.sts.endpoint"}, Default: "https://sts.amazonaws.com, or the region's", Meaning: "web identity: URL that gives keys for the token"},
+		{Name: role, Aliases: []string{"fs.s3a.assumed.role.arn"}, Default: "with a web identity, $AWS_ROLE_ARN", Meaning: "role to take with the keys or the web identity that is found"},
+		{Name: roleProvider, Meaning: "Hadoop's classes that say where the keys to take the role with are looked for"},
+		{Name: roleSession, Aliases: []string{"fs.s3a.assumed.role.session.name"}, Default: "$AWS_ROLE_SESSION_NAME or goosefs", Meaning: "name of the role's session"},
+		{Name: roleDuration, Aliases: []string{"fs.s3a.assumed.role.session.duration"}, Default: "1h", Meaning: "how long the role's keys hold, from 15m to 12h"},
+		{Name: rolePolicy, Aliases: []string{"fs.s3a.assumed.role.policy"}, Meaning: "policy in JSON that narrows the role"},
+		{Name: externalID, Aliases: []string{"fs.s3a.assumed.role.external.id"}, Meaning: "external id that the role asks for"},
+		{Name: stsEndpoint, Aliases: []string{"fs.s3a.assumed.role.sts.endpoint"}, Default: "$AWS_ENDPOINT_URL_STS, $AWS_ENDPOINT_URL, or the region's", Meaning: "host or URL that gives the keys of a role"},
+		{Name: stsRegion, Aliases: []string{"fs.s3a.assumed.role.sts.endpoint.region"}, Default: "the mount's, or $AWS_REGION", Meaning: "region of that endpoint"},
 		{Name: requesterPays, Aliases: []string{"fs.s3a.requester.pays.enabled"}, Default: "false", Meaning: "pay for requests to a bucket that wants it"},
 		{Name: versioned, Default: "false", Meaning: "pin reads by version id, so that a file that is replaced can be read to its end; listings go through old versions, too"},
 		{Name: listV1, Aliases: []string{"alluxio.underfs.s3.list.objects.v1"}, Default: "false", Meaning: "list by the older call, for stores without the newer one"},
 		{Name: encryption, Aliases: []string{"fs.s3a.encryption.algorithm", "fs.s3a.server-side-encryption-algorithm"}, Meaning: "SSE-S3 (or AES256), SSE-KMS or SSE-C for new files; without it the bucket decides"},
 		{Name: encryptionKey, Aliases: []string{"fs.s3a.encryption.key", "fs.s3a.server-side-encryption.key"}, Secret: true, Meaning: "id of the KMS key, or with SSE-C the key, 32 bytes in base64"},
+		{Name: kmsContext, Aliases: []string{"fs.s3a.encryption.context"}, Meaning: "context of SSE-KMS, as in project=a,team=b"},
+		{Name: encrypts, Aliases: []string{"alluxio.underfs.s3.server.side.encryption.enabled"}, Default: "false", Meaning: "SSE-S3 for new files, unless another encryption is set"},
+		{Name: acl, Aliases: []string{"fs.s3a.acl.default"}, Meaning: "canned ACL of new objects, such as bucket-owner-full-control or BucketOwnerFullControl"},
 		{Name: storageClass, Aliases: []string{"fs.s3a.create.storage.class"}, Meaning: "storage class of new files"},
 		{Name: partSize, Aliases: []string{"alluxio.underfs.s3.streaming.upload.partition.size", "fs.s3a.multipart.size"}, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
 		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Default: "4", Meaning: "parts of one file that go up at once"},
 		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
-	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), foreign())
+	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), foreign(), refused())
+}
+
+// refused are options about security that goosefs cannot follow.
+func refused() options.Table {
+	return options.Table{
+		{Name: "fs.s3a.signing-algorithm", Aliases: []string{"fs.s3a.s3.signing-algorithm", "fs.s3a.sts.signing-algorithm", "goosefs.underfs.s3.signer.algorithm", "alluxio.underfs.s3.signer.algorithm"},
+			Refused: true, Harmless: []string{"AWS4SignerType", "AWSS3V4SignerType"}, Meaning: "requests are signed by version 4"},
+		{Name: "goosefs.underfs.s3.inherit.acl", Aliases: []string{"alluxio.underfs.s3.inherit.acl"},
+			Refused: true, Harmless: []string{"false"}, Meaning: "permissions do not come from the bucket: set them with fs chmod and fs chown"},
+		{Name: "fs.s3a.endpoint.fips", Refused: true, Harmless: []string{"false"}, Meaning: "name the FIPS endpoint in " + endpoint},
+		{Name: "fs.s3a.security.credential.provider.path", Aliases: []string{"hadoop.security.credential.provider.path"},
+			Refused: true, Meaning: "Java's key stores are not read: see " + keyFile},
+		options.Rest("goosefs.underfs.s3.", "alluxio.underfs.s3.", "fs.s3a.", "fs.s3.", "s3a.", "aws."),
+	}
 }
 
 // foreign are options that manifests for other programs often have.
@@ -70,6 +102,7 @@ func foreign() (all options.Table) {
 	reasons := map[string]string{
 		"fs.s3a.impl":                    "a class of Java",
 		"fs.AbstractFileSystem.s3a.impl": "a class of Java",
+		"fs.s3a.ssl.channel.mode":        "it chooses among Java's libraries for TLS",
 		"fs.s3a.buffer.dir":              "parts wait in memory",
 		"fs.s3a.fast.upload":             "always so",
 		"fs.s3a.fast.upload.buffer":      "parts wait in memory",

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,12 +17,20 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// alone keeps the keys of whoever runs the tests out of them.
-func alone(t *testing.T) {
-	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN", "AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE"} {
-		t.Setenv(name, "")
+// alone keeps the keys, the settings and the machine of whoever runs the tests out of them. It returns a folder for the test's own ~/.aws.
+func alone(t *testing.T) string {
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+			os.Unsetenv(name)
+		}
 	}
-	t.Setenv("HOME", t.TempDir())
+	dir := t.TempDir()
+	t.Setenv("HOME", dir)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(dir, "credentials"))
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(dir, "config"))
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	return dir
 }
 
 func TestOptions(t *testing.T) {
@@ -59,7 +65,6 @@ func TestOptionsRefused(t *testing.T) {
 	}{
 		{"s3://", nil, "names no bucket"},
 		{"s3://id:CANARY@bucket/", nil, "give them as options"},
-		{"s3://b/x", nil, "no keys: set " + accessKey},
 		{"s3://b/x", map[string]string{accessKey: "a"}, "one is missing"},
 		{"s3://b/x", map[string]string{"fs.s3a.acess.key": "CANARY"}, "did you mean fs.s3a.access.key?"},
 		{"s3://b/x", map[string]string{"aws.secretkey": "CANARY"}, "did you mean aws.secretKey?"},
@@ -114,50 +119,45 @@ func TestCredentialsFile(t *testing.T) {
 	}
 }
 
-func TestWebIdentity(t *testing.T) {
+// An option about security works or is refused.
+func TestSecurityOptions(t *testing.T) {
 	alone(t)
-	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.FormValue("WebIdentityToken") != "head.body.sign" || r.FormValue("RoleArn") != "arn:role" {
-			t.Errorf("asked with %v", r.Form)
+	mount := func(options string) error {
+		given := map[string]string{accessKey: "a", secretKey: "b"}
+		for pair := range strings.FieldsSeq(options) {
+			name, value, _ := strings.Cut(pair, "=")
+			given[name] = value
 		}
-		w.Write([]byte(`<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials>` +
-			`<AccessKeyId>temporary</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>2099-01-01T00:00:00Z</Expiration>` +
-			`</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`))
-	}))
-	defer sts.Close()
-	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte("head.body.sign\n"), 0o600); err != nil {
-		t.Fatal(err)
+		_, err := configure("s3://b", given, nil)
+		return err
 	}
-	opt, err := configure("s3://b", map[string]string{tokenFile: path, role: "arn:role", stsEndpoint: sts.URL}, nil)
-	if err != nil {
-		t.Fatal(err)
+	for _, options := range []string{
+		"fs.s3a.encryption.algorithm=CSE-KMS", "fs.s3a.encryption.algorithm=DSSE-KMS", "fs.s3a.encryption.key=CANARY", "fs.s3a.encryption.context=a=b",
+		"fs.s3a.encryption.algorithm=AES256 fs.s3a.encryption.key=CANARY", "fs.s3a.encryption.algorithm=SSE-KMS fs.s3a.encryption.context=a",
+		"fs.s3a.encryption.cse.kms.region=x", "fs.s3a.encryption.cse.custom.keyring.class.name=x", "alluxio.underfs.s3.server.side.encryption.enabled=yes",
+		"fs.s3a.acl.default=Everybody", "alluxio.underfs.s3.inherit.acl=true", "fs.s3a.access.grants.enabled=true", "fs.s3a.accesspoint.required=true",
+		"fs.s3a.bucket.b.accesspoint.arn=x", "fs.s3a.create.header.x-amz-acl=private",
+		"fs.s3a.connection.ssl.enabled=maybe", "fs.s3a.connection.ssl.enabled=true fs.s3a.endpoint=http://h", "fs.s3a.endpoint.fips=true",
+		"alluxio.underfs.s3.secure.http.trust.all.certs=true", "aws.disableCertChecking=false", "fs.s3a.proxy.ssl.enabled=true", "fs.s3a.proxy.password=CANARY",
+		"fs.s3a.signing-algorithm=S3SignerType", "alluxio.underfs.s3.signer.algorithm=QueryStringSignerType", "fs.s3a.custom.signers=x", "fs.s3a.http.signer.enabled=true",
+		"fs.s3a.aws.credentials.provider=com.example.OwnProvider", "fs.s3a.aws.credentials.provider.mapping=a=b", "fs.s3a.delegation.token.binding=x",
+		"hadoop.security.credential.provider.path=jceks://x", "alluxio.underfs.s3.assumerole.rolearn=x", "aws.roleArn=x",
+		"fs.s3a.aws.credentials.provider=org.apache.hadoop.fs.s3a.auth.AssumedRoleCredentialProvider", "fs.s3a.assumed.role.external.id=x",
+		"fs.s3a.assumed.role.session.duration=1m", "fs.s3a.assumed.role.policy={", "fs.s3a.assumed.role.sts.endpoint=ftp://h",
+		"goosefs.underfs.s3.credentials.endpoint=nowhere goosefs.underfs.s3.role.arn=r", "aws.accessKeyId= aws.secretKey= fs.s3a.session.token=CANARY",
+	} {
+		if err := mount(options); err == nil || strings.Contains(err.Error(), "CANARY") {
+			t.Errorf("%s: %v", options, err)
+		}
 	}
-	with := &credentials.CredContext{Client: sts.Client()}
-	if v, err := opt.Credentials.GetWithContext(with); err != nil || v.AccessKeyID != "temporary" || v.SessionToken != "t" {
-		t.Errorf("%+v, %v", v, err)
-	}
-	if err := os.WriteFile(path, []byte("root:x:0:0"), 0o600); err != nil { // not a token: it stays here
-		t.Fatal(err)
-	}
-	opt.Credentials.Expire()
-	if v, err := opt.Credentials.GetWithContext(with); err == nil {
-		t.Errorf("%+v", v)
-	}
-}
-
-// Temporary keys come from a URL only if it is named.
-func TestCredentialsEndpoint(t *testing.T) {
-	alone(t)
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Write([]byte(`{"AccessKeyId": "asked", "SecretAccessKey": "s", "Token": "t", "Expiration": "2099-01-01T00:00:00Z"}`))
-	}))
-	defer s.Close()
-	opt, err := configure("s3://b", map[string]string{keyEndpoint: s.URL}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v, err := opt.Credentials.GetWithContext(&credentials.CredContext{}); err != nil || v.AccessKeyID != "asked" {
-		t.Errorf("%+v, %v", v, err)
+	for _, options := range []string{
+		"fs.s3a.signing-algorithm=AWS4SignerType", "fs.s3a.signing-algorithm=", "fs.s3a.http.signer.enabled=false", "alluxio.underfs.s3.inherit.acl=false",
+		"fs.s3a.ssl.channel.mode=default_jsse", "fs.s3a.assumed.role.session.duration=30m", "fs.s3a.connection.ssl.enabled=false fs.s3a.endpoint=http://h",
+		"fs.s3a.authoritative.path=/a", "fs.s3a.paging.maximum=5000", "fs.s3a.bucket.other.custom.signers=x", "fs.s3a.bucket.b.c.access.key=x",
+		"fs.cosn.client-side-encryption.enabled=true",
+	} {
+		if err := mount(options); err != nil {
+			t.Errorf("%s: %v", options, err)
+		}
 	}
 }

@@ -3,16 +3,16 @@
 package s3
 
 import (
-	"encoding/base64"
 	"log/slog"
 	"net/url"
+	"os"
 	"strings"
 
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/object"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -59,13 +59,10 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 		return opt, err
 	}
 	opt.Region, opt.Storage = v[region], v[storageClass]
-	if err := where(&opt, v); err != nil {
+	if err := protection(&opt, v); err != nil {
 		return opt, err
 	}
-	if opt.Encryption, err = encryptionOf(v[encryption], v[encryptionKey]); err != nil {
-		return opt, err
-	}
-	opt.Credentials, err = credentialsOf(v, opt.Region, log)
+	err = access(&opt, v, keys.CloudOf(os.DirFS("/sys")), log)
 	return opt, err
 }
 
@@ -78,11 +75,24 @@ func ofBucket(options map[string]string, bucket string) map[string]string {
 		}
 	}
 	for name, value := range options {
-		if rest, own := strings.CutPrefix(name, "fs.s3a.bucket."+bucket+"."); own {
+		if rest, own := strings.CutPrefix(name, "fs.s3a.bucket."+bucket+"."); own && !ofLongerName(rest) {
 			all["fs.s3a."+rest] = value
 		}
 	}
 	return all
+}
+
+// ofLongerName says whether what follows a bucket's name in an option's goes on with the name of another bucket, as "a.b" does with "a".
+func ofLongerName(rest string) bool {
+	for longer := false; rest != ""; longer = true {
+		if _, known := Options().Find("fs.s3a." + rest); known {
+			return longer
+		}
+		if _, rest, _ = strings.Cut(rest, "."); !strings.Contains(rest, ".") { // one word may end any name
+			break
+		}
+	}
+	return false
 }
 
 // where reads the address of the store.
@@ -91,7 +101,7 @@ func where(opt *object.Options, v map[string]string) error {
 	if opt.Endpoint == "" {
 		opt.Endpoint = amazon
 	}
-	opt.Plain = strings.EqualFold(v[secure], "false")
+	opt.Plain = strings.EqualFold(strings.TrimSpace(v[secure]), "false")
 	if strings.Contains(opt.Endpoint, "://") {
 		u, err := url.Parse(opt.Endpoint)
 		if err != nil || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
@@ -102,7 +112,7 @@ func where(opt *object.Options, v map[string]string) error {
 	opt.Endpoint = strings.TrimSuffix(opt.Endpoint, "/")
 	aws := s3utils.IsAmazonEndpoint(url.URL{Host: opt.Endpoint})
 	if opt.Region == "" && !aws {
-		opt.Region = "us-east-1"
+		opt.Region = defaultRegion
 	}
 	switch strings.ToLower(v[pathStyle]) {
 	case "":
@@ -115,23 +125,4 @@ func where(opt *object.Options, v map[string]string) error {
 		return errorf(pathStyle, "neither true nor false")
 	}
 	return nil
-}
-
-// encryptionOf reads how the store encrypts new files.
-func encryptionOf(how, key string) (encrypt.ServerSide, error) {
-	switch strings.ToUpper(how) {
-	case "":
-		return nil, nil
-	case "SSE-S3", "AES256":
-		return encrypt.NewSSE(), nil
-	case "SSE-KMS", "AWS:KMS":
-		return encrypt.NewSSEKMS(key, nil)
-	case "SSE-C":
-		raw, err := base64.StdEncoding.DecodeString(key)
-		if err != nil || len(raw) != 32 {
-			return nil, errorf(encryptionKey, "with SSE-C, want 32 bytes in base64")
-		}
-		return encrypt.NewSSEC(raw)
-	}
-	return nil, errorf(encryption, "none of SSE-S3, SSE-KMS, SSE-C")
 }

@@ -10,6 +10,8 @@ import (
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
+	"goosefs/ufs/internal/gs"
+	"goosefs/ufs/internal/oss"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 	"goosefs/ufs/s3"
@@ -28,6 +30,8 @@ func Kinds() []Kind {
 	return []Kind{
 		{KindS3, "s3://bucket/folder, s3a://bucket/folder", s3.Options()},
 		{KindCOS, "cosn://bucket-appid/folder, cos://bucket-appid/folder", cosn.Options()},
+		{KindOSS, "oss://bucket/folder", oss.Options()},
+		{KindGS, "gs://bucket/folder, gcs://bucket/folder", gs.Options()},
 		{KindHDFS, "hdfs://nameservice/folder, hdfs://host:port/folder", hdfs.Options()},
 		{KindWeb, "https://host/folder/, http://host/folder/", webTable()},
 		{KindHub, "hf://owner/model, hf://datasets/owner/name@revision/folder", append(hf.Options(), addressTable()...)},
@@ -109,7 +113,7 @@ func Help() string {
 		}
 		fmt.Fprintf(&text, "Options of %s:\n", k.URIs)
 		for _, o := range k.Options {
-			if !o.Unused {
+			if !o.Unused && !o.Refused {
 				fmt.Fprintf(&text, "   %s: %s\n", o.Name, o.Meaning)
 			}
 		}

@@ -53,6 +53,8 @@ func TestCheck(t *testing.T) {
 		{"cosn://b-1/", "fs.AbstractFileSystem.hdfs.impl", "", ""},
 		{"s3a://b/", "fs.s3a.endpiont", "", "did you mean fs.s3a.endpoint?"},
 		{"s3://b/", "fs.s3a.bucket.b.endpoint", "", ""},
+		{"s3://b/", "fs.s3a.paging.maximum", "fs.s3a.paging.maximum", ""},
+		{"s3://b/", "fs.s3a.custom.signers", "", "about security"},
 		{"hdfs://n/", "dfs.replicaton", "", "did you mean dfs.replication?"},
 		{"https://u:CANARY@h/", "goosefs.underfs.web.title", "", "did you mean goosefs.underfs.web.titles?"},
 		{"https://h/", "something.else", "", ""},
@@ -73,7 +75,7 @@ func TestOthersOptions(t *testing.T) {
 	all := map[string]string{}
 	for _, k := range Kinds() {
 		for _, name := range k.Options.Names() {
-			all[name] = "1"
+			all[name] = ""
 		}
 	}
 	for _, k := range Kinds() {

@@ -3,6 +3,8 @@
 //	http://host/dir/  https://host/dir/        a web directory      kind "web"
 //	s3://bucket/dir  s3a://bucket/dir          a bucket of S3        kind "s3"
 //	cosn://bucket-appid/dir  cos://…           a bucket of COS       kind "cosn"
+//	oss://bucket/dir                           a bucket of OSS       kind "oss"
+//	gs://bucket/dir  gcs://bucket/dir          a bucket of Google's  kind "gs"
 //	file:///dir  local:///dir  /dir            a folder of this host kind "local"
 //	hdfs://nameservice/dir  hdfs://host:port/  a folder in HDFS      kind "hdfs"
 //	hf://owner/model  hf://datasets/owner/name a commit on the hub   kind "hf"
@@ -26,6 +28,8 @@ import (
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
+	"goosefs/ufs/internal/gs"
+	"goosefs/ufs/internal/oss"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/s3"
 	"goosefs/ufs/web"
@@ -38,6 +42,8 @@ const (
 	KindHDFS  = "hdfs"
 	KindS3    = "s3"
 	KindCOS   = "cosn"
+	KindOSS   = "oss"
+	KindGS    = "gs"
 	KindHub   = "hf"
 
 	KindFrozen = "frozen" // see package frozen; "fs freeze" mounts them, not people
@@ -99,15 +105,21 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 	case found && (scheme == "cosn" || scheme == "cos"):
 		u, err = cosn.New(uri, own(KindCOS, options), log)
 		kind = KindCOS
+	case found && scheme == "oss":
+		u, err = oss.New(uri, own(KindOSS, options), log)
+		kind = KindOSS
+	case found && (scheme == "gs" || scheme == "gcs"):
+		u, err = gs.New(uri, own(KindGS, options), log)
+		kind = KindGS
 	case found && scheme == frozen.Scheme:
 		u, err = frozen.New(uri, options, nil)
 		kind = KindFrozen
 	case found && (scheme == "ofs" || scheme == "chdfs"):
 		return nil, "", refused(uri, scheme+" is not supported: mount its bucket as cosn://bucket-appid/, or a folder where its own client is mounted")
 	case found:
-		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, file, local, or an absolute path)")
+		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local, or an absolute path)")
 	default:
-		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hf, hdfs, s3, s3a, cosn, cos, file, local) nor an absolute path")
+		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local) nor an absolute path")
 	}
 	if err != nil {
 		return nil, "", err

@@ -21,9 +21,11 @@ func TestOpen(t *testing.T) {
 		"hdfs://h:9000/d": KindHDFS,
 		"file://" + dir:   KindLocal, "local://" + dir: KindLocal, "file://localhost" + dir: KindLocal, dir: KindLocal,
 		"s3://bucket/d": KindS3, "s3a://bucket": KindS3, "cosn://bucket-1/d": KindCOS, "cos://bucket-1": KindCOS,
+		"oss://bucket/d": KindOSS, "gs://bucket/d": KindGS, "gcs://bucket": KindGS,
 	} {
 		u, kind, err := Open(uri, map[string]string{"goosefs.something.else": "x", "aws.accessKeyId": "k", "aws.secretKey": "s",
-			"fs.cosn.userinfo.secretId": "k", "fs.cosn.userinfo.secretKey": "s", "fs.cosn.bucket.region": "ap-guangzhou"})
+			"fs.cosn.userinfo.secretId": "k", "fs.cosn.userinfo.secretKey": "s", "fs.cosn.bucket.region": "ap-guangzhou",
+			"fs.oss.region": "cn-beijing", "fs.gs.auth.type": "UNAUTHENTICATED"})
 		if err != nil || kind != want || u == nil {
 			t.Errorf("Open(%q): %q, %v", uri, kind, err)
 		}
@@ -37,7 +39,7 @@ func TestOpenRefuses(t *testing.T) {
 		errno   syscall.Errno
 		says    string
 	}{
-		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, file, local"},
+		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local"},
 		{"ofs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"chdfs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"s3://", nil, syscall.EINVAL, "no bucket"},

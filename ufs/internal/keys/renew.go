@@ -1,0 +1,160 @@
+// Package keys is what the kinds of buckets share in getting credentials: it renews temporary keys, tells which cloud the host is in,
+// and reads Hadoop's lists of provider classes.
+package keys
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+const (
+	fetchTimeout = 30 * time.Second
+	ahead        = 5 * time.Minute  // of their end keys are renewed; metadata services have the next ones by then
+	margin       = 30 * time.Second // before their end keys sign no more: a request takes time to arrive
+	pause        = 10 * time.Second // after a renewal that failed
+)
+
+// Fetch gets keys. An Expiration of zero means that they do not expire.
+type Fetch func(context.Context) (credentials.Value, error)
+
+// Renewed are the keys that fetch gives, first when a request needs them. They are renewed in the background before they expire, and at once
+// when one of files changes. If that fails, the old ones stay for as long as they hold. fetch is never called twice at a time.
+func Renewed(fetch Fetch, log *slog.Logger, files ...string) *credentials.Credentials {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	return credentials.New(&renewing{fetch: fetch, log: log, files: files})
+}
+
+type renewing struct {
+	fetch Fetch
+	log   *slog.Logger
+	files []string
+
+	fetching sync.Mutex // taken before mu
+	mu       struct {
+		sync.Mutex
+		value      credentials.Value
+		held       bool      // value has been fetched
+		news       bool      // the library has not seen value
+		renew, end time.Time // zero: never
+		stamp      string    // of the files, before the last fetch
+		busy       bool      // a renewal runs in the background
+	}
+}
+
+// schedule says when keys are renewed, and when they sign no more. Keys that seem expired already are tried: the clock may be wrong.
+func schedule(now, expires time.Time) (renew, end time.Time) {
+	if expires.IsZero() {
+		return renew, end
+	}
+	life := max(expires.Sub(now), pause)
+	return now.Add(life - min(ahead, life/2)), now.Add(life - min(margin, life/10))
+}
+
+func reached(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
+
+// stamp changes when one of the files does.
+func (r *renewing) stamp() string {
+	var text strings.Builder
+	for _, path := range r.files {
+		if info, err := os.Stat(path); err == nil {
+			text.WriteString(strconv.FormatInt(info.ModTime().UnixNano(), 36) + " " + strconv.FormatInt(info.Size(), 36))
+		}
+		text.WriteByte(',')
+	}
+	return text.String()
+}
+
+// IsExpired implements credentials.Provider. The library asks before each request.
+func (r *renewing) IsExpired() bool {
+	stamp := r.stamp()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.mu.held || r.mu.news || reached(r.mu.end) || stamp != r.mu.stamp {
+		return true
+	}
+	if reached(r.mu.renew) && !r.mu.busy {
+		r.mu.busy = true
+		go func() {
+			r.fetching.Lock()
+			defer r.fetching.Unlock()
+			_ = r.update() // it logs, and the request that finds the keys expired gets an error of its own
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.mu.busy = false
+		}()
+	}
+	return false
+}
+
+// Retrieve implements credentials.Provider. The library calls it when IsExpired says so, and when the store has refused the keys as expired.
+func (r *renewing) Retrieve() (credentials.Value, error) {
+	r.fetching.Lock()
+	defer r.fetching.Unlock()
+	r.mu.Lock()
+	ready := r.mu.news && !reached(r.mu.end)
+	r.mu.Unlock()
+	if !ready {
+		if err := r.update(); err != nil {
+			return credentials.Value{}, err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.news = false
+	return r.mu.value, nil
+}
+
+// RetrieveWithCredContext implements credentials.Provider. The keys are for all requests, so the context of one does not count.
+func (r *renewing) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return r.Retrieve()
+}
+
+// update fetches keys. It fails only if there are none that hold. The caller holds r.fetching.
+func (r *renewing) update() error {
+	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
+	defer cancel()
+	stamp := r.stamp()
+	v, err := r.fetch(ctx)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.stamp = stamp
+	switch {
+	case err == nil:
+		r.mu.value, r.mu.held, r.mu.news = v, true, true
+		r.mu.renew, r.mu.end = schedule(time.Now(), v.Expiration)
+	case r.mu.held && !reached(r.mu.end):
+		r.mu.renew = time.Now().Add(pause)
+		r.log.Warn("cannot renew the keys of a bucket: the old ones stay in use", "err", err)
+	default: // err is not wrapped: the errno of a missing token file is not the request's
+		return &ufs.Reason{Errno: syscall.EACCES, Text: "cannot get keys: " + err.Error(), Temporary: Passing(err), Source: true}
+	}
+	return nil
+}
+
+// Passing says whether a service that gave no keys may give some later: it did not answer, or was busy.
+func Passing(err error) bool {
+	var (
+		answer  interface{ HTTPStatusCode() int }
+		network *net.OpError
+		timeout interface{ Timeout() bool }
+	)
+	if errors.As(err, &answer) && answer.HTTPStatusCode() != 0 {
+		return answer.HTTPStatusCode() >= 500 || answer.HTTPStatusCode() == http.StatusTooManyRequests
+	}
+	return errors.As(err, &network) || errors.As(err, &timeout) && timeout.Timeout()
+}

@@ -1,0 +1,66 @@
+// Package profile is what the profiles of the object store, oss and gs, have in common.
+package profile
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"goosefs/ufs/limit"
+	"goosefs/ufs/object"
+	"goosefs/ufs/options"
+)
+
+// Names are what a kind calls the options about transfers.
+type Names struct{ PartSize, Uploads, CleanAge, Connections string }
+
+// Options are the rows of these options.
+func (n Names) Options() options.Table {
+	return append(options.Table{
+		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
+		{Name: n.Uploads, Default: "4", Meaning: "parts of one file that go up at once"},
+		{Name: n.CleanAge, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
+	}, limit.Options("", n.Connections)...)
+}
+
+// Read reads them.
+func (n Names) Read(opt *object.Options, v options.Values) (err error) {
+	if opt.PartSize, err = v.Between(n.PartSize, 8<<20, 5<<20, 1<<30); err != nil {
+		return err
+	}
+	parallel, err := v.Between(n.Uploads, 4, 1, 64)
+	if err != nil {
+		return err
+	}
+	opt.Parallel = int(parallel)
+	if opt.CleanAge, err = v.Age(n.CleanAge, 0); err != nil {
+		return err
+	}
+	opt.Limits, err = limit.Read(v, n.Connections)
+	return err
+}
+
+// Endpoint reads the value of an option as host[:port], or as a URL without a path. plain says that the URL is of http.
+func Endpoint(option, value string) (host string, plain bool, err error) {
+	if !strings.Contains(value, "://") {
+		value = "https://" + value
+	}
+	u, err := url.Parse(value)
+	if err != nil || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
+		return "", false, fmt.Errorf("option %s: want host[:port], or a URL of http or https without a path", option)
+	}
+	return u.Host, u.Scheme == "http", nil
+}
+
+// Rename gives the headers that begin with one prefix another one.
+func Rename(h http.Header, from, to string) {
+	for _, name := range slices.Collect(maps.Keys(h)) {
+		if rest, ok := strings.CutPrefix(http.CanonicalHeaderKey(name), from); ok {
+			h[to+rest] = h[name]
+			delete(h, name)
+		}
+	}
+}

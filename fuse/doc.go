@@ -5,8 +5,8 @@
 // # Where to look
 //
 //   - Read-ahead. The kernel reads ahead up to Options.MaxReadAhead (mount.go sets it). The client fetches further ahead
-//     from the workers; client/window.go decides how far. Small files of a directory can be prefetched before they are
-//     opened: access_pattern.go decides, prefetch.go loads them.
+//     from the workers; client/window.go decides how far. Small files of a tree can be prefetched before they are
+//     opened: internal/prefetch decides, prefetch.go asks the workers.
 //   - Changes. The masters push the paths that changed ([Tree] Watch). invalidate.go drops what the mount knows of them,
 //     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of

@@ -136,6 +136,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	quotas, _ := tree.(quotaTeller)
 	masters, locks := tree.(locker)
 	shares, _ := tree.(sharer)
+	prefetcher := newPrefetcher(tree, o)
 	var m *Mounted
 	changes, err := newChanges(tree, o, func(f *draft.File) { m.published(f) })
 	if err != nil {
@@ -146,7 +147,6 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	if changes != nil {
 		tree = writableTree{tree, changes}
 	}
-	prefetcher := newPrefetcher(tree, o.Prefetch)
 	if !o.ACL {
 		tree = modeTree{tree}
 	}

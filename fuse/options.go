@@ -53,8 +53,7 @@ type Options struct {
 	Passthrough int64
 	Backing     Backing // nil: this process has the right to do that
 
-	// Prefetch has small files loaded that workers do not hold yet, when a program opens one after the other of a
-	// directory that was listed. See prefetch.go.
+	// Prefetch has workers cache the small files of a tree that is being read, before they are opened. See prefetch.go.
 	Prefetch bool
 
 	// WriteType is that of all changes for which neither the client ([client.Config.Writes]) nor the namespace has one;

@@ -2,222 +2,205 @@ package fuse
 
 import (
 	"context"
-	"log/slog"
-	"slices"
+	"path"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/prefetch"
 )
 
 const (
-	prefetchParallel = 8
-	prefetchBytes    = 32 << 20         // loaded and not opened yet, at most
-	prefetchMaxSize  = 1 << 20          // larger files are no small ones
-	prefetchLifetime = 30 * time.Second // what is not opened by then was loaded in vain
-	prefetchTimeout  = 5 * time.Second  // a source that takes longer for a small file is sick
-	prefetchPause    = 30 * time.Second // after a failure
+	prefetchBatch   = 64                    // files that are asked for together, at most
+	prefetchBatches = 4                     // under way
+	prefetchGather  = 20 * time.Millisecond // between two batches that are not full
+	prefetchTimeout = time.Minute           // of a batch, and of a listing
+	prefetchPause   = 30 * time.Second      // after a failure
+	prefetchShare   = 128                   // bytes of Options.Memory for each entry that the plan may remember
 )
 
-// loader is the ability of a [Tree] to have workers fetch a file.
-type loader interface {
-	Load(ctx context.Context, info client.Info, progress func(bytes int64)) error
+// prefetchTree is the ability of a [Tree] to have workers cache small files.
+type prefetchTree interface {
+	Tree
+	PrefetchWorker(info client.Info) (worker int64, ok bool)
+	Prefetch(ctx context.Context, worker int64, files []int64) error
 }
 
-// prefetcher has small files loaded into the cache before they are opened (Options.Prefetch), when those of a directory
-// that was listed are opened as access_pattern.go decides. The zero value does nothing.
+// prefetcher tells a [prefetch.Plan] of the files that are opened, and does what it decides (Options.Prefetch).
 type prefetcher struct {
-	from loader // nil: nothing is loaded
+	tree    prefetchTree  // nil: nothing is prefetched
+	active  atomic.Bool   // the plan is not empty
+	batches chan struct{} // holds one for each batch under way
+	wg      sync.WaitGroup
 
-	loads sync.WaitGroup
-	mu    struct {
-		sync.Mutex
-		dirs    map[uint64]*openedDir // by node
-		ahead   map[int64]loaded      // by the file's id
-		bytes   int64                 // of ahead
-		queue   []int64               // ids
-		running int
-		paused  time.Time // until then nothing is loaded
-		ended   bool
-
-		used, vain, vainBytes int64
+	mu struct {
+		sync.Mutex // no other lock is taken while it is held
+		plan       *prefetch.Plan
+		running    bool                // a goroutine asks the plan what to do
+		paused     time.Time           // until then nothing is fetched
+		failed     map[int64]time.Time // the same for single workers, by id
+		ended      bool
 	}
 }
 
-// loaded is a file that is loaded ahead, or about to be.
-type loaded struct {
-	info client.Info
-	at   time.Time
-}
-
-// openedDir is a directory as it was last listed, and how its files are opened since.
-type openedDir struct {
-	names   []string
-	pattern accessPattern
-}
-
-// openedDirs is how many directories are watched, at most.
-const openedDirs = 100
-
-func newPrefetcher(tree Tree, on bool) *prefetcher {
-	p := &prefetcher{}
-	if l, ok := tree.(loader); ok && on {
-		p.from = l
-		p.mu.ahead = make(map[int64]loaded)
-		p.mu.dirs = make(map[uint64]*openedDir)
+func newPrefetcher(tree Tree, o Options) *prefetcher {
+	p := &prefetcher{batches: make(chan struct{}, prefetchBatches)}
+	p.mu.plan, p.mu.failed = prefetch.New(int(o.Memory/prefetchShare)), make(map[int64]time.Time)
+	if o.Prefetch {
+		p.tree, _ = tree.(prefetchTree)
 	}
 	return p
 }
 
-// listed takes note of the names of a directory, in their order.
-func (p *prefetcher) listed(dir uint64, names []string) {
-	if p.from == nil {
-		return
+// file is what the plan is told of a file. It is false if the file does not count.
+func (p *prefetcher) file(info client.Info) (f prefetch.File, counts bool) {
+	if typeOf(info) != syscall.S_IFREG || info.Length == 0 || info.Length > prefetch.Largest {
+		return f, false
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.mu.dirs) >= openedDirs {
-		clear(p.mu.dirs)
-	}
-	p.mu.dirs[dir] = &openedDir{names: names}
+	worker, counts := p.tree.PrefetchWorker(info)
+	return prefetch.File{ID: info.ID, Size: info.Length, Worker: worker, Cached: firstBlockCached(info)}, counts
 }
 
-// opened is told of each file that is opened, and loads what is likely to be next.
+// opened is told of each file that is opened for reading, before its first read.
 func (p *prefetcher) opened(n node) {
-	if p.from == nil {
+	if p.tree == nil {
 		return
 	}
-	at, _ := n.m.nodes.get(n.id)
-	id := int64(n.ino())
+	last := n.lastAnswer()
+	if last == nil {
+		return
+	}
+	f, counts := p.file(last.info)
+	f.Cached = f.Cached || n.m.firstReads.since(n.id, last)
+	if !counts || f.Cached && !p.active.Load() {
+		return
+	}
+	dir, now := strings.TrimPrefix(path.Dir(n.path()), n.m.opts.Root), time.Now()
+	if dir == "." { // it has no name any more
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ageLocked(time.Now())
-	if _, ok := p.mu.ahead[id]; ok {
-		p.mu.used++
-		p.dropLocked(id)
+	if !now.Before(p.mu.paused) {
+		p.mu.plan.Read(now, dir, f)
+		p.active.Store(!p.mu.plan.Empty())
+		p.wakeLocked(n.m)
 	}
-	dir := p.mu.dirs[at.dir]
-	if dir == nil || p.mu.ended || time.Now().Before(p.mu.paused) || !worthwhile(p.mu.used, p.mu.vain) {
-		return
+}
+
+func (p *prefetcher) wakeLocked(m *Mounted) {
+	if p.mu.plan.Pending() && !p.mu.running && !p.mu.ended {
+		p.mu.running = true
+		p.wg.Go(func() { p.run(m) })
 	}
-	i, found := slices.BinarySearch(dir.names, at.name)
-	if !found {
-		return
+}
+
+// run does what the plan decides, until there is nothing to do. Batches end when the mount does, so it never waits for long then.
+func (p *prefetcher) run(m *Mounted) {
+	for more := true; more; {
+		p.batches <- struct{}{}
+		usage := m.capacity.usage(m.serving)
+		p.mu.Lock()
+		files, listings := p.mu.plan.Next(prefetchBatch, usage.total-usage.used)
+		p.mu.Unlock()
+		for _, l := range listings {
+			p.wg.Go(func() { p.list(m, l) })
+		}
+		p.wg.Go(func() {
+			defer func() { <-p.batches }()
+			p.fetch(m, files)
+		})
+		if len(files) < prefetchBatch {
+			time.Sleep(prefetchGather)
+		}
+		p.mu.Lock()
+		more = p.mu.plan.Pending() && !p.mu.ended
+		p.mu.running = more
+		p.mu.Unlock()
 	}
-	first, end := dir.pattern.opened(i, len(dir.names))
-	for k := first; k < end; k++ {
-		if !p.addLocked(node{n.m, at.dir}, dir.names[k]) {
-			dir.pattern.stopped(k)
+}
+
+// fetch has files cached, with one call to each worker. One that fails is left alone for a while.
+func (p *prefetcher) fetch(m *Mounted, files []prefetch.File) {
+	ids := make(map[int64][]int64)
+	p.mu.Lock()
+	for _, f := range files {
+		if !time.Now().Before(p.mu.failed[f.Worker]) {
+			ids[f.Worker] = append(ids[f.Worker], f.ID)
+		}
+	}
+	p.mu.Unlock()
+	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for worker, files := range ids {
+		calls.Go(func() {
+			if err := p.tree.Prefetch(ctx, worker, files); err != nil {
+				m.log.Debug("cannot prefetch files", "worker", worker, "err", err)
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				p.mu.failed[worker] = time.Now().Add(prefetchPause)
+			}
+		})
+	}
+}
+
+// list lists a directory for the plan. It asks the masters: the directory cache does not follow which files are cached.
+func (p *prefetcher) list(m *Mounted, l prefetch.Listing) {
+	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
+	defer cancel()
+	var files []prefetch.File
+	var dirs []string
+	left := l.Most
+	for info, err := range p.tree.List(ctx, path.Join(m.opts.Root, l.Path), client.StatOptions{}) {
+		if left--; err != nil || left < 0 {
+			m.log.Debug("cannot list a directory for prefetch", "path", l.Path, "most", l.Most, "err", err)
+			left = -1
 			break
 		}
+		if f, counts := p.file(info); counts {
+			files = append(files, f)
+		} else if info.Dir && !info.MountPoint && validName(info.Name) { // another source is another tree
+			dirs = append(dirs, info.Name)
+		}
 	}
-}
-
-// unread is what is known of a file of the directory, if it is a small one that was not opened yet, as far as this mount
-// remembers. The kernel need not know it: of a longer listing it asks for names only.
-func (n node) unread(name string) (info client.Info, found bool) {
-	known, _ := n.m.nodes.child(n.id, name)
-	if last := n.m.answers.find(known.node); last != nil {
-		info = last.info
-	} else if e := n.cachedListing(); e != nil {
-		info, _ = e.list.find(name)
-	}
-	return info, !known.used && typeOf(info) == syscall.S_IFREG && info.ReadPolicy.Keeps() && info.Percent < 100 && 0 < info.Length && info.Length <= prefetchMaxSize
-}
-
-// addLocked has a file loaded, if it makes sense. It is false if no more may be loaded now.
-func (p *prefetcher) addLocked(dir node, name string) bool {
-	info, found := dir.unread(name)
-	if _, known := p.mu.ahead[info.ID]; known || !found {
-		return true
-	}
-	if p.mu.bytes+info.Length > prefetchBytes {
-		return false
-	}
-	p.mu.ahead[info.ID] = loaded{info, time.Now()}
-	p.mu.bytes += info.Length
-	if p.mu.queue = append(p.mu.queue, info.ID); p.mu.running < prefetchParallel {
-		p.mu.running++
-		p.loads.Go(func() { p.run(dir.m.serving, dir.m.log) })
-	}
-	return true
-}
-
-// run loads what is queued, one file after the other.
-func (p *prefetcher) run(ctx context.Context, log *slog.Logger) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(p.mu.queue) > 0 && !p.mu.ended {
-		id := p.mu.queue[0]
-		p.mu.queue = p.mu.queue[1:]
-		one, wanted := p.mu.ahead[id]
-		if !wanted { // its reader was faster
-			continue
-		}
-		p.mu.Unlock()
-		within, cancel := context.WithTimeout(ctx, prefetchTimeout)
-		err := p.from.Load(within, one.info, nil)
-		cancel()
-		p.mu.Lock()
-		if err != nil {
-			log.Debug("cannot prefetch the file", "path", one.info.Path, "err", err)
-			p.dropLocked(id)
-			p.pauseLocked()
-		}
+	if left < 0 {
+		p.mu.plan.NotListed(l)
+	} else {
+		p.mu.plan.Listed(l, files, dirs)
 	}
-	p.mu.running--
+	p.wakeLocked(m)
 }
 
-// failed is told of reads that failed: the source may be sick.
+// failed is told of reads that failed: the source may be sick. Nothing is fetched for a while.
 func (p *prefetcher) failed() {
-	if p.from == nil {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pauseLocked()
-}
-
-// pauseLocked loads nothing for a while, and gives up what is queued.
-func (p *prefetcher) pauseLocked() {
-	p.mu.paused = time.Now().Add(prefetchPause)
-	for _, id := range p.mu.queue {
-		p.dropLocked(id)
-	}
-	p.mu.queue = nil
-}
-
-func (p *prefetcher) dropLocked(id int64) {
-	if one, ok := p.mu.ahead[id]; ok {
-		delete(p.mu.ahead, id)
-		p.mu.bytes -= one.info.Length
+	if now := time.Now(); !now.Before(p.mu.paused) {
+		p.mu.paused = now.Add(prefetchPause)
+		p.mu.plan.Cancel()
 	}
 }
 
-// ageLocked gives up waiting for files to be opened.
-func (p *prefetcher) ageLocked(now time.Time) {
-	for id, one := range p.mu.ahead {
-		if now.Sub(one.at) > prefetchLifetime {
-			p.mu.vain++
-			p.mu.vainBytes += one.info.Length
-			p.dropLocked(id)
-		}
-	}
-}
-
-// counts are the files that were loaded ahead and then opened, and those loaded in vain.
+// counts are the files that were prefetched and then opened, and those that were prefetched in vain.
 func (p *prefetcher) counts() (used, vain, vainBytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ageLocked(time.Now())
-	return p.mu.used, p.mu.vain, p.mu.vainBytes
+	p.mu.plan.Expire(time.Now())
+	c := p.mu.plan.Counts()
+	return c.Used, c.Vain, c.VainBytes
 }
 
-// end waits for what is being loaded; the mount's context has ended.
+// end waits for the calls under way; the mount's context has ended.
 func (p *prefetcher) end() {
 	p.mu.Lock()
 	p.mu.ended = true
 	p.mu.Unlock()
-	p.loads.Wait()
+	p.wg.Wait()
 }

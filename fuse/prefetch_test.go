@@ -4,200 +4,127 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
-	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"goosefs/client"
+	"goosefs/fuse/internal/prefetch"
 )
 
-func TestAccessPattern(t *testing.T) {
-	ranges := func(count int, opens ...int) (asked []string) {
-		var c accessPattern
-		for _, i := range opens {
-			if first, end := c.opened(i, count); end > first {
-				asked = append(asked, fmt.Sprintf("%d:%d-%d", i, first, end))
-			}
-		}
-		return asked
-	}
-	upTo := func(n int, at func(int) int) (opens []int) {
-		for i := range n {
-			opens = append(opens, at(i))
-		}
-		return opens
-	}
-	for _, c := range []struct {
-		name  string
-		count int
-		opens []int
-		want  []string
-	}{
-		{"too few to tell", 1000, []int{0, 1, 2}, nil},
-		{"in order", 1000, []int{0, 1, 2, 3, 4, 5}, []string{"3:4-12", "4:12-15", "5:15-18"}},
-		{"from the middle", 1000, []int{500, 501, 502, 503}, []string{"503:504-512"}},
-		{"several readers", 1000, []int{1, 0, 3, 2, 5, 4}, []string{"2:4-12", "5:12-16", "4:16-18"}},
-		{"up to the end", 8, []int{0, 1, 2, 3, 4, 5, 6, 7}, []string{"3:4-8"}},
-		{"here and there", 1000, []int{10, 500, 90, 700, 300, 200, 950, 400}, nil},
-		{"a new run", 1000, []int{0, 1, 2, 3, 700, 701, 702, 703}, []string{"3:4-12", "703:704-712"}},
-		{"many of a small directory", 100, upTo(17, func(i int) int { return i * 37 % 100 }), []string{"55:0-8", "92:8-16"}},
-		{"many, but few of a large directory", 1000, upTo(100, func(i int) int { return i * 137 % 1000 }), nil},
-	} {
-		if got := ranges(c.count, c.opens...); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %q, want %q", c.name, got, c.want)
-		}
-	}
-	var c accessPattern
-	loaded := 0
-	for i := range 1000 {
-		first, end := c.opened(i, 1000)
-		if loaded += end - first; end > i+1+prefetchFiles {
-			t.Errorf("at %d up to %d is loaded", i, end)
-		}
-	}
-	if loaded != 996 {
-		t.Errorf("of 1000 files read in order %d were loaded ahead", loaded)
-	}
-	c = accessPattern{}
-	for i := range 4 {
-		c.opened(i, 100)
-	}
-	c.stopped(6)
-	if first, _ := c.opened(4, 100); first != 6 {
-		t.Errorf("goes on at %d and not where it was stopped", first)
-	}
-	if !worthwhile(0, prefetchFiles-1) || worthwhile(prefetchFiles-1, prefetchFiles) || !worthwhile(1000, 900) {
-		t.Error("what is worthwhile")
-	}
-}
-
-// loadTree loads, or fails to.
-type loadTree struct {
+// prefetchingTree counts what it is asked to prefetch. Files with an even number are those of worker 0, the others of worker 1.
+type prefetchingTree struct {
 	*memTree
-	mu     sync.Mutex
-	loaded map[string]int
-	fails  error
+	names map[int64]string
+	sick  int64 // the worker that fails
+
+	mu    sync.Mutex
+	asked map[string]int // by name
+	calls [2]int         // by worker
 }
 
-func (t *loadTree) Load(_ context.Context, info client.Info, _ func(int64)) error {
+func (t *prefetchingTree) PrefetchWorker(info client.Info) (int64, bool) {
+	return int64(info.Name[len(info.Name)-1] % 2), info.ReadPolicy.Keeps()
+}
+
+func (t *prefetchingTree) Prefetch(_ context.Context, worker int64, files []int64) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.loaded[info.Name]++
-	return t.fails
+	if t.calls[worker]++; worker == t.sick {
+		return errors.New("sick")
+	}
+	for _, id := range files {
+		t.asked[t.names[id]]++
+	}
+	return nil
 }
 
-func (t *loadTree) names() (names []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for name := range t.loaded {
-		names = append(names, name)
+// coldFiles is a tree with 100 files in /top/d that no worker has.
+func coldFiles() *prefetchingTree {
+	tree := &prefetchingTree{memTree: newMemTree(), names: map[int64]string{}, asked: map[string]int{}, sick: -1}
+	tree.workers = []client.Worker{{Live: true, Tiers: []client.Tier{{Quota: 1 << 30}}}}
+	for i := range 100 {
+		name := fmt.Sprintf("f%02d", i)
+		tree.names[tree.put("/top/d/"+name, []byte("small"))] = name
+		tree.update("/top/d/"+name, func(i *client.Info) { i.Blocks[0].Locations[0].Tier = "" })
 	}
-	slices.Sort(names)
-	return names
-}
-
-// smallFiles is a tree with a directory of 30 small files, one of them large and one that is not to be cached.
-func smallFiles() *loadTree {
-	tree := &loadTree{memTree: newMemTree(), loaded: map[string]int{}}
-	for i := range 30 {
-		tree.put(fmt.Sprintf("/d/f%02d", i), []byte("small"))
-	}
-	tree.put("/d/f07", make([]byte, prefetchMaxSize+1))
-	tree.update("/d/f09", func(i *client.Info) { i.ReadPolicy = client.NoCache }) // its namespace keeps nothing
 	return tree
 }
 
-func readSome(t *testing.T, dir string, from, to int) {
-	t.Helper()
+// readSome reads files, and returns what was asked for when the prefetcher has done what follows from that.
+func (t *prefetchingTree) readSome(test *testing.T, dir string, m *Mounted, from, to int) (asked map[string]int, calls [2]int) {
+	test.Helper()
 	for i := from; i < to; i++ {
 		if _, err := os.ReadFile(fmt.Sprintf("%s/d/f%02d", dir, i)); err != nil {
-			t.Fatal(err)
+			test.Fatal(err)
 		}
 	}
+	m.prefetcher.counts() // takes the lock: the race detector knows nothing of the order that the kernel makes
+	m.prefetcher.wg.Wait()
+	defer m.prefetcher.counts()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.asked), t.calls
 }
 
 func TestPrefetch(t *testing.T) {
-	for _, o := range []Options{{Prefetch: true}, {Prefetch: true, NoOpen: true}} {
-		tree := smallFiles()
-		dir, m := mounted(t, tree, o)
-		if _, err := os.ReadDir(dir + "/d"); err != nil {
-			t.Fatal(err)
-		}
-		readSome(t, dir, 0, 4)
-		eventually(t, "the next files are loaded", func() bool {
-			return slices.Equal(tree.names(), []string{"f04", "f05", "f06", "f08", "f10", "f11"})
-		})
-		readSome(t, dir, 4, 30)
-		tree.mu.Lock()
-		for name, n := range tree.loaded {
-			if n > 1 {
-				t.Errorf("%s was loaded %d times", name, n)
+	for _, noOpen := range []bool{false, true} {
+		tree := coldFiles()
+		tree.update("/top/d/f70", func(i *client.Info) { i.Length = prefetch.Largest + 1 })
+		tree.update("/top/d/f71", func(i *client.Info) { i.ReadPolicy = client.NoCache })
+		tree.update("/top/d/f72", func(i *client.Info) { i.Blocks[0].Locations[0].Tier = "SSD" })
+		dir, m := mounted(t, tree, Options{Root: "/top", Prefetch: true, NoOpen: noOpen})
+		asked, _ := tree.readSome(t, dir, m, 0, 60)
+		for i := 60; i < 100; i++ {
+			name, want := fmt.Sprint("f", i), 1
+			if 70 <= i && i <= 72 {
+				want = 0
+			}
+			if asked[name] != want {
+				t.Errorf("%s was prefetched %d times, want %d", name, asked[name], want)
 			}
 		}
-		tree.mu.Unlock()
-		if s := m.Stats(); s.Used == 0 || s.Vain != 0 {
-			t.Errorf("%+v", s)
-		}
-	}
-
-	tree := smallFiles()
-	dir, _ := mounted(t, tree, Options{})
-	if _, err := os.ReadDir(dir + "/d"); err != nil {
-		t.Fatal(err)
-	}
-	readSome(t, dir, 0, 30)
-	if names := tree.names(); len(names) > 0 {
-		t.Errorf("without being asked to, it loaded %q", names)
-	}
-}
-
-// Of a long listing the kernel asks for names only, but for its beginning. Those files are loaded, too.
-func TestPrefetchLongListing(t *testing.T) {
-	tree := &loadTree{memTree: newMemTree(), loaded: map[string]int{}}
-	for i := range 300 {
-		tree.put(fmt.Sprintf("/d/f%03d", i), []byte("small"))
-	}
-	dir, _ := mounted(t, tree, Options{Prefetch: true, EntryTimeout: time.Minute, AttrTimeout: time.Minute})
-	if _, err := os.ReadDir(dir + "/d"); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 200 {
-		if _, err := os.ReadFile(fmt.Sprintf("%s/d/f%03d", dir, i)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, "files far behind are loaded", func() bool { return slices.Contains(tree.names(), "f263") })
-}
-
-// A source that fails is left alone.
-func TestPrefetchPauses(t *testing.T) {
-	tree := smallFiles()
-	tree.fails = errors.New("sick")
-	dir, m := mounted(t, tree, Options{Prefetch: true})
-	if _, err := os.ReadDir(dir + "/d"); err != nil {
-		t.Fatal(err)
-	}
-	readSome(t, dir, 0, 4)
-	eventually(t, "it pauses", func() bool {
+		before := m.Stats().Used
+		tree.readSome(t, dir, m, 60, 70)
 		m.prefetcher.mu.Lock()
-		defer m.prefetcher.mu.Unlock()
-		return !m.prefetcher.mu.paused.IsZero() && m.prefetcher.mu.running == 0
-	})
-	before := len(tree.names())
-	readSome(t, dir, 4, 30)
-	if n := len(tree.names()); n != before || m.Stats().Used != 0 {
-		t.Errorf("%d files were loaded before and %d after the failure, %d used", before, n, m.Stats().Used)
+		m.prefetcher.mu.plan.Expire(time.Now().Add(time.Hour))
+		m.prefetcher.mu.Unlock()
+		if s := m.Stats(); s.Used != before+10 || s.Vain != 27 || s.VainBytes != 27*5 {
+			t.Errorf("%d were used before, and now %+v", before, s)
+		}
 	}
 }
 
-// What is never opened is counted.
-func TestPrefetchInVain(t *testing.T) {
-	p := newPrefetcher(smallFiles(), true)
-	p.mu.ahead[1] = loaded{client.Info{Length: 5}, time.Now().Add(-2 * prefetchLifetime)}
-	p.mu.bytes = 5
-	if used, vain, bytes := p.counts(); used != 0 || vain != 1 || bytes != 5 || p.mu.bytes != 0 {
-		t.Errorf("%d used, %d in vain of %d bytes, %d outstanding", used, vain, bytes, p.mu.bytes)
+func TestPrefetchIsOff(t *testing.T) {
+	tree := coldFiles()
+	dir, m := mounted(t, tree, Options{Root: "/top"})
+	if asked, _ := tree.readSome(t, dir, m, 0, 60); len(asked) > 0 {
+		t.Errorf("%d files were prefetched", len(asked))
+	}
+}
+
+func TestPrefetchLeavesASickWorkerAlone(t *testing.T) {
+	tree := coldFiles()
+	tree.sick = 1
+	dir, m := mounted(t, tree, Options{Root: "/top", Prefetch: true})
+	_, before := tree.readSome(t, dir, m, 0, 20)
+	asked, after := tree.readSome(t, dir, m, 20, 60)
+	if before[1] == 0 || after[1] != before[1] || asked["f98"] != 1 {
+		t.Errorf("%d calls to the sick worker became %d; the other one prefetched %v", before[1], after[1], asked)
+	}
+}
+
+func TestPrefetchPausesAfterAFailedRead(t *testing.T) {
+	tree := coldFiles()
+	dir, m := mounted(t, tree, Options{Root: "/top", Prefetch: true, NoOpen: true})
+	tree.update("/top/d/f99", func(i *client.Info) { i.Length++ }) // its bytes end too early
+	if _, err := os.ReadFile(dir + "/d/f99"); !errors.Is(err, syscall.EIO) {
+		t.Fatal(err)
+	}
+	if asked, _ := tree.readSome(t, dir, m, 0, 60); len(asked) > 0 {
+		t.Errorf("%d files were prefetched", len(asked))
 	}
 }

@@ -31,7 +31,6 @@ type dirHandle struct {
 	list    chan listed       // it comes from here; nil: not begun
 	stop    func()            // ends the listing
 	err     error             // what it failed with
-	names   []string          // of all files so far; with Options.Prefetch
 }
 
 type listed struct {
@@ -159,7 +158,7 @@ func (h *dirHandle) reset() {
 	if h.stop != nil {
 		h.stop()
 	}
-	h.first, h.recent, h.known, h.list, h.stop, h.err, h.names = 0, nil, nil, nil, nil, nil, nil
+	h.first, h.recent, h.known, h.list, h.stop, h.err = 0, nil, nil, nil, nil, nil
 }
 
 // next takes an entry from the listing, and begins it if need be. An interrupted call loses none.
@@ -174,12 +173,6 @@ func (h *dirHandle) next(ctx context.Context) (info client.Info, more bool, err 
 		info, more = h.known.next()
 	} else if info, more, err = h.receive(ctx); err != nil {
 		return client.Info{}, false, err
-	}
-	switch {
-	case !more:
-		h.n.m.prefetcher.listed(h.n.id, h.names)
-	case h.n.m.opts.Prefetch && typeOf(info) == syscall.S_IFREG:
-		h.names = append(h.names, info.Name)
 	}
 	return info, more, nil
 }

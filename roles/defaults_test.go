@@ -45,7 +45,7 @@ func TestDefaultsAgree(t *testing.T) {
 			"Name Masters JournalDir MetaDir RootOptions UFSOptions SyncInterval BackupDir DailyBackup BackupsRetained Auth Supergroup WebPort Network Conf"},
 		"worker": {w.WithDefaults(), worker.Options{}.WithDefaults(), "Host Port Node Masters Socket Cache Auth Login Supergroup Network Conf"},
 		"client": {c.WithDefaults(), client.Config{}.WithDefaults(), "Masters Source Network Host Node Login ConnectTimeout"},
-		"fuse":   {f, zero, "AllowOther UID GID"},
+		"fuse":   {f, zero, "AllowOther UID GID Prefetch"},
 	} {
 		configured, zero := reflect.ValueOf(each.configured), reflect.ValueOf(each.zero)
 		for i := range configured.NumField() {

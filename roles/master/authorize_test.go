@@ -205,6 +205,8 @@ func TestSuperusersOnly(t *testing.T) {
 	denied(t, wire.FromStatus("", "", err), syscall.EPERM, "user=alice is not a superuser, and Mount is for those")
 	_, err = clusterpb.NewWorkersClient(connOf(t, c, "alice")).Source(ctx, &clusterpb.SourceRequest{FileId: 1})
 	denied(t, wire.FromStatus("", "", err), syscall.EPERM, "user=alice is not a superuser, and Source")
+	_, err = alice.FindSources(ctx, []int64{1})
+	denied(t, err, syscall.EPERM, "user=alice is not a superuser, and FindSources")
 	report, err := clusterpb.NewWorkersClient(connOf(t, c, "alice")).Report(ctx)
 	must(t, err)
 	_, err = report.Recv()

@@ -176,6 +176,7 @@ func (m *Master) serveClients() error {
 	pb.RegisterServiceVersionClientServiceServer(server, &versionService{Master: m})
 	clusterpb.RegisterClusterServer(server, &clusterService{Master: m})
 	clusterpb.RegisterWorkersServer(server, &workersService{Master: m})
+	clusterpb.RegisterFileSourcesServer(server, &sourcesService{workers: &workersService{Master: m}})
 	clusterpb.RegisterAdminServer(server, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(server, &pathsService{Master: m})
 	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil)

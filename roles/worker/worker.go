@@ -113,6 +113,7 @@ func (w *Worker) start() (err error) {
 	gate.Register(w.server)
 	pb.RegisterBlockWorkerServer(w.server, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(w.server, &peerService{peers: newPeers(w.ID()), worker: w})
+	clusterpb.RegisterPrefetchServer(w.server, &prefetchService{worker: w})
 	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

@@ -242,6 +242,7 @@ func TestBuckets(t *testing.T) {
 			c.start(append(b.mount(t, c, test.secretIn), "--read", "0")...)
 
 			tr.verify(t, c.path())
+			run(t, exec.Command("ls", "-R", c.path())) // or prefetch may be the first to list a directory, a moment from now
 			before := b.asked.Load()
 			tr.verify(t, c.path())
 			if more := b.asked.Load() - before; more != 0 {

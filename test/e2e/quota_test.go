@@ -23,7 +23,8 @@ func TestLargerThanCache(t *testing.T) {
 	quota := sized(64<<20, 2<<30)
 	source := newBigSource(t, manySizes(quota))
 	home := publicDir(t)
-	c := newCluster(t, source.url, append(ownTiers(home), "quota: 2G", "quota: "+strconv.FormatInt(quota>>20, 10)+"M")...)
+	const noPrefetch = "spec:\n  properties: {goosefs.fuse.prefetch.enabled: \"false\"}\n" // the tiers are to grow by one file at a time
+	c := newCluster(t, source.url, append(ownTiers(home), "spec:\n", noPrefetch, "quota: 2G", "quota: "+strconv.FormatInt(quota>>20, 10)+"M")...)
 	c.startCold()
 	var tiers []string
 	for i := range 3 {

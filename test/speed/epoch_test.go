@@ -37,7 +37,7 @@ func TestEpoch(t *testing.T) {
 		mount func() string
 	}
 	var readers []reader
-	for _, m := range []mountable{goosefs(s.program, "goosefs"), goosefs(s.program, "goosefs, with prefetch", "-Dgoosefs.fuse.prefetch.enabled=true")} {
+	for _, m := range []mountable{goosefs(s.program, "goosefs"), goosefs(s.program, "goosefs, without prefetch", "-Dgoosefs.fuse.prefetch.enabled=false")} {
 		readers = append(readers, reader{m.name, files / rounds, func() string { dir, _ := m.mount(t, url); return dir }})
 	}
 	if os.Geteuid() == 0 {
@@ -75,7 +75,7 @@ func TestEpoch(t *testing.T) {
 	}
 	if best := max(rates["rclone"], rates["JuiceFS"]); best > 0 {
 		s.reached(t, "first epoch over new small files, 20 ms away, 8 readers, times the better of JuiceFS and rclone",
-			fmt.Sprintf("%.1f; with prefetch %.1f; frozen %.1f", rates["goosefs"]/best, rates["goosefs, with prefetch"]/best, rates["goosefs, frozen"]/best))
+			fmt.Sprintf("%.1f; without prefetch %.1f; frozen %.1f", rates["goosefs"]/best, rates["goosefs, without prefetch"]/best, rates["goosefs, frozen"]/best))
 	}
 }
 

@@ -124,7 +124,7 @@ func mounts(t *testing.T, program, source string) []mountable {
 		goosefs(program, "goosefs"),
 		goosefs(program, "without passthrough", "-Dgoosefs.fuse.passthrough.enabled=false"),
 		goosefs(program, "without open", "-Dgoosefs.fuse.no.open.enabled=true"),
-		goosefs(program, "with prefetch", "-Dgoosefs.fuse.prefetch.enabled=true"),
+		goosefs(program, "without prefetch", "-Dgoosefs.fuse.prefetch.enabled=false"),
 	}
 	for i := range all {
 		all[i].variant = i > 0

@@ -32,7 +32,10 @@ func NewLine(base *http.Transport, limits Limits, pause time.Duration, listing f
 }
 
 // CountOn implements [Metered].
-func (l *Line) CountOn(m *Meter) { l.meter = m }
+func (l *Line) CountOn(m *Meter) {
+	l.meter = m
+	m.line.Store(l)
+}
 
 // CloseIdleConnections closes the connections that no request uses.
 func (l *Line) CloseIdleConnections() { l.base.CloseIdleConnections() }

@@ -21,6 +21,8 @@ type Meter struct {
 	get, list, head, put, other atomic.Int64
 	received, sent              atomic.Int64
 	errors, throttled           atomic.Int64
+
+	line atomic.Pointer[Line] // that counts here now
 }
 
 // Counts are what was counted so far.

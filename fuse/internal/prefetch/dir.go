@@ -1,0 +1,103 @@
+package prefetch
+
+import (
+	"bytes"
+	"cmp"
+	"path"
+	"slices"
+	"time"
+)
+
+// What is known of a listed file. A subdirectory is wanted until nothing is left to fetch below it, and then fetched.
+const (
+	wanted byte = iota
+	cached      // when it was listed
+	fetched
+	read
+)
+
+// What a directory and a name take of memory, in entries.
+const (
+	dirEntries  = 16
+	nameEntries = 2
+)
+
+// dir is a directory in or below which files were read or fetched.
+type dir struct {
+	parent  *dir // nil: the root
+	name    string
+	below   map[string]*dir
+	reads   int       // that earned something, in it and below
+	touched time.Time // never later than that of its parent
+	guessed int64     // room of the files that were fetched before any of it was read
+	gone    bool      // it was forgotten
+
+	unlisted map[int64]bool // files that were read and are in no listing
+
+	listing bool    // a listing is under way
+	parked  []grant // that wait for it
+	refused int     // entries that were allowed to a listing that did not come whole
+
+	listed    bool
+	files     []entry  // by name
+	states    []byte   // of files
+	byID      []int32  // places in files
+	dirs      []string // by name
+	dirStates []byte
+}
+
+type entry struct {
+	id, worker int64
+	size       int32
+}
+
+// room is what a file takes in a cache: whole pages.
+func (e entry) room() int64 { return (int64(e.size) + 4095) &^ 4095 }
+
+func (d *dir) entries() int { return len(d.unlisted) + len(d.files) + nameEntries*len(d.dirs) }
+
+func (d *dir) path() string {
+	if d.parent == nil {
+		return ""
+	}
+	return path.Join(d.parent.path(), d.name)
+}
+
+// fill takes a listing, and returns the room of the files that are not read yet.
+func (d *dir) fill(files []File, dirs []string) (unread int64) {
+	d.listed, d.dirs, d.dirStates = true, dirs, make([]byte, len(dirs))
+	d.files, d.states, d.byID = make([]entry, len(files)), make([]byte, len(files)), make([]int32, len(files))
+	for i, f := range files {
+		d.files[i], d.byID[i] = entry{f.ID, f.Worker, int32(f.Size)}, int32(i)
+		if d.unlisted[f.ID] {
+			d.states[i] = read
+			continue
+		}
+		if unread += d.files[i].room(); f.Cached {
+			d.states[i] = cached
+		}
+	}
+	d.unlisted = nil
+	slices.SortFunc(d.byID, func(a, b int32) int { return cmp.Compare(d.files[a].id, d.files[b].id) })
+	return unread
+}
+
+// place is where a file is in the listing, or -1.
+func (d *dir) place(id int64) int {
+	i, found := slices.BinarySearchFunc(d.byID, id, func(at int32, id int64) int { return cmp.Compare(d.files[at].id, id) })
+	if !found {
+		return -1
+	}
+	return int(d.byID[i])
+}
+
+// nextWanted is the first place from a place on that is wanted, or -1. With around, the search goes on at the beginning.
+func nextWanted(states []byte, from int, around bool) int {
+	if i := bytes.IndexByte(states[from:], wanted); i >= 0 {
+		return from + i
+	}
+	if !around {
+		return -1
+	}
+	return bytes.IndexByte(states[:from], wanted)
+}

@@ -1,6 +1,7 @@
 package speed
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -26,8 +27,9 @@ type workplace struct {
 
 // chore is something that people do in a mount. It finds in dir what the chores before it have left.
 type chore struct {
-	name string
-	do   func(t *testing.T, dir string)
+	name    string
+	do      func(t *testing.T, dir string)
+	prepare func(t *testing.T, dir string) // is not measured; may be nil
 }
 
 // effort is what a chore took in one mount, a value a round.
@@ -104,6 +106,9 @@ func (p workplace) measure(t *testing.T, c chore, dir string, e *effort) {
 	const quiet = 2 * time.Second // JuiceFS does not tell when it has deleted its objects
 	dir = filepath.Join(p.dir, dir)
 	must(t, os.MkdirAll(dir, 0o755))
+	if c.prepare != nil {
+		c.prepare(t, dir)
+	}
 	p.settle()
 	before, began := p.requests.Load(), time.Now()
 	c.do(t, dir)
@@ -120,18 +125,53 @@ func chores(t *testing.T, files, mib int) []chore {
 	piece := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{1}).Read(piece)
 	return []chore{
-		{fmt.Sprintf("untar %d files", files), func(t *testing.T, dir string) { command(t, "tar", "-C", dir, "-xf", inputs+"/tree.tar") }},
-		{"`git clone`", func(t *testing.T, dir string) {
+		{name: fmt.Sprintf("untar %d files", files), do: func(t *testing.T, dir string) { command(t, "tar", "-C", dir, "-xf", inputs+"/tree.tar") }},
+		{name: "`git clone`", do: func(t *testing.T, dir string) {
 			command(t, "git", "clone", "-q", "file://"+inputs+"/tree", dir+"/clone")
 		}},
-		{fmt.Sprintf("`rm -r` of %d files", files), func(t *testing.T, dir string) { command(t, "rm", "-r", dir+"/tree") }},
-		{fmt.Sprintf("write %d MiB, fsync, rename", mib), func(t *testing.T, dir string) {
+		{name: fmt.Sprintf("`rm -r` of %d files", files), do: func(t *testing.T, dir string) { command(t, "rm", "-r", dir+"/tree") }},
+		{name: fmt.Sprintf("write %d MiB, fsync, rename", mib), do: func(t *testing.T, dir string) {
 			must(t, (&writer{sync: true}).writeFile(dir+"/model.tmp", piece, mib))
 			must(t, os.Rename(dir+"/model.tmp", dir+"/model"))
 		}},
-		{fmt.Sprintf("rename a file of %d MiB", mib), func(t *testing.T, dir string) { must(t, os.Rename(dir+"/model", dir+"/model.old")) }},
+		{name: fmt.Sprintf("rename a file of %d MiB", mib), do: func(t *testing.T, dir string) { must(t, os.Rename(dir+"/model", dir+"/model.old")) }},
+		{
+			name:    fmt.Sprintf("30 synced appends to a log of %d MiB", mib/4),
+			prepare: func(t *testing.T, dir string) { must(t, (&writer{sync: true}).writeFile(dir+"/log", piece, mib/4)) },
+			do:      func(t *testing.T, dir string) { appendRecords(t, dir+"/log", piece[:100], 30) },
+		},
+		{
+			name: fmt.Sprintf("30 commits to SQLite of %d MB", mib/8),
+			prepare: func(t *testing.T, dir string) {
+				command(t, "python3", "-c", fillDatabase, dir+"/db", fmt.Sprint(mib/8*1000))
+			},
+			do: func(t *testing.T, dir string) { command(t, "python3", "-S", "-c", updateDatabase, dir+"/db") },
+		},
 	}
 }
+
+func appendRecords(t *testing.T, name string, record []byte, count int) {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+	must(t, err)
+	for range count {
+		_, err := f.Write(record)
+		must(t, errors.Join(err, f.Sync()))
+	}
+	must(t, f.Close())
+}
+
+const (
+	fillDatabase = `import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+db.execute("create table t(k integer primary key, v)")
+db.executemany("insert into t(v) values (randomblob(1000))", [()] * int(sys.argv[2]))
+db.commit()`
+	updateDatabase = `import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+for i in range(30):
+    db.execute("update t set v = randomblob(1000) where k = ?", (i * 97 + 1,))
+    db.commit()`
+)
 
 // sourceTree makes a folder with tree.tar and the git repository tree. Both have so many files, ten to a directory, and as long as
 // those of programs are: half of them have less than 5 KB, one in forty more than 64 KiB.

@@ -32,7 +32,7 @@ func classes() map[string][]source {
 	given := []source{fromOptions, fromFile}
 	return map[string][]source{
 		"Simple": given, "Session": given, "SessionToken": given, "EnvironmentVariable": {fromEnvironment},
-		"OIDCRoleArn": {fromPod}, "CVMInstance": {fromURL, fromInstance}, "Anonymous": {fromNowhere},
+		"OIDCRoleArn": {fromPod}, "CVMInstance": {fromURL, fromInstance}, "CAMCVMInstance": {fromURL, fromInstance}, "Anonymous": {fromNowhere},
 	}
 }
 

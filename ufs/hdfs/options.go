@@ -59,5 +59,15 @@ func Options() options.Table {
 		{Name: "goosefs.security.underfs.hdfs.impersonation.enabled", Aliases: []string{"alluxio.security.underfs.hdfs.impersonation.enabled"}, Unused: true,
 			Meaning: "HDFS always sees the one user of the mount."},
 		{Name: "dfs.client.failover.proxy.provider.{nameservice}", Unused: true, Meaning: "All name nodes are tried, the last active one first."},
+
+		{Name: "hadoop.rpc.protection", Refused: true, Harmless: []string{"authentication"},
+			Meaning: "With Kerberos, calls get the strongest protection that the name node offers; a mount cannot insist on one."},
+		{Name: "dfs.encrypt.data.transfer.cipher.suites", Refused: true, Harmless: []string{"AES/CTR/NoPadding"}, Meaning: "Data is encrypted by AES only."},
+		{Name: "dfs.encrypt.data.transfer.algorithm", Aliases: []string{"dfs.encrypt.data.transfer.cipher.key.bitlength"}, Refused: true,
+			Meaning: "The data nodes choose the cipher and its keys."},
+		{Name: "hadoop.security.key.provider.path", Aliases: []string{"dfs.encryption.key.provider.uri"}, Refused: true, Meaning: "Encryption zones are not supported."},
+		{Name: "hadoop.security.credential.provider.path", Refused: true, Meaning: "Java's key stores are not read."},
+		{Name: "hadoop.ssl.{option}", Aliases: []string{"ssl.client.{option}", "dfs.client.https.{option}"}, Refused: true, Harmless: []string{"false"},
+			Meaning: "HDFS is reached by its RPC protocol, which has no TLS."},
 	}
 }

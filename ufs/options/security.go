@@ -30,7 +30,7 @@ func (o Option) judge(key, value string) error {
 	if len(o.Harmless) > 0 {
 		remedy += ", or set it to " + strings.Join(o.Harmless, " or ")
 	}
-	return &ufs.Reason{Errno: syscall.EINVAL, Text: "option " + key + " is not supported: " + o.Meaning + "; " + remedy}
+	return &ufs.Reason{Errno: syscall.EINVAL, Text: "option " + key + " is not supported: " + strings.TrimSuffix(o.Meaning, ".") + "; " + remedy}
 }
 
 // judgeUnknown refuses an option about security that is in no table, unless it turns off what goosefs does not have.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"strings"
 
@@ -38,6 +39,9 @@ func access(opt *object.Options, v options.Values, cloud keys.Cloud, log *slog.L
 	if v[region] == "" && !ofAmazon && !(named && (v[accessKey] != "" || v[keyFile] != "")) {
 		opt.Region = cmp.Or(in.aws.Region, opt.Region)
 	}
+	if opt.Region == "" && in.aws.Region != "" {
+		opt.Dialect = likelyRegion(in.aws.Region)
+	}
 	if !opt.Plain {
 		if opt.Authorities, err = in.authorities(); err != nil {
 			return err
@@ -47,6 +51,20 @@ func access(opt *object.Options, v options.Values, cloud keys.Cloud, log *slog.L
 		opt.NoKeys = remedy
 	}
 	return err
+}
+
+// likelyRegion is the region of a bucket whose store refuses to tell it, as Amazon does without the right s3:GetBucketLocation.
+type likelyRegion string
+
+// Request implements [object.Dialect].
+func (likelyRegion) Request(*http.Request) error { return nil }
+
+// Answer implements [object.Dialect].
+func (l likelyRegion) Answer(answer *http.Response) {
+	const header = "X-Amz-Bucket-Region"
+	if answer.StatusCode == http.StatusForbidden && answer.Header.Get(header) == "" && answer.Request.URL.Query().Has("location") {
+		answer.Header.Set(header, string(l))
+	}
 }
 
 // mayAskInstance says whether a mount gets the instance's role unasked: only on Amazon's machines, and only for Amazon's endpoints.

@@ -49,10 +49,11 @@ func usual() []source {
 func classes() map[string][]source {
 	machine := []source{fromURL, fromContainer, fromInstance}
 	return map[string][]source{
-		"Simple": {fromOptions}, "Temporary": {fromOptions}, "Basic": {fromOptions}, "SystemProperties": {fromOptions}, "SystemProperty": {fromOptions},
+		"Simple": {fromOptions, fromFile}, "Temporary": {fromOptions, fromFile}, "Basic": {fromOptions}, "SystemProperties": {fromOptions}, "SystemProperty": {fromOptions},
 		"EnvironmentVariable": {fromEnvironment}, "Profile": {fromFile, fromProfile},
 		"WebIdentityToken": {fromToken, fromEnvToken}, "WebIdentityTokenFile": {fromToken, fromEnvToken},
-		"Container": {fromURL, fromContainer}, "InstanceProfile": {fromURL, fromInstance}, "IAMInstance": machine, "EC2Container": machine,
+		"Container": {fromURL, fromContainer}, "InstanceProfile": {fromURL, fromInstance}, "SharedInstanceProfile": {fromURL, fromInstance},
+		"IAMInstance": machine, "EC2Container": machine,
 		"Default": usual(), "AssumedRole": usual(), "Anonymous": {fromNowhere},
 	}
 }

@@ -298,6 +298,31 @@ func TestEndpointAndRegion(t *testing.T) {
 	}
 }
 
+// The process's region counts for a bucket at Amazon whose region is not told.
+func TestLikelyRegion(t *testing.T) {
+	for told, want := range map[string]string{"": "eu-west-1", "ap-east-1": "ap-east-1"} {
+		given, _, _ := setUp(t, "+env AWS_REGION=eu-west-1")
+		opt, s := accessOf(t, given), costest.Start(t)
+		s.Fault = func(w http.ResponseWriter, r *http.Request) bool {
+			if !r.URL.Query().Has("location") && !strings.Contains(r.Header.Get("Authorization"), "/"+want+"/") {
+				t.Errorf("want %s: %s", want, r.Header.Get("Authorization"))
+			}
+			w.Header().Set("X-Amz-Bucket-Region", told)
+			costest.Refuse(w, http.StatusForbidden, "AccessDenied", "")
+			return true
+		}
+		opt.Endpoint, opt.Plain, opt.Bucket = s.Suffix, true, s.Bucket // in Amazon's place
+		u, err := object.New(opt)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := u.Stat(t.Context(), ""); ufs.Errno(err) != syscall.EACCES || s.Asked("GET") < 2 {
+			t.Errorf("%d requests, %v", s.Asked("GET"), err)
+		}
+		u.Close()
+	}
+}
+
 // A mount without keys says what is missing where the bucket is not public, and takes keys that come later.
 func TestNoKeys(t *testing.T) {
 	dir, s := alone(t), costest.Start(t)

@@ -45,7 +45,7 @@ func webTable() options.Table {
 		{Name: webLastModified, Default: "that of HTTP", Meaning: "The date format of the header Last-Modified, as a pattern of Java."},
 		{Name: webParentNames, Default: "Parent Directory,..,../", Meaning: "The texts of links to the parent folder."},
 		{Name: webTitles, Default: "Index of,Directory listing for", Meaning: "How the titles of index pages begin."},
-	}, addressTable(), limit.Options("32", webConnections))
+	}, addressTable(), limit.Options("32", webConnections), options.Table{options.Rest("goosefs.underfs.web.")})
 }
 
 // addressTable has the options for all sources that redirect: web directories and the hub.

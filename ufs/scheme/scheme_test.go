@@ -25,7 +25,7 @@ func TestOpen(t *testing.T) {
 	} {
 		u, kind, err := Open(uri, map[string]string{"goosefs.something.else": "x", "aws.accessKeyId": "k", "aws.secretKey": "s",
 			"fs.cosn.userinfo.secretId": "k", "fs.cosn.userinfo.secretKey": "s", "fs.cosn.bucket.region": "ap-guangzhou",
-			"fs.oss.region": "cn-beijing", "fs.gs.auth.type": "UNAUTHENTICATED"})
+			"hadoop.rpc.protection": "privacy", "fs.oss.region": "cn-beijing", "fs.gs.auth.type": "UNAUTHENTICATED"})
 		if err != nil || kind != want || u == nil {
 			t.Errorf("Open(%q): %q, %v", uri, kind, err)
 		}

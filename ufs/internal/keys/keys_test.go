@@ -69,7 +69,10 @@ func TestRenewed(t *testing.T) {
 			t.Errorf("expired keys, and no service: %v", err)
 		}
 		s.down.Store(false)
-		want(0, "5")
+		if _, err := keys.GetWithContext(nil); err == nil {
+			t.Error("who has waited for a slow failure asks again")
+		}
+		want(time.Second, "5")
 	})
 }
 

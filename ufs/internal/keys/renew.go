@@ -25,6 +25,7 @@ const (
 	ahead        = 5 * time.Minute  // of their end keys are renewed; metadata services have the next ones by then
 	margin       = 30 * time.Second // before their end keys sign no more: a request takes time to arrive
 	pause        = 10 * time.Second // after a renewal that failed
+	slow         = time.Second      // a fetch that took this long to fail answers for all who ask within as long: they would wait for it one by one
 )
 
 // Fetch gets keys. An Expiration of zero means that they do not expire.
@@ -44,8 +45,12 @@ type renewing struct {
 	log   *slog.Logger
 	files []string
 
-	fetching sync.Mutex // taken before mu
-	mu       struct {
+	fetching struct { // taken before mu
+		sync.Mutex
+		failure error     // of a slow fetch
+		until   time.Time // when it stops to count
+	}
+	mu struct {
 		sync.Mutex
 		value      credentials.Value
 		held       bool      // value has been fetched
@@ -109,7 +114,14 @@ func (r *renewing) Retrieve() (credentials.Value, error) {
 	ready := r.mu.news && !reached(r.mu.end)
 	r.mu.Unlock()
 	if !ready {
+		begin := time.Now()
+		if begin.Before(r.fetching.until) {
+			return credentials.Value{}, r.fetching.failure
+		}
 		if err := r.update(); err != nil {
+			if time.Since(begin) >= slow {
+				r.fetching.failure, r.fetching.until = err, time.Now().Add(slow)
+			}
 			return credentials.Value{}, err
 		}
 	}

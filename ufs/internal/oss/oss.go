@@ -137,4 +137,7 @@ func (dialect) Request(r *http.Request) error {
 }
 
 // Answer implements [object.Dialect]. Requests without a signature are answered with OSS's own headers.
-func (dialect) Answer(answer *http.Response) { profile.Rename(answer.Header, "X-Oss-", "X-Amz-") }
+func (dialect) Answer(answer *http.Response) {
+	profile.Rename(answer.Header, "X-Oss-Request-Id", "X-Amz-Request-Id")
+	profile.Rename(answer.Header, "X-Oss-Meta-", "X-Amz-Meta-")
+}

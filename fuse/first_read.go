@@ -16,6 +16,16 @@ import (
 type firstReads struct {
 	mu    sync.Mutex
 	nodes map[uint64]int64 // Unix nanoseconds
+
+	buffers sync.Pool // of *[]byte, for bytes that nobody looks at
+}
+
+// buffer returns at least n bytes.
+func (r *firstReads) buffer(n int64) *[]byte {
+	if buf, ok := r.buffers.Get().(*[]byte); ok && int64(len(*buf)) >= n {
+		return buf
+	}
+	return new(make([]byte, n))
 }
 
 func (r *firstReads) note(node uint64) {
@@ -64,7 +74,9 @@ func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno 
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
 	m, p := h.n.m, h.n.path()
-	_, err := h.file.ReadAt(ctx, make([]byte, look), 0)
+	buf := m.firstReads.buffer(look)
+	_, err := h.file.ReadAt(ctx, (*buf)[:look], 0)
+	m.firstReads.buffers.Put(buf)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.note(h.n.id)
 		return 0

@@ -198,6 +198,7 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 // ahead and ends with stop, the end or the first error.
 func (h *dirHandle) begin() {
 	m, at, ino := h.n.m, h.n.placed(h.n.m.serving), h.n.ino()
+	m.prefetcher.listing(h.n)
 	if e := h.n.cachedListing(); e != nil {
 		h.asked, h.learned, h.known = e.asked, e.learned, e.list.read()
 		return

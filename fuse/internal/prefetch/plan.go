@@ -1,4 +1,5 @@
-// Package prefetch decides which small files of a tree are fetched before a program reads them. It does no I/O and has no clock.
+// Package prefetch decides which small files of a tree are fetched before a program reads them, and which directories are listed
+// before it asks. It does no I/O and has no clock.
 //
 // Each file that had to come from the source earns the right to fetch four more, of at most four times its size together. So
 // whoever reads 1 % of a tree has at most 5 % of it fetched, and whoever reads nothing, nothing. The right is spent as near to

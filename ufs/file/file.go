@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/escape"
 )
 
 // Options are the settings of one mount.
@@ -187,7 +188,7 @@ func (u *UFS) renew(op string) (*os.Root, error) {
 }
 
 // path is the absolute path of a name, for errors.
-func (u *UFS) path(name string) string { return filepath.Join(u.base, name) }
+func (u *UFS) path(name string) string { return escape.Text(filepath.Join(u.base, name)) }
 
 // explain makes a caller's error of the operating system's.
 func (u *UFS) explain(op, name string, err error) error {
@@ -210,7 +211,7 @@ func (u *UFS) explain(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: u.path(name), Err: errno}
 }
 
-// clean checks a name; those of unfinished objects are not to be had.
+// clean checks a name, and returns it as the folder has it (see package escape). Those of unfinished objects are not to be had.
 func (u *UFS) clean(op, name string) (string, error) {
 	cleaned, err := ufs.CleanName(name)
 	if err == nil && isTemp(ufs.Base(cleaned)) {
@@ -219,7 +220,7 @@ func (u *UFS) clean(op, name string) (string, error) {
 	if err != nil {
 		return "", &fs.PathError{Op: op, Path: u.base + "/" + name, Err: err}
 	}
-	return cleaned, nil
+	return escape.Raw(cleaned), nil
 }
 
 const (
@@ -241,7 +242,7 @@ func device(info fs.FileInfo) uint64 { return uint64(info.Sys().(*syscall.Stat_t
 func (u *UFS) describe(name string, info fs.FileInfo) (ufs.Info, error) {
 	s := info.Sys().(*syscall.Stat_t)
 	out := ufs.Info{
-		Name: ufs.Base(name), ModTime: info.ModTime(), Mode: info.Mode().Perm(),
+		Name: escape.Text(ufs.Base(name)), ModTime: info.ModTime(), Mode: info.Mode().Perm(),
 		Owner: u.owners.user(s.Uid), Group: u.owners.group(s.Gid),
 	}
 	switch {

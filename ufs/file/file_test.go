@@ -188,7 +188,7 @@ func TestUnchanged(t *testing.T) {
 func TestOmitted(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir+"/good", "x")
-	put(t, dir+"/bad\xff", "x")
+	put(t, dir+"/bad\n", "x")
 	must(t, os.Symlink("none", dir+"/dangling"))
 	must(t, syscall.Mkfifo(dir+"/fifo", 0o644))
 	omitted := map[string]string{}
@@ -198,7 +198,7 @@ func TestOmitted(t *testing.T) {
 			omitted[info.Name] = info.Omitted.Error()
 		}
 	}
-	for name, why := range map[string]string{"": "not UTF-8", "dangling": "leads nowhere", "fifo": "neither a file nor a folder"} {
+	for name, why := range map[string]string{"": "control characters", "dangling": "leads nowhere", "fifo": "neither a file nor a folder"} {
 		if !strings.Contains(omitted[name], why) {
 			t.Errorf("%q is left out for %q, not because %s", name, omitted[name], why)
 		}
@@ -224,7 +224,7 @@ func TestSpecialFiles(t *testing.T) {
 func TestNamesThatCannotBeShown(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir+"/good", "x")
-	put(t, dir+"/bad\xff", "x")
+	put(t, dir+"/bad%{FF}", "x")
 	put(t, dir+"/bad\nline", "x")
 	all, err := ufstest.Collect(t.Context(), mount(t, dir), "")
 	if err != nil || len(all) != 1 {

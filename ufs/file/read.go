@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/escape"
 )
 
 // Stat describes a file or folder; a symbolic link is what it leads to.
@@ -30,7 +31,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (info ufs.Info, err error) 
 
 // List yields what a folder holds, except unfinished objects. Special files, links
 // that lead nowhere, out of the folder or to a folder above themselves, and names that
-// [ufs.ValidElement] refuses have [ufs.Info.Omitted].
+// [escape.Element] refuses have [ufs.Info.Omitted].
 func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] {
 	return func(yield func(ufs.Info, error) bool) {
 		dir, err := u.openDir(ctx, name)
@@ -116,9 +117,10 @@ func (d *folder) look(entry fs.DirEntry) (info ufs.Info, skip bool, err error) {
 	if unfinished(element) {
 		return info, true, nil
 	}
-	if !ufs.ValidElement(element) {
+	shown, why := escape.Element(element)
+	if why != "" {
 		d.u.warn("a name cannot be shown", "folder", d.u.path(d.name), "name", element)
-		return d.omitted("", d.name, "its name is not UTF-8, or has control characters"), false, nil
+		return d.omitted("", d.name, why), false, nil
 	}
 	name := element
 	if d.name != "" {
@@ -134,7 +136,7 @@ func (d *folder) look(entry fs.DirEntry) (info ufs.Info, skip bool, err error) {
 		}
 		if err == nil && found.IsDir() && d.isAbove(found) {
 			d.u.warn("a symbolic link leads to a folder above itself", "link", d.u.path(name))
-			return d.omitted(element, name, "a symbolic link to a folder above itself"), false, nil
+			return d.omitted(shown, name, "a symbolic link to a folder above itself"), false, nil
 		}
 	} else {
 		found, err = d.here.Lstat(element)
@@ -151,10 +153,10 @@ func (d *folder) look(entry fs.DirEntry) (info ufs.Info, skip bool, err error) {
 		if entry.Type()&fs.ModeSymlink == 0 {
 			return info, true, nil // it was removed meanwhile
 		}
-		return d.omitted(element, name, "a symbolic link that leads nowhere"), false, nil
+		return d.omitted(shown, name, "a symbolic link that leads nowhere"), false, nil
 	case syscall.EACCES, syscall.ELOOP, syscall.EIO:
 		d.u.warn("an entry cannot be read", "path", d.u.path(name), "err", err)
-		return ufs.Info{Name: element, Omitted: err}, false, nil
+		return ufs.Info{Name: shown, Omitted: err}, false, nil
 	}
 	return info, false, err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/escape"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,11 +27,13 @@ type upload struct {
 	hidden string // its name when it was begun
 }
 
-func (up upload) handle() string { return fmt.Sprintf("%s:%d:%s", up.proof, up.inode, up.hidden) }
+func (up upload) handle() string {
+	return fmt.Sprintf("%s:%d:%s", up.proof, up.inode, escape.Text(up.hidden))
+}
 
 func parseUpload(handle string) (up upload, err error) {
 	if parts := strings.SplitN(handle, ":", 3); len(parts) == 3 && ufs.IsStaged(ufs.Base(parts[2])) {
-		up.proof, up.hidden = parts[0], parts[2]
+		up.proof, up.hidden = parts[0], escape.Raw(parts[2])
 		if up.inode, err = strconv.ParseUint(parts[1], 10, 64); err == nil {
 			return up, nil
 		}

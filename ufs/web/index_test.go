@@ -164,7 +164,7 @@ func TestHostileLinks(t *testing.T) {
 		{"https://host/a%20b/dir/f", foreign, ""}, {"http://169.254.169.254/", foreign, ""}, {"http://host.evil/a%20b/dir/f", foreign, ""},
 		{"file:///a%20b/dir/f", foreign, ""}, {"javascript:alert(1)", foreign, ""}, {"data:text/html,x", foreign, ""}, {"mailto:a@b", foreign, ""},
 		{"C:f", foreign, ""}, {"http:f", foreign, ""}, {"f%00", foreign, ""}, {"f\x00", foreign, ""}, {"f%0a", foreign, ""}, {"f%0d%0aX:y", foreign, ""},
-		{"f%7f", foreign, ""}, {"f%1b[2J", foreign, ""}, {"%ff%fe", hidden, ""}, {"caf%E9.txt", hidden, ""}, {"%zz", foreign, ""}, {"%", foreign, ""}, {"http://[::1", foreign, ""},
+		{"f%7f", foreign, ""}, {"f%1b[2J", foreign, ""}, {"%ff%fe", child, "%{FFFE}"}, {"caf%E9.txt", child, "caf%{E9}.txt"}, {"caf%25%7BE9%7D", hidden, ""}, {"%zz", foreign, ""}, {"%", foreign, ""}, {"http://[::1", foreign, ""},
 		{strings.Repeat("x", 255), child, strings.Repeat("x", 255)}, {strings.Repeat("x", 256), hidden, ""}, {strings.Repeat("x", 4096), hidden, ""},
 		{strings.Repeat("%41", 255), child, strings.Repeat("A", 255)}, {strings.Repeat("x/", 20000), foreign, ""},
 	}

@@ -3,9 +3,9 @@ package web
 import (
 	"net/url"
 	"strings"
-	"unicode/utf8"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/escape"
 	"goosefs/ufs/internal/fetch"
 )
 
@@ -15,6 +15,7 @@ func (u *UFS) urlOf(name string, dir bool) *url.URL {
 	if name == "" {
 		return &to
 	}
+	name = escape.Raw(name)
 	escaped := make([]string, 0, 8)
 	for element := range strings.SplitSeq(name, "/") {
 		escaped = append(escaped, url.PathEscape(element))
@@ -96,26 +97,26 @@ func childOf(at, base *url.URL, href string) (entry, verdict) {
 func unshowable(at, to *url.URL) string {
 	last, below := strings.CutPrefix(strings.TrimSuffix(to.EscapedPath(), "/"), at.EscapedPath())
 	name, err := url.PathUnescape(last)
-	switch {
-	case !below || strings.Contains(last, "/") || err != nil:
+	if !below || strings.Contains(last, "/") || err != nil {
 		return ""
-	case !utf8.ValidString(name):
-		return "its name is not UTF-8"
-	case len(name) > ufs.MaxName && ufs.ValidElement(name[:1]):
-		return "its name is longer than 255 bytes"
 	}
-	return ""
+	if trap := strings.ToValidUTF8(name, "x"); !ufs.ValidElement(strings.ToValidUTF8(trap[:min(len(trap), ufs.MaxName)], "")) {
+		return ""
+	}
+	_, why := escape.Element(name)
+	return why
 }
 
-// elements splits a URL's path into decoded elements; ok is false if one of them is unsafe.
+// elements splits a URL's path into elements as they are shown; ok is false if one of them is unsafe.
 func elements(u *url.URL) (path []string, ok bool) {
 	escaped := strings.TrimSuffix(strings.TrimPrefix(u.EscapedPath(), "/"), "/")
 	if escaped == "" {
 		return nil, true
 	}
 	for part := range strings.SplitSeq(escaped, "/") {
-		element, err := url.PathUnescape(part)
-		if err != nil || !ufs.ValidElement(element) {
+		raw, err := url.PathUnescape(part)
+		element, why := escape.Element(raw)
+		if err != nil || why != "" {
 			return nil, false
 		}
 		path = append(path, element)

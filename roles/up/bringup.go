@@ -122,17 +122,23 @@ func (u *session) countDataset(ctx context.Context) error {
 	}
 	known, complete := u.ledger.record().Dataset.Complete, true
 	for _, m := range u.plan.Dataset {
-		files, bytes, err := count(ctx, u.masters, m.AlluxioPath(), !known, progress)
+		t, err := count(ctx, u.masters, m.AlluxioPath(), !known, progress)
 		if err != nil && u.previous != nil && ctx.Err() == nil {
 			u.warn("cannot compare %s with its source: %v; its old metadata remains", m.AlluxioPath(), err)
 			complete = false
-			files, bytes, err = count(ctx, u.masters, m.AlluxioPath(), false, progress)
+			t, err = count(ctx, u.masters, m.AlluxioPath(), false, progress)
 		}
 		if err != nil {
 			return fmt.Errorf("load the names of %s: %w", m.AlluxioPath(), err)
 		}
-		total.Files += files
-		total.UFSTotal += bytes
+		total.Files += t.files
+		total.UFSTotal += t.bytes
+		for _, example := range t.examples {
+			u.warn("left out of %s", example)
+		}
+		if more := t.incomplete - len(t.examples); more > 0 {
+			u.warn("entries are left out of %d more folders below %s; goosefs fs ls FOLDER says which", more, m.AlluxioPath())
+		}
 	}
 	return u.ledger.update(func(r *Record) {
 		r.Dataset.Counted, r.Dataset.Files, r.Dataset.UFSTotal = true, total.Files, total.UFSTotal

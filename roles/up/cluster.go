@@ -28,6 +28,7 @@ type cluster interface {
 	Unmount(ctx context.Context, path string) error
 	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
 	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+	Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error)
 	List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error]
 	StartLoad(ctx context.Context, path string, o client.LoadOptions) (client.Job, error)
 	Close() error

@@ -78,3 +78,23 @@ func TestWarmStartDoesNotAskTheSource(t *testing.T) {
 		}
 	}
 }
+
+func TestSaysWhatIsLeftOut(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range strings.Fields(". a a/deep b c d e") {
+		if err := writeFile(filepath.Join(dir, "source", name, "omitted"), []byte("1 entry is not shown: why"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var out program.Output
+	f := &fakeCluster{masters: []string{"m:1"}, source: filepath.Join(dir, "source")}
+	u := &session{o: options{Stdout: &out, Stderr: &out}, masters: f, ledger: newLedger(filepath.Join(dir, "cluster.json"), Record{})}
+	u.plan.Dataset = []manifest.Mount{{Name: "hbase", MountPoint: "http://x/"}}
+	if err := u.countDataset(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+	if len(lines) != maxExamples+1 || lines[0] != "warning: left out of /hbase: 1 entry is not shown: why" || !strings.Contains(lines[maxExamples], "2 more folders below /hbase") {
+		t.Errorf("said %q", lines)
+	}
+}

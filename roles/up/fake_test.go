@@ -287,6 +287,12 @@ func (f *fakeCluster) Unmount(_ context.Context, path string) error {
 	return nil
 }
 
+// Stat says of a folder what its file "omitted" has.
+func (f *fakeCluster) Stat(_ context.Context, at string, _ client.StatOptions) (client.Info, error) {
+	why, _ := os.ReadFile(filepath.Join(f.source, strings.TrimPrefix(at, "/hbase"), "omitted"))
+	return client.Info{Path: at, Dir: true, Xattr: map[string][]byte{"goosefs.omitted": why}}, nil
+}
+
 // List shows the source at /hbase.
 func (f *fakeCluster) List(_ context.Context, at string, o client.StatOptions) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {

@@ -67,6 +67,11 @@ func (s *fileService) probe(ctx context.Context, mount metastore.AddMount) (kind
 	if err == nil {
 		options, err = src.pinned(ctx)
 	}
+	if err == nil && !maps.Equal(options, mount.Options) { // try it as it is going to be opened
+		src = s.sources.new(metastore.Mount{Path: mount.Path, UFS: mount.UFS, Options: options})
+		defer src.close()
+		err = src.connect()
+	}
 	if err == nil {
 		err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
 			info, err := u.Stat(ctx, "")

@@ -33,10 +33,8 @@ func (u *UFS) apiURL(elements ...string) *url.URL {
 
 // followSecure follows redirects to any host, as to the storage of large files, but none from https to http.
 func followSecure(_ *http.Response, from, to *url.URL) (bool, error) {
-	if to.Scheme != "https" && (to.Scheme != "http" || from.Scheme == "https") {
-		return false, &fetch.Strayed{To: to, Why: "away from " + from.Scheme}
-	}
-	return true, nil
+	err := fetch.Secure(from, to)
+	return err == nil, err
 }
 
 // ask makes a call of the API, with retries. It returns the answer's header, and its body in a new T.

@@ -45,6 +45,8 @@ func webTable() options.Table {
 		{Name: webLastModified, Default: "that of HTTP", Meaning: "The date format of the header Last-Modified, as a pattern of Java."},
 		{Name: webParentNames, Default: "Parent Directory,..,../", Meaning: "The texts of links to the parent folder."},
 		{Name: webTitles, Default: "Index of,Directory listing for", Meaning: "How the titles of index pages begin."},
+		{Name: web.MirrorsOption, Meaning: "Hosts that files may be redirected to, such as mirror.example.org, *.example.org or *."},
+		{Name: web.FileOption, Default: "as the server says", Meaning: "true if the URL is that of one file. The master sets it, and it cannot be changed."},
 	}, addressTable(), limit.Options("32", webConnections), options.Table{options.Rest("goosefs.underfs.web.")})
 }
 
@@ -58,8 +60,11 @@ func addressTable() options.Table {
 
 // Pins are those options of a mount that hold it to one state of its source. See [goosefs/ufs.Pinner].
 func Pins(uri string, given map[string]string) map[string]string {
-	if k, _ := kindOf(uri); k.Name == KindHub {
+	switch k, _ := kindOf(uri); {
+	case k.Name == KindHub:
 		return hf.Pins(given)
+	case k.Name == KindWeb && given[web.FileOption] != "":
+		return map[string]string{web.FileOption: given[web.FileOption]}
 	}
 	return nil
 }

@@ -166,6 +166,10 @@ func webOptions(uri string, options map[string]string) (opt web.Options, err err
 	if opt.Limits, err = limit.Read(webTable().Pick(options), webConnections); err != nil {
 		return opt, refused(uri, err.Error())
 	}
+	if opt.File, err = webTable().Pick(options).Bool(web.FileOption, false); err != nil {
+		return opt, bad(web.FileOption, "neither true nor false")
+	}
+	opt.Mirrors = list(options[web.MirrorsOption])
 	opt.Titles = list(options[webTitles])
 	opt.ParentNames = list(options[webParentNames])
 	rule, err := addressRule(uri, options)

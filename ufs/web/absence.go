@@ -28,6 +28,11 @@ func (u *UFS) confirm(ctx context.Context, op, name string) error {
 	if err != nil || !soft {
 		return err
 	}
+	return u.checkListed(ctx, op, name, "the server answers any name with a page")
+}
+
+// checkListed is ENOENT unless the parent lists a name. why says what makes the server's own answer doubtful.
+func (u *UFS) checkListed(ctx context.Context, op, name, why string) error {
 	page, err := u.page(ctx, op, u.urlOf(ufs.Parent(name), true))
 	if err != nil {
 		return err
@@ -38,7 +43,7 @@ func (u *UFS) confirm(ctx context.Context, op, name string) error {
 		}
 	}
 	return fetch.Failed(op, u.urlOf(name, false), &ufs.Reason{Errno: syscall.ENOENT,
-		Text: "the server answers any name with a page, and its directory does not list this one"})
+		Text: why + ", and its directory does not list this one"})
 }
 
 // softAbsence learns how the server says "not found". Concurrent callers may each

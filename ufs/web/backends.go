@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"goosefs/ufs"
-	"goosefs/ufs/internal/fetch"
 )
 
 // Several servers may stand behind one address, each with ETags of its own for the same file (Apache makes them of inode
@@ -61,9 +60,9 @@ func (u *UFS) learnSiblings(ctx context.Context, at *url.URL, want pin) bool {
 
 // probeAlone asks for the facts of a URL by a connection of its own: one that is kept leads to the same server again.
 func (u *UFS) probeAlone(ctx context.Context, at *url.URL) (facts, error) {
-	x, err := u.fetch(ctx, http.MethodHead, at, http.Header{"Connection": {"close"}})
+	x, err := u.fetch(ctx, "stat", http.MethodHead, at, http.Header{"Connection": {"close"}})
 	if err != nil {
-		return facts{}, fetch.Unanswered("stat", at, err)
+		return facts{}, err
 	}
 	defer x.Close()
 	if x.StatusCode != http.StatusOK {

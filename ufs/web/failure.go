@@ -10,7 +10,13 @@ import (
 )
 
 // answered is the error of a status that is not a success.
-func answered(op string, x *exchange) error { return fetch.Failed(op, x.URL, fetch.Status(x.Exchange)) }
+func answered(op string, x *exchange) error {
+	err := fetch.Failed(op, x.URL, fetch.Status(x.Exchange))
+	if x.mirrored {
+		return atMirror(err)
+	}
+	return err
+}
 
 // changedSince is the error of an object that is no longer the version asked for.
 func changedSince(op string, at *url.URL, text string) error {

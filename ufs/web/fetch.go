@@ -26,23 +26,36 @@ func isListing(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/")
 // exchange is one request and its answer.
 type exchange struct {
 	*fetch.Exchange
-	slash bool // the server redirected to the same URL with a slash (not followed)
+	slash    bool // the server redirected to the same URL with a slash (not followed)
+	mirrored bool // a redirect has led out of the mounted directory
 }
 
 // fetch sends a request for the given URL and waits for the answer's header. The
 // caller closes the exchange. A file's URL that turns out to be a directory's is not
 // followed: see exchange.slash.
-func (u *UFS) fetch(ctx context.Context, method string, asked *url.URL, header http.Header) (x *exchange, err error) {
-	x = &exchange{}
+func (u *UFS) fetch(ctx context.Context, op, method string, asked *url.URL, header http.Header) (*exchange, error) {
+	x, last := &exchange{}, asked
+	var err error
 	x.Exchange, err = u.client.Do(ctx, method, asked, header, func(_ *http.Response, from, to *url.URL) (bool, error) {
-		x.slash = !strings.HasSuffix(asked.Path, "/") && to.Path == asked.Path+"/"
-		if !x.slash && !within(u.base, from, to) {
-			return false, &fetch.Strayed{To: to, Why: "out of the mounted directory"}
+		x.slash = !strings.HasSuffix(asked.Path, "/") && (to.Path == asked.Path+"/" || x.mirrored && to.Path == from.Path+"/")
+		if x.slash || within(u.base, from, to) {
+			return !x.slash, nil
 		}
-		return !x.slash, nil
+		if err := leave(u.opt.Mirrors, asked, from, to); err != nil {
+			return false, err
+		}
+		x.mirrored, last = true, to
+		return true, nil
 	})
+	if err == nil && x.isErrorPage(asked) {
+		x.Close()
+		err = &fetch.Strayed{To: x.URL, Why: "to a web page in place of the file"}
+	}
+	if err != nil && x.mirrored {
+		err = atMirror(fetch.Unanswered(op, last, err))
+	}
 	if err != nil {
-		return nil, err
+		return nil, fetch.Unanswered(op, asked, err)
 	}
 	return x, nil
 }

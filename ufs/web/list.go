@@ -27,6 +27,10 @@ func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] 
 			yield(ufs.Info{}, err)
 			return
 		}
+		if u.only != "" {
+			yield(u.listOnly(ctx, op, name))
+			return
+		}
 		at := u.urlOf(name, true)
 		pageCtx, cancelPage := context.WithTimeout(ctx, u.opt.CallTimeout)
 		page, err := u.page(pageCtx, op, at)
@@ -139,9 +143,9 @@ func (u *UFS) isDirectory(ctx context.Context, op string, at *url.URL) error {
 }
 
 func (u *UFS) pageOnce(ctx context.Context, op string, at *url.URL, enough bool) (listing, error) {
-	x, err := u.fetch(ctx, http.MethodGet, at, http.Header{"Accept": {"text/html"}})
+	x, err := u.fetch(ctx, op, http.MethodGet, at, http.Header{"Accept": {"text/html"}})
 	if err != nil {
-		return listing{}, fetch.Unanswered(op, at, err)
+		return listing{}, err
 	}
 	defer x.Close()
 	switch {

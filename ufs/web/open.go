@@ -20,6 +20,9 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 	if err != nil {
 		return nil, err
 	}
+	if err := u.checkOnly(op, name); err != nil {
+		return nil, err
+	}
 	at := u.urlOf(name, false)
 	if ctx.Err() != nil { // a transfer that is parked, or quick, would not notice
 		return nil, ufs.Ended(op, Mask(at.String()), context.Cause(ctx))

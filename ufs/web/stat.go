@@ -22,9 +22,12 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
+	if u.only != "" {
+		return u.statOnly(ctx, op, name)
+	}
 	if name == "" {
 		if err := u.isDirectory(ctx, op, u.base); err != nil {
-			return ufs.Info{}, err
+			return ufs.Info{}, u.explainBase(ctx, err)
 		}
 		return ufs.Info{Dir: true}, nil
 	}
@@ -36,6 +39,11 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 			return ufs.Info{Name: ufs.Base(name), Dir: true}, nil
 		} else if isErrno(err, syscall.ENOENT) && ufs.Retryable(dirErr) {
 			return ufs.Info{}, dirErr // not known to be absent
+		}
+	}
+	if len(u.opt.Mirrors) > 0 && isErrno(err, syscall.EIO) { // some servers redirect names that they do not have
+		if absent := u.checkListed(ctx, op, name, "no mirror has the file"); isErrno(absent, syscall.ENOENT) {
+			err = absent
 		}
 	}
 	if err != nil {
@@ -79,9 +87,9 @@ func (u *UFS) probeOnce(ctx context.Context, op string, at *url.URL) (facts, err
 	if u.headless.Load() {
 		return u.probeByGet(ctx, op, at)
 	}
-	x, err := u.fetch(ctx, http.MethodHead, at, nil)
+	x, err := u.fetch(ctx, op, http.MethodHead, at, nil)
 	if err != nil {
-		return facts{}, fetch.Unanswered(op, at, err)
+		return facts{}, err
 	}
 	defer x.Close()
 	switch {
@@ -101,16 +109,16 @@ func (u *UFS) probeOnce(ctx context.Context, op string, at *url.URL) (facts, err
 
 func (u *UFS) factsOf(x *exchange, size int64) facts {
 	return facts{
-		html: x.isHTML(), pin: newPin(x.Header, size), header: x.Header,
+		html: x.isHTML(), pin: newPin(u.validators(x.Header), size), header: x.Header,
 		modified: modTime(x.Header, u.opt.LastModified),
 	}
 }
 
 // probeByGet asks for the first byte, which tells the length in passing.
 func (u *UFS) probeByGet(ctx context.Context, op string, at *url.URL) (facts, error) {
-	x, err := u.fetch(ctx, http.MethodGet, at, http.Header{"Range": {"bytes=0-0"}})
+	x, err := u.fetch(ctx, op, http.MethodGet, at, http.Header{"Range": {"bytes=0-0"}})
 	if err != nil {
-		return facts{}, fetch.Unanswered(op, at, err)
+		return facts{}, err
 	}
 	defer x.Close()
 	r, ranged := fetch.ParseRange(x.Header.Get("Content-Range"))

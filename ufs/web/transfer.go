@@ -27,9 +27,13 @@ func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64)
 	if _, several := u.siblings.Load(objectTag{at.String(), want.validator}); want.kind == byETag && !several && !u.matchless.Load() {
 		header.Set("If-Match", want.validator)
 	}
-	x, err := u.fetch(ctx, http.MethodGet, at, header)
+	x, err := u.fetch(ctx, "open", http.MethodGet, at, header)
+	for tries := 1; err == nil && x.mirrored && tries < askMirrors && isErrno(u.judge(x, at, want, off, n, whole), syscall.ESTALE); tries++ {
+		x.Close()
+		x, err = u.fetch(ctx, "open", http.MethodGet, at, header)
+	}
 	if err != nil {
-		return nil, fetch.Unanswered("open", at, err)
+		return nil, err
 	}
 	if err := u.judge(x, at, want, off, n, whole); err != nil {
 		x.Close()
@@ -43,7 +47,7 @@ func (u *UFS) transfer(ctx context.Context, at *url.URL, want pin, off, n int64)
 	}
 	if x.StatusCode == http.StatusPartialContent {
 		u.rangeless.Store(false)
-		return u.checked(ctx, fetch.Body{Exchange: x.Exchange, At: at}, at, want, n, true), nil
+		return u.checked(ctx, fetch.Body{Exchange: x.Exchange, At: at}, x.source(at), want, n, true), nil
 	}
 	if !whole {
 		u.rangeless.Store(true)
@@ -90,7 +94,7 @@ func (u *UFS) judge(x *exchange, at *url.URL, want pin, off, n int64, whole bool
 		return fetch.Failed(op, at, &ufs.Reason{Errno: syscall.EIO, Text: "the answer does not carry the validator that would prove the version"})
 	}
 	if total >= 0 && total != want.size {
-		if want.kind != bySize { // same validator, other length: it was HEAD that lied
+		if want.kind != bySize && !x.mirrored { // same validator, other length: it was HEAD that lied
 			u.headless.Store(true)
 		}
 		return changedSince(op, at, fmt.Sprintf("it has %d bytes now, had %d", total, want.size))
@@ -124,7 +128,7 @@ func (u *UFS) fromWhole(ctx context.Context, x *exchange, at *url.URL, want pin,
 		checked.End = func() error { return body.countRest() }
 		return checked, nil
 	}
-	return u.checked(ctx, body, at, want, n, off+n == want.size), nil
+	return u.checked(ctx, body, x.source(at), want, n, off+n == want.size), nil
 }
 
 // checked wraps a body so that exactly n proven bytes come out of it.
@@ -140,6 +144,8 @@ func (u *UFS) checked(ctx context.Context, body io.ReadCloser, at *url.URL, want
 func (u *UFS) unchanged(ctx context.Context, at *url.URL, want pin) error {
 	f, err := u.probe(ctx, "read", at)
 	switch {
+	case err != nil && len(u.opt.Mirrors) > 0 && !within(u.base, u.base, at):
+		return atMirror(err)
 	case err != nil:
 		return err
 	case f.dir || f.pin.size != want.size || want.compare(f.header) != same:

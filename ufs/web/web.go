@@ -33,7 +33,7 @@
 //
 // # What is refused
 //
-// Redirects to another host, to plain HTTP from HTTPS, above the base, or more than
+// Redirects to another host or above the base (but those of files to Options.Mirrors), to plain HTTP from HTTPS, or more than
 // five; compressed answers; connections to link-local and cloud metadata
 // addresses (see package address). Loopback and private networks are allowed, because
 // datasets of bare hosts live there; Options.Deny closes them.
@@ -45,6 +45,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -78,6 +79,9 @@ type Options struct {
 	Allow []netip.Prefix // addresses to connect to although they are denied below or by default
 	Deny  []netip.Prefix // addresses not to connect to, besides the default ones
 
+	Mirrors []string // hosts that files may be redirected to, as patterns of [path.Match]
+	File    bool     // the URL is that of a file, which is the one entry of the mount
+
 	Logger *slog.Logger // nil: none
 }
 
@@ -86,6 +90,8 @@ type UFS struct {
 	opt      Options
 	log      *slog.Logger
 	base     *url.URL // path ends with a slash; no query, no fragment, no user
+	bare     *url.URL // the URL as it was given, if that has no slash at its end
+	only     string   // the name of the file, with Options.File; base is its directory then
 	user     *url.Userinfo
 	line     *limit.Line
 	client   fetch.Client
@@ -107,10 +113,11 @@ type UFS struct {
 var (
 	_ ufs.UFS        = (*UFS)(nil)
 	_ ufs.Sequential = (*UFS)(nil)
+	_ ufs.Pinner     = (*UFS)(nil)
 	_ ufs.Comparer   = (*UFS)(nil)
 )
 
-// New mounts the directory at base, an http or https URL. It does not connect.
+// New mounts the directory (or, with Options.File, the file) at base, an http or https URL. It does not connect.
 func New(base string, opt Options) (*UFS, error) {
 	u, err := url.Parse(base)
 	if err != nil { // the parser's error repeats the URL, and the URL may hold a password
@@ -128,12 +135,29 @@ func New(base string, opt Options) (*UFS, error) {
 	case u.RawQuery != "" || u.ForceQuery || u.Fragment != "":
 		return refuse("a directory's URL has no query and no fragment")
 	}
-	if _, ok := elements(u); !ok {
+	names, ok := elements(u)
+	if !ok {
 		return refuse("the URL's path has empty, dotted or unsafe elements")
+	}
+	bare := len(names) > 0 && !strings.HasSuffix(u.Path, "/")
+	if opt.File && !bare {
+		return refuse("the URL of a file ends with its name, but the option " + FileOption + " is set")
+	}
+	for _, pattern := range opt.Mirrors {
+		if _, err := path.Match(pattern, ""); err != nil || strings.Contains(pattern, "/") || strings.Count(pattern, ":") == 1 {
+			return refuse("option " + MirrorsOption + ": write hosts without scheme and port, such as mirror.example.org, *.example.org or *")
+		}
 	}
 	opt = opt.withDefaults()
 	m := &UFS{opt: opt, log: opt.Logger, user: u.User}
 	m.base = &url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}
+	if bare {
+		given := *m.base
+		m.bare = &given
+	}
+	if opt.File {
+		m.base, m.only = directoryOf(m.bare), names[len(names)-1]
+	}
 	if !strings.HasSuffix(m.base.Path, "/") {
 		m.base.Path += "/"
 		if m.base.RawPath != "" {

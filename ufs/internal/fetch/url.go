@@ -44,3 +44,11 @@ func Port(u *url.URL) string {
 	}
 	return "80"
 }
+
+// Secure refuses a redirect that leads from https to http, or to another protocol.
+func Secure(from, to *url.URL) error {
+	if to.Scheme != "https" && (to.Scheme != "http" || from.Scheme == "https") {
+		return &Strayed{To: to, Why: "away from " + from.Scheme}
+	}
+	return nil
+}

@@ -34,7 +34,7 @@ func Kinds() []Kind {
 		{KindGS, "gs://bucket/folder, gcs://bucket/folder", gs.Options()},
 		{KindHDFS, "hdfs://nameservice/folder, hdfs://host:port/folder", hdfs.Options()},
 		{KindWeb, "https://host/folder/, http://host/folder/", webTable()},
-		{KindHub, "hf://owner/model, hf://datasets/owner/name@revision/folder", append(hf.Options(), addressTable()...)},
+		{KindHub, "hf://owner/model, hf://datasets/owner/name@revision/folder", slices.Concat(hf.Options(), addressTable(), options.Table{options.Rest("goosefs.underfs.hf.")})},
 		{KindLocal, "/folder, file:///folder, local:///folder", nil},
 	}
 }

@@ -141,3 +141,20 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("only %d options are secret", secrets)
 	}
 }
+
+// The hub takes the rule about addresses of web directories, and refuses options about security that it does not have.
+func TestHub(t *testing.T) {
+	u, kind, err := Open("hf://o/r", map[string]string{"goosefs.underfs.hf.endpoint": "http://127.0.0.1:0", webDeny: "loopback"})
+	if err != nil || kind != KindHub {
+		t.Fatalf("%s, %v", kind, err)
+	}
+	if _, err := u.Stat(t.Context(), ""); ufs.Errno(err) != syscall.EACCES {
+		t.Errorf("a denied address: %v", err)
+	}
+	if _, _, err := Open("hf://o/r", map[string]string{webDeny: "nonsense"}); ufs.Errno(err) != syscall.EINVAL {
+		t.Errorf("a bad rule: %v", err)
+	}
+	if _, err := Check("hf://o/r", map[string]string{"goosefs.underfs.hf.ssl.truststore": "/ca"}); ufs.Errno(err) != syscall.EINVAL {
+		t.Errorf("an option about security: %v", err)
+	}
+}

@@ -154,6 +154,13 @@ type Comparer interface {
 	Unchanged(ctx context.Context, name string, old, now Info) bool
 }
 
+// NameChecker is an ability of a UFS that limits the length of whole names.
+type NameChecker interface {
+	// CheckName is ENAMETOOLONG if nothing can be made under a clean name; that of a
+	// directory ends in a slash. It does not ask the source.
+	CheckName(op, name string) error
+}
+
 // Sequential is an ability of a UFS that can be slow at starting in the middle
 // of an object: while it reports true, each Open may cost a read of everything
 // before off, so few long ranges, in order, are much cheaper than many short ones.

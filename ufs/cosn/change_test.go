@@ -46,7 +46,7 @@ func TestChanges(t *testing.T) {
 	s := costest.Start(t)
 	_, port, _ := net.SplitHostPort(s.Suffix)
 	p := objecttest.Start(t, net.JoinHostPort("127.0.0.1", port))
-	objecttest.Changes(t, p, 2, func(t *testing.T) (object.Options, ufstest.Fixture) {
+	objecttest.Changes(t, p, func(t *testing.T) (object.Options, ufstest.Fixture) {
 		s.Clear()
 		through := owners(s)
 		through[suffix] = "cos.localhost:" + p.Port

@@ -5,6 +5,7 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"hash/crc32"
+	"maps"
 	"net/http"
 
 	"goosefs/ufs"
@@ -18,7 +19,7 @@ import (
 const algorithmHeader = "X-Amz-Checksum-Algorithm"
 
 // beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
-func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, crc bool, err error) {
+func (u *UFS) beginUpload(ctx context.Context, name string, options minio.PutObjectOptions) (id string, crc bool, err error) {
 	var last *call
 	begin := func(options minio.PutObjectOptions) error {
 		return u.do(ctx, "write", name, func(ctx context.Context, c *call) (err error) {
@@ -28,9 +29,10 @@ func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, c
 		})
 	}
 	if u.opt.CRC32C && !u.onlyMD5.Load() {
-		options := u.put(token)
-		options.UserMetadata[algorithmHeader] = minio.ChecksumCRC32C.String()
-		switch err := begin(options); {
+		summed := options
+		summed.UserMetadata = maps.Clone(options.UserMetadata)
+		summed.UserMetadata[algorithmHeader] = minio.ChecksumCRC32C.String()
+		switch err := begin(summed); {
 		case err == nil && last.algorithm == minio.ChecksumCRC32C.String():
 			return id, true, nil
 		case err == nil: // the store may ignore the checksums, or insist on them
@@ -39,7 +41,7 @@ func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, c
 			return "", false, err
 		}
 	}
-	if err = begin(u.put(token)); err == nil {
+	if err = begin(options); err == nil {
 		u.onlyMD5.Store(true)
 	}
 	return id, false, err
@@ -48,13 +50,13 @@ func (u *UFS) beginUpload(ctx context.Context, name, token string) (id string, c
 // beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
 // without the checksum of each part, and some stores give a copied part none, or that of the whole source (versitygw 1.8). The copy of one
 // byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
-func (u *UFS) beginOver(ctx context.Context, name, token string, over ufs.Version) (id string, crc bool, err error) {
+func (u *UFS) beginOver(ctx context.Context, name string, options minio.PutObjectOptions, over ufs.Version) (id string, crc bool, err error) {
 	old, ok := parsePin(over)
 	if !ok || old.size < leastPart {
-		return u.beginUpload(ctx, name, token)
+		return u.beginUpload(ctx, name, options)
 	}
 	if !u.unsummed.Load() {
-		if id, crc, err = u.beginUpload(ctx, name, token); !crc {
+		if id, crc, err = u.beginUpload(ctx, name, options); !crc {
 			return id, false, err
 		}
 		var part minio.CompletePart
@@ -69,7 +71,7 @@ func (u *UFS) beginOver(ctx context.Context, name, token string, over ufs.Versio
 		_ = u.forget(ctx, name, id) // or Sweep does
 	}
 	err = u.do(ctx, "write", name, func(ctx context.Context, _ *call) (err error) {
-		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), u.put(token))
+		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), options)
 		return err
 	})
 	return id, false, err

@@ -23,9 +23,10 @@ type change struct {
 	over     ufs.Version
 	request  request
 	testable bool // the request is cheap, and can be repeated
+	inherits bool // send needs to know the object that it replaces
 
-	// send makes the request once, and describes the object as far as the answer does.
-	send func(context.Context, *call) (minio.ObjectInfo, error)
+	// send makes the request once, and describes the object as far as the answer does. old is what it replaces, if that was looked at.
+	send func(ctx context.Context, c *call, old *minio.ObjectInfo) (minio.ObjectInfo, error)
 	// ours says whether an object under the name is the result of an earlier try.
 	ours func(context.Context, minio.ObjectInfo) (bool, error)
 	// possible, if not nil, says whether a request that failed its conditions could still succeed. The request has more of them.
@@ -62,9 +63,10 @@ func (u *UFS) headerOf(r request, c condition) http.Header {
 // attempts is what the tries of a change have found.
 type attempts struct {
 	want   condition
-	doubt  bool             // the name must be looked at before the next request
-	header http.Header      // the condition of the request that succeeded; nil: none, or there was no such request
-	made   minio.ObjectInfo // the result
+	doubt  bool              // the name must be looked at before the next request
+	header http.Header       // the condition of the request that succeeded; nil: none, or there was no such request
+	old    *minio.ObjectInfo // under the name, when it was last looked at; nil: nothing
+	made   minio.ObjectInfo  // the result
 }
 
 // apply makes a change. EEXIST says that something else has the name.
@@ -77,7 +79,7 @@ func (u *UFS) apply(ctx context.Context, ch change) (minio.ObjectInfo, error) {
 			defer end()
 		}
 	}
-	a := &attempts{want: first}
+	a := &attempts{want: first, doubt: known && ch.inherits}
 	if err := u.retry(ctx, func() error { return u.attempt(ctx, ch, a) }); err != nil {
 		return minio.ObjectInfo{}, err
 	}
@@ -130,7 +132,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 		a.doubt = true
 		failure = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
 			c.conditions = header
-			a.made, err = ch.send(ctx, c)
+			a.made, err = ch.send(ctx, c, a.old)
 			return err
 		})
 		switch errno := ufs.Errno(failure); {
@@ -160,7 +162,7 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 		return err
 	})
 	if ufs.Errno(err) == syscall.ENOENT {
-		a.want = condition{}
+		a.want, a.old = condition{}, nil
 		return false, nil
 	} else if err != nil {
 		return false, err
@@ -172,7 +174,7 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 	if !u.is(o, ch.over) {
 		return false, u.failed(ch.op, ch.name, syscall.EEXIST, "another program has written the object")
 	}
-	a.want = condition{taken: true, etag: o.ETag}
+	a.want, a.old = condition{taken: true, etag: o.ETag}, &o
 	return false, nil
 }
 
@@ -181,7 +183,7 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 	var again minio.ObjectInfo
 	err := u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
 		c.conditions = u.headerOf(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
-		again, err = ch.send(ctx, c)
+		again, err = ch.send(ctx, c, a.old)
 		return err
 	})
 	switch t := u.trustIn(ch.request, a.want); {

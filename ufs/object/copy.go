@@ -29,30 +29,21 @@ func was(o minio.ObjectInfo, v ufs.Version) bool {
 // copyPart is how much of a large object the store copies in one request.
 const copyPart = 1 << 30
 
-// copy has the store copy the object of version o, and returns the copy's ETag, if it knows it. noted keeps in the copy's
-// metadata which version it was.
-func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo, noted bool) (etag string, err error) {
-	large := o.Size > u.opt.MostCopy
-	var options *minio.PutObjectOptions
-	if noted || large {
-		described, err := u.head(ctx, op, from)
-		if err != nil {
-			return "", err
-		}
-		options = new(u.sameDescription(described))
-	}
-	if !large {
-		err = u.do(ctx, op, from, func(ctx context.Context, c *call) error {
-			made, err := u.copyWhole(ctx, c, from, to, o, options)
-			etag = made.ETag
-			return err
-		})
-		return etag, err
-	}
-	return "", u.copyParts(ctx, op, from, to, o, *options, func(id string, parts []minio.CompletePart) error {
+// copy has the store copy an object, which a HEAD has described.
+func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo) error {
+	complete := func(id string, parts []minio.CompletePart) error {
 		_, err := u.complete(ctx, to, id, "", parts, true)
 		return err
-	})
+	}
+	return u.copyOrResend(ctx, op, from, to, o, func() error {
+		if o.Size > u.opt.MostCopy {
+			return u.copyParts(ctx, op, from, to, o, complete)
+		}
+		return u.doLong(ctx, op, from, func(ctx context.Context, c *call) error {
+			_, err := u.copyWhole(ctx, c, from, to, o)
+			return err
+		})
+	}, complete)
 }
 
 // sourceHeader has what a request says of the object that it copies.
@@ -76,19 +67,11 @@ func flatten(header http.Header) map[string]string {
 	return flat
 }
 
-// copyWhole is the one request that copies an object. Without options the copy is described as the object is.
-func (u *UFS) copyWhole(ctx context.Context, c *call, from, to string, o minio.ObjectInfo, options *minio.PutObjectOptions) (minio.ObjectInfo, error) {
+// copyWhole is the one request that copies an object.
+func (u *UFS) copyWhole(ctx context.Context, c *call, from, to string, o minio.ObjectInfo) (minio.ObjectInfo, error) {
 	header := u.sourceHeader(o)
-	if u.opt.Encryption != nil {
-		u.opt.Encryption.Marshal(header)
-	}
-	if class := u.classOfCopy(o); class != "" {
-		header.Set("X-Amz-Storage-Class", class)
-	}
-	if options != nil {
-		header.Set("X-Amz-Metadata-Directive", "REPLACE")
-		maps.Copy(header, options.Header())
-	}
+	header.Set("X-Amz-Metadata-Directive", "REPLACE")
+	maps.Copy(header, u.copyOf(o, to).Header())
 	made, err := u.store.CopyObject(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), flatten(header), minio.CopySrcOptions{}, minio.PutObjectOptions{})
 	if err == nil && made.ETag == "" {
 		err = errHalfCopied()
@@ -96,19 +79,11 @@ func (u *UFS) copyWhole(ctx context.Context, c *call, from, to string, o minio.O
 	return c.made(made.ETag, o.Size), err
 }
 
-// classOfCopy is the storage class that a copy gets: the mount's, or else the object's. A restored object leaves the archive.
-func (u *UFS) classOfCopy(o minio.ObjectInfo) string {
-	if class := storageClass(o); u.opt.Storage == "" && class != "STANDARD" && !archived(o) {
-		return class
-	}
-	return u.opt.Storage
-}
-
 // copyParts copies an object that is too large for one request into an upload, which complete ends.
-func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, options minio.PutObjectOptions, complete func(id string, parts []minio.CompletePart) error) error {
+func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, complete func(id string, parts []minio.CompletePart) error) error {
 	var id string
 	err := u.do(ctx, op, from, func(ctx context.Context, _ *call) (err error) {
-		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(to), options)
+		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(to), u.copyOf(o, to))
 		return err
 	})
 	if err != nil {
@@ -144,26 +119,4 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.Object
 // errHalfCopied is an answer that began as a success and has an error in its body.
 func errHalfCopied() error {
 	return &ufs.Reason{Errno: syscall.EIO, Text: "the store began to copy and failed", Temporary: true}
-}
-
-// sameDescription are the options of an object that is described as another one, whose version it notes.
-func (u *UFS) sameDescription(o minio.ObjectInfo) minio.PutObjectOptions {
-	options := u.put("")
-	options.StorageClass = u.classOfCopy(o)
-	options.ContentType, options.ContentEncoding, options.Expires = o.ContentType, o.ContentEncoding, o.Expires
-	options.CacheControl = o.Headers.Get("Cache-Control")
-	options.ContentDisposition = o.Headers.Get("Content-Disposition")
-	options.ContentLanguage = o.Headers.Get("Content-Language")
-	options.UserMetadata = map[string]string{}
-	for name, value := range o.UserMetadata {
-		options.UserMetadata[name] = value
-	}
-	now := string(u.pinOf(o).version())
-	for before := range strings.SplitSeq(options.UserMetadata[wasKey], "|") {
-		if before != "" && len(now)+len(before) < mostWas && !slices.Contains(strings.Split(now, "|"), before) {
-			now += "|" + before
-		}
-	}
-	options.UserMetadata[wasKey] = now
-	return options
 }

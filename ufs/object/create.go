@@ -7,39 +7,62 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
 )
 
 // Create starts an object.
 func (u *UFS) Create(ctx context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {
 	const op = "create"
-	name, err := u.enterTarget(ctx, op, name)
+	name, err := u.enterNew(ctx, op, name)
 	if err != nil {
 		return nil, err
 	}
 	if err := u.wantParent(ctx, op, name); err != nil {
 		return nil, err
 	}
+	var there ufs.Info
 	if !ufs.IsStaged(ufs.Base(name)) {
-		if old, _, err := u.find(ctx, op, name); err != nil {
+		if there, _, err = u.find(ctx, op, name); err != nil {
 			return nil, err
-		} else if old.Dir {
+		} else if there.Dir {
 			return nil, u.failed(op, name, syscall.EISDIR, "")
 		}
 	}
-	return &writer{upload: u.newUpload(ctx, name)}, nil
+	old, err := u.replaced(ctx, op, name, there.Version)
+	if err != nil {
+		return nil, err
+	}
+	w := u.newUpload(ctx, name)
+	w.options = u.nextVersion(old, name, w.token, nil)
+	return &writer{upload: w}, nil
+}
+
+// replaced describes the object that a write will replace; nil if the name has not that version.
+func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*minio.ObjectInfo, error) {
+	if v == "" {
+		return nil, nil
+	}
+	o, err := u.head(ctx, op, name)
+	if err == nil && u.is(o, v) {
+		return &o, nil
+	} else if ufs.Errno(err) == syscall.ENOENT {
+		err = nil
+	}
+	return nil, err
 }
 
 // PutNew makes a small object. See [ufs.Putter].
 func (u *UFS) PutNew(ctx context.Context, name string, content []byte) (ufs.Info, error) {
 	const op = "create"
-	name, err := u.enterTarget(ctx, op, name)
+	name, err := u.enterNew(ctx, op, name)
 	if err == nil {
 		err = u.wantFree(ctx, op, name) // a condition knows nothing of directories, and some stores ignore it
 	}
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	return u.putWhole(ctx, name, content, u.put(rand.Text()), true)
+	return u.putWhole(ctx, name, content, u.newFile(name, rand.Text()), true)
 }
 
 // wantParent is nil if the directory that name is in exists.

@@ -40,12 +40,16 @@ const partsInAll = 1000 * (1<<10 - 1)
 
 // Begin implements [ufs.Changer].
 func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
-	name, err := u.enterTarget(ctx, "begin", d.Name)
+	name, err := u.enterNew(ctx, "begin", d.Name)
+	if err != nil {
+		return "", err
+	}
+	old, err := u.replaced(ctx, "begin", name, d.Over)
 	if err != nil {
 		return "", err
 	}
 	h := handle{Name: name, Token: d.Token, Part: max(u.opt.PartSize, d.Size/partsInAll+1)}
-	if h.Upload, h.CRC, err = u.beginOver(ctx, name, d.Token, d.Over); err != nil {
+	if h.Upload, h.CRC, err = u.beginOver(ctx, name, u.nextVersion(old, name, d.Token, nil), d.Over); err != nil {
 		return "", err
 	}
 	return encode(h), nil
@@ -153,7 +157,7 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 	used := false
 	o, err = u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: completing,
-		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
+		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
 			made, err := u.store.CompleteMultipartUpload(ctx, u.opt.Bucket, u.key(to.Name), id, parts, minio.PutObjectOptions{ServerSideEncryption: u.ownKey()})
 			used = err == nil
 			return c.made(made.ETag, size), err

@@ -1,8 +1,10 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -12,7 +14,7 @@ import (
 )
 
 // Stat describes an object or a directory by listing what begins with its name: that tells both apart, and the same as
-// List, in one request. Where many names continue this one with a character before the slash, it takes two.
+// List, in one request. Where many names continue this one, it takes more.
 func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	const op = "stat"
 	name, err := u.enter(ctx, op, name)
@@ -20,7 +22,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 		return ufs.Info{}, err
 	}
 	if name == "" {
-		_, _, _, err := u.page(ctx, op, name, query{prefix: u.prefix, flat: true, most: 1})
+		_, err := u.holdsKeys(ctx, op, name, u.prefix)
 		return ufs.Info{Dir: err == nil}, err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
@@ -37,32 +39,46 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 func (u *UFS) find(ctx context.Context, op, name string) (info ufs.Info, ok bool, err error) {
 	key := u.key(name)
 	dir := ufs.Info{Name: ufs.Base(name), Dir: true}
-	keys, next, more, err := u.page(ctx, op, name, query{prefix: key, most: 16})
+	keys, _, more, err := u.page(ctx, op, name, query{prefix: key, most: 16})
 	if err != nil {
 		return info, false, err
 	}
+	u.broken.Or(uint32(new(sequence).add(keys)))
+	passed, marked := false, false // the place of the directory; a folder marker
 	for _, o := range keys {
-		switch {
+		switch folder, marks := folderOf(o); {
+		case marks:
+			marked = marked || folder == key
 		case o.Key == key+"/":
 			return dir, true, nil
 		case o.Key == key:
 			info, ok = u.info(name, o), true
 		}
+		passed = passed || o.Key > key+"/"
 	}
-	if more && next.after < key+"/" {
-		keys, _, _, err = u.page(ctx, op, name, query{prefix: key + "/", flat: true, most: 1})
-		if len(keys) > 0 {
-			return dir, true, nil
+	if more && !(ok && passed && u.keeps(byKey|byTree) != 0) {
+		if there, err := u.holdsKeys(ctx, op, name, key+"/"); there || err != nil {
+			return dir, there, err
 		}
 	}
-	if ok && err == nil && u.opt.Versioned { // only this tells its id
+	if ok && u.opt.Versioned || !ok && more { // only this tells its id, and that it is not on a later page
 		o, err := u.head(ctx, op, name)
-		if ufs.Errno(err) == syscall.ENOENT {
-			return info, false, nil
+		if _, marks := folderOf(o); ufs.Errno(err) != syscall.ENOENT && !marks {
+			return u.info(name, o), err == nil, err
 		}
-		return u.info(name, o), err == nil, err
+		info, ok = ufs.Info{}, false
 	}
-	return info, ok, err
+	if !ok && !marked && more {
+		o, err := u.folderMarker(ctx, op, name)
+		if err != nil {
+			return info, false, err
+		}
+		marked = o.Key != ""
+	}
+	if !ok && marked {
+		return dir, true, nil
+	}
+	return info, ok, nil
 }
 
 // List yields the entries of a directory, page by page.
@@ -85,34 +101,37 @@ func (u *UFS) list(ctx context.Context, name string, flat bool) iter.Seq2[ufs.In
 		}
 		prefix, there := u.folder(name), name == ""
 		entries := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) bool { return yield(info, nil) }}
-		for next, more := (query{prefix: prefix, flat: flat}), true; more; {
-			var keys []minio.ObjectInfo
-			asked := next
-			keys, next, more, err = u.page(ctx, op, name, next)
+		q, usable := query{prefix: prefix, flat: flat}, byKey|byTree
+		if u.opt.Versioned {
+			usable = byKey
+		}
+		for batch, err := range u.scan(ctx, op, name, q, usable) {
 			if err == nil && u.opt.Versioned {
-				err = u.identify(ctx, op, name, asked, keys)
+				err = u.identify(ctx, op, name, q, batch)
+				q.after = q.behind(batch[len(batch)-1].key)
 			}
 			if err != nil {
 				yield(ufs.Info{}, err)
 				return
 			}
-			there = there || len(keys) > 0
-			for _, o := range keys {
-				if !entries.add(o) {
+			there = true
+			for _, l := range batch {
+				if !entries.add(l.object()) {
 					return
 				}
 			}
-			next.room = keys
 		}
 		if !there {
-			yield(ufs.Info{}, u.failed(op, name, syscall.ENOENT, ""))
+			if o, err := u.folderMarker(ctx, op, name); o.Key == "" {
+				yield(ufs.Info{}, cmp.Or(err, u.failed(op, name, syscall.ENOENT, "")))
+			}
 			return
 		}
 		entries.release("")
 	}
 }
 
-// collation turns keys, in their order, into what a file system shows. An object "a" waits until it is certain that no
+// collation turns keys, by key or by tree, into what a file system shows. An object "a" waits until it is certain that no
 // key begins with "a/": between the two there are only keys that begin with "a", so few wait at a time.
 type collation struct {
 	u      *UFS
@@ -121,6 +140,7 @@ type collation struct {
 
 	waiting []ufs.Info // each name is the beginning of the next one's; Name is the path below prefix
 	dir     string     // the directory that the last key was in
+	taken   []string   // the names so far that the last key begins with; a folder marker of one comes before the keys leave it
 }
 
 // add takes the next key. It is false when nobody wants more.
@@ -132,7 +152,15 @@ func (c *collation) add(o minio.ObjectInfo) bool {
 	if !c.release(rel) {
 		return false
 	}
+	for len(c.taken) > 0 && !strings.HasPrefix(rel, c.taken[len(c.taken)-1]) {
+		c.taken = c.taken[:len(c.taken)-1]
+	}
 	name, marker := strings.CutSuffix(rel, "/")
+	if folder, marks := folderOf(o); marks {
+		if name, marker = folder[len(c.prefix):], true; slices.Contains(c.taken, name) {
+			return true
+		}
+	}
 	at := 0 // where an element begins
 	for element := range strings.SplitSeq(name, "/") {
 		staged := ufs.IsStaged(element)
@@ -154,7 +182,7 @@ func (c *collation) add(o minio.ObjectInfo) bool {
 	if !marker {
 		info := c.u.info(name, o)
 		info.Name = name
-		c.waiting = append(c.waiting, info)
+		c.waiting, c.taken = append(c.waiting, info), append(c.taken, name)
 	}
 	return true
 }
@@ -167,7 +195,7 @@ func (c *collation) enter(dir string) bool {
 	if !c.enter(ufs.Parent(dir)) {
 		return false
 	}
-	c.dir = dir
+	c.dir, c.taken = dir, append(c.taken, dir)
 	return c.yield(ufs.Info{Name: dir, Dir: true})
 }
 
@@ -176,9 +204,9 @@ func (c *collation) release(rel string) bool {
 	for len(c.waiting) > 0 {
 		last := c.waiting[len(c.waiting)-1]
 		switch {
-		case rel != "" && strings.HasPrefix(rel, last.Name+"/"):
+		case strings.HasPrefix(rel, last.Name+"/"):
 			c.u.warn("an object with the name of a directory was left out of a listing", "bucket", c.u.opt.Bucket, "key", c.prefix+last.Name)
-		case rel != "" && rel < last.Name+"/":
+		case strings.HasPrefix(rel, last.Name) && rel < last.Name+"/":
 			return true
 		case !c.yield(last):
 			return false

@@ -26,6 +26,9 @@ func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
 
 // mark puts the marker of a directory, or puts it again.
 func (u *UFS) mark(ctx context.Context, name string) error {
+	if err := u.CheckName("mkdir", name+"/"); err != nil {
+		return err
+	}
 	return u.do(ctx, "mkdir", name, func(ctx context.Context, _ *call) error {
 		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", u.put(""))
 		return err
@@ -38,8 +41,7 @@ func (u *UFS) keepParent(ctx context.Context, op, name string) error {
 	if parent == "" {
 		return nil
 	}
-	keys, _, _, err := u.page(ctx, op, name, query{prefix: u.folder(parent), flat: true, most: 1})
-	if err != nil || len(keys) > 0 {
+	if there, err := u.holdsKeys(ctx, op, name, u.folder(parent)); there || err != nil {
 		return err
 	}
 	return u.mark(ctx, parent)

@@ -19,7 +19,7 @@ func (u *UFS) Copies() bool { return true }
 // enterBoth is enterTarget for a move.
 func (u *UFS) enterBoth(ctx context.Context, op, from, to string) (_, _ string, err error) {
 	if from, err = u.enterTarget(ctx, op, from); err == nil {
-		to, err = u.enterTarget(ctx, op, to)
+		to, err = u.enterNew(ctx, op, to)
 	}
 	if err == nil && (strings.HasPrefix(to+"/", from+"/")) {
 		err = u.failed(op, to, syscall.EINVAL, "nothing can be moved into itself")
@@ -39,7 +39,7 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	}
 	var o minio.ObjectInfo
 	if err == nil {
-		o, err = u.copyOver(ctx, op, from.Name, to, source, true)
+		o, err = u.copyOver(ctx, op, from.Name, to, source)
 	}
 	if errno := ufs.Errno(err); errno == syscall.ENOENT || errno == syscall.ESTALE { // an earlier try may have got further
 		var other error
@@ -55,18 +55,13 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	return u.info(to.Name, o), nil
 }
 
-// copyOver copies an object in place of a version. noted keeps in the copy's metadata which version it was: source must then be the
-// answer to a HEAD, as for a large object. ESTALE and ENOENT are about the source.
-func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo, noted bool) (o minio.ObjectInfo, err error) {
+// copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
+func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo) (o minio.ObjectInfo, err error) {
 	ours := func(o minio.ObjectInfo) bool { return u.twins(source, o) }
-	var options *minio.PutObjectOptions
-	if noted {
-		options = new(u.sameDescription(source))
-	}
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested,
-		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
-			return u.copyWhole(ctx, c, from, to.Name, source, options)
+		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
+			return u.copyWhole(ctx, c, from, to.Name, source)
 		},
 		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
 		possible: func(ctx context.Context) error {
@@ -77,19 +72,26 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 			return err
 		},
 	}
-	if source.Size <= u.opt.MostCopy {
-		return u.apply(ctx, ch)
+	whole := source.Size <= u.opt.MostCopy
+	if !whole || u.unmatched.Load() {
+		a, done := &attempts{}, false
+		if err := u.retry(ctx, func() (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
+			return a.made, err
+		}
 	}
-	a, done := &attempts{}, false
-	if err := u.retry(ctx, func() (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
-		return a.made, err
-	}
-	err = u.copyParts(ctx, op, from, to.Name, source, u.sameDescription(source), func(id string, parts []minio.CompletePart) (err error) {
+	complete := func(id string, parts []minio.CompletePart) (err error) {
 		if o, err = u.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
 			err = u.unsettled(ch) // the upload is gone, not the source
 		}
 		return err
-	})
+	}
+	err = u.copyOrResend(ctx, op, from, to.Name, source, func() (err error) {
+		if !whole {
+			return u.copyParts(ctx, op, from, to.Name, source, complete)
+		}
+		o, err = u.apply(ctx, ch)
+		return err
+	}, complete)
 	return o, err
 }
 

@@ -107,13 +107,19 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	}
 	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
 	count, err := u.eachPair(ctx, op, from, to, check, func(int) error { return step.Report(0) })
+	var marker minio.ObjectInfo
+	if err == nil && count == 0 {
+		marker, err = u.folderMarker(ctx, op, from)
+	}
 	switch {
 	case err != nil || count == 0 && there.Dir:
 		return err
-	case count == 0:
+	case count == 0 && marker.Key == "":
 		return u.failed(op, from, syscall.ENOENT, "")
 	case taken && !there.Dir:
 		return u.failed(op, to, syscall.EEXIST, "")
+	case count == 0:
+		return u.mark(ctx, to)
 	}
 	var mu sync.Mutex
 	last := map[int][]pair{} // the files called ufs.Marker, by their depth
@@ -141,6 +147,8 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 // checkPair is nil if the source of a pair can be copied, or has been.
 func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error {
 	switch {
+	case len(u.folder(to))+len(p.rest) > u.opt.LongestKey:
+		return u.CheckName(op, to+"/"+p.rest)
 	case p.marker() || ufs.IsStaged(ufs.Base(p.rest)):
 	case p.taken:
 		twins, err := u.proveTwins(ctx, op, from, to, p)
@@ -170,31 +178,15 @@ func (u *UFS) copyPair(ctx context.Context, op, from, to string, p pair) error {
 	case ufs.IsStaged(ufs.Base(p.rest)):
 		return nil
 	}
-	from, to = from+"/"+p.rest, to+"/"+p.rest
-	// A note costs a HEAD. It is left out where the store has shown that a copy keeps its ETag.
-	single := func(o minio.ObjectInfo) bool { return o.ETag != "" && !strings.Contains(o.ETag, "-") }
-	if u.keeping.Load() && !u.renaming.Load() && !u.opt.Versioned && single(p.source) && p.source.Size <= u.opt.MostCopy {
-		o, err := u.copyOver(ctx, op, from, ufs.Object{Name: to}, p.source, false)
-		if errno := ufs.Errno(err); err == nil && !u.twins(p.source, o) {
-			u.renaming.Store(true)
-			return u.copyWithNote(ctx, op, from, ufs.Object{Name: to, Version: u.pinOf(o).version()})
-		} else if errno != syscall.ESTALE && errno != syscall.ENOENT {
-			return err
-		}
-	}
-	return u.copyWithNote(ctx, op, from, ufs.Object{Name: to})
+	return u.copyAny(ctx, op, from+"/"+p.rest, ufs.Object{Name: to + "/" + p.rest})
 }
 
-// copyWithNote copies an object of whatever version, if it is there, and notes which it was.
-func (u *UFS) copyWithNote(ctx context.Context, op, from string, to ufs.Object) error {
+// copyAny copies an object of whatever version, if it is there. A listing does not tell how it is encrypted, so this takes a HEAD.
+func (u *UFS) copyAny(ctx context.Context, op, from string, to ufs.Object) error {
 	for range 3 {
 		source, err := u.head(ctx, op, from)
-		var o minio.ObjectInfo
 		if err == nil {
-			o, err = u.copyOver(ctx, op, from, to, source, true)
-		}
-		if err == nil && o.ETag == source.ETag {
-			u.keeping.Store(true)
+			_, err = u.copyOver(ctx, op, from, to, source)
 		}
 		if errno := ufs.Errno(err); errno == syscall.ENOENT {
 			return nil
@@ -218,7 +210,9 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 	var proved []minio.ObjectInfo
 	shared, leave := u.removing.enter(ufs.Parent(from))
 	defer leave()
-	keepParent := sync.OnceValue(func() error { return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from)}, shared) })
+	keepParent := sync.OnceValue(func() error {
+		return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from), u.folderKey(from)}, shared)
+	})
 	count, err := u.eachPair(ctx, op, from, to, func(ctx context.Context, p pair) error {
 		if p.marker() {
 			return nil
@@ -248,9 +242,21 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 		proved = proved[:0]
 		return step.Report(done)
 	})
+	var marker minio.ObjectInfo
+	if err == nil {
+		marker, err = u.folderMarker(ctx, op, from)
+	}
+	if marker.Key != "" {
+		if err = keepParent(); err == nil {
+			err = u.removeKeys(ctx, op, []minio.ObjectInfo{marker})
+		}
+	}
 	if err != nil || count == 0 {
 		return 0, err
 	}
 	r := &removals{u: u, ctx: ctx, op: op, next: func(int) error { return step.Report(count) }}
-	return u.removeMarkers(ctx, op, from, r, false)
+	if kept, err = u.removeMarkers(ctx, op, from, r, false); kept == 0 && err == nil {
+		u.removeLeftover(ctx, op, from)
+	}
+	return kept, err
 }

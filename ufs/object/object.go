@@ -11,6 +11,8 @@
 //   - an empty element ("a//b"), "." and "..", control characters, bytes that are not UTF-8, elements above 255 bytes;
 //   - the content of a marker.
 //
+// An empty object "d_$folder$" is a marker, too: see folder_marker.go. scan.go says how listings come into order.
+//
 // A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
 // Buckets keep no permissions; those live in the cluster's own metadata.
 //
@@ -23,12 +25,13 @@
 //
 // Parts go up while a file is written, several at once, and become the object in one step at Commit. Nothing is visible
 // before. Rename copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
-// splice.go says how an upload takes ranges of objects.
+// splice.go says how an upload takes ranges of objects, describe.go what a copy and a new version keep of an object.
 package object
 
 import (
 	"context"
 	"crypto/x509"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"net/netip"
@@ -75,6 +78,8 @@ type Options struct {
 	Forbids       bool // the store knows x-cos-forbid-overwrite instead
 	CRC32C        bool // the store may know that checksum of parts
 
+	LongestKey int // in bytes; default 1,024
+
 	PartSize int64         // of an upload; default 8 MiB. It grows with files of more than 1,000 parts
 	Parallel int           // parts of one file, or objects of one directory, at once; default 4
 	CleanAge time.Duration // of uploads that Sweep gives up; default: none
@@ -102,10 +107,11 @@ type UFS struct {
 
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
-	renaming      atomic.Bool // the store gives copies other ETags
-	keeping       atomic.Bool // the store has given a copy the same ETag
+	unmatched     atomic.Bool // the store refused to copy an object by its own ETag
 	plainRemovals atomic.Bool // the store refused ETags in a removal
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
+
+	broken atomic.Uint32 // the orders that a listing has broken
 
 	ranges   trust              // in the condition and the range of a copy into a part
 	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
@@ -126,8 +132,11 @@ func New(opt Options) (*UFS, error) {
 	} else if prefix != "" {
 		u.prefix = prefix + "/"
 	}
+	if strings.HasSuffix(opt.Bucket, "--x-s3") || strings.HasSuffix(opt.Bucket, "--xa-s3") {
+		return refuse("directory buckets (S3 Express) are not supported, as they sign and list in other ways: use a general purpose bucket")
+	}
 	core, err := minio.NewCore(opt.Endpoint, &minio.Options{
-		Creds: opt.Credentials, Secure: !opt.Plain, Transport: u.link, Region: opt.Region, BucketLookup: opt.Lookup, MaxRetries: 1, // this package repeats requests itself
+		Creds: opt.Credentials, Secure: !opt.Plain, Transport: paging{&asStored{next: u.link}}, Region: opt.Region, BucketLookup: opt.Lookup, MaxRetries: 1, // this package repeats requests itself
 	})
 	if err != nil {
 		return refuse("endpoint " + opt.Endpoint + ": " + err.Error())
@@ -190,6 +199,23 @@ func (u *UFS) enterTarget(ctx context.Context, op, name string) (string, error) 
 	return name, err
 }
 
+// CheckName implements [ufs.NameChecker].
+func (u *UFS) CheckName(op, name string) error {
+	if n := len(u.key(name)); n > u.opt.LongestKey {
+		return u.failed(op, name, syscall.ENAMETOOLONG, fmt.Sprintf("its key would have %d bytes, and the store takes %d: choose a shorter path", n, u.opt.LongestKey))
+	}
+	return nil
+}
+
+// enterNew is enterTarget for a file that is to be made.
+func (u *UFS) enterNew(ctx context.Context, op, name string) (string, error) {
+	name, err := u.enterTarget(ctx, op, name)
+	if err == nil {
+		err = u.CheckName(op, name)
+	}
+	return name, err
+}
+
 // warn logs the first trouble of a kind in this mount as a warning and the rest for debugging.
 func (u *UFS) warn(kind string, args ...any) {
 	level := slog.LevelDebug
@@ -202,6 +228,9 @@ func (u *UFS) warn(kind string, args ...any) {
 func (o Options) withDefaults() Options {
 	if o.PartSize <= 0 {
 		o.PartSize = 8 << 20
+	}
+	if o.LongestKey <= 0 {
+		o.LongestKey = 1024
 	}
 	if o.Parallel <= 0 {
 		o.Parallel = 4

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -61,6 +60,8 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 		if o, missing := u.head(ctx, op, name); missing == nil && was(o, v) {
 			r.pin = u.pinOf(o)
 			err = r.open()
+		} else if errno == syscall.ESTALE && ufs.Errno(missing) == syscall.ENOENT { // SeaweedFS checks the condition first
+			err = missing
 		}
 	}
 	if err != nil {
@@ -164,7 +165,10 @@ func (u *UFS) transfer(ctx context.Context, c *call, name string, want pin, off,
 
 // judge decides from the head of an answer whether its body is [off, off+n) of the pinned version; nil if it is.
 func judge(status int, h http.Header, want pin, off, n int64) *ufs.Reason {
-	if strings.HasPrefix(h.Get("ETag"), "W/") && h.Get("Content-Encoding") != "" {
+	if saysUnpacked(h) || isWeak(h) && h.Get("Content-Encoding") == "" && status == http.StatusOK && h.Get("Content-Length") == "" {
+		return &ufs.Reason{Errno: syscall.EIO, Text: "the store unpacks the object, and does not send its stored bytes: remove its Content-Encoding"}
+	}
+	if isWeak(h) && h.Get("Content-Encoding") != "" {
 		return &ufs.Reason{Errno: syscall.EIO, Text: "something between here and the store compressed the answer", Temporary: true}
 	}
 	if text, missing := want.differs(h); missing {

@@ -2,7 +2,9 @@ package object
 
 import (
 	"context"
-	"slices"
+	"encoding/xml"
+	"io"
+	"net/http"
 	"strings"
 	"syscall"
 
@@ -15,28 +17,54 @@ const mostKeys = 1000
 // query asks for the keys with a prefix.
 type query struct {
 	prefix string
-	after  string // only keys behind this one
+	after  string // only keys behind this one, if the store lists by key
 	flat   bool   // all keys; else those that continue behind the next slash count as one, which ends in it
 	most   int    // in one page; 0: mostKeys
+
+	token  string          // where the page begins, in the store's words; "": at the beginning
+	tokens map[string]bool // that the store has given for this listing
 
 	room []minio.ObjectInfo // for the answer; may be nil
 }
 
-// page asks for one page of keys, in their order. next is the query for those behind it; more says whether there are any.
+// page asks for the next keys. They are in the store's order, objects before common prefixes, and there are none only at the end.
+// next is the query for the rest; more says whether there may be any.
 func (u *UFS) page(ctx context.Context, op, name string, q query) (found []minio.ObjectInfo, next query, more bool, err error) {
-	owner := false
+	for {
+		if found, q.token, more, err = u.onePage(ctx, op, name, q); err != nil || !more {
+			return found, q, false, err
+		}
+		if q.token == "" || q.tokens[q.token] {
+			return nil, q, false, u.failed(op, name, syscall.EIO, "the store gives the same page of its listing again")
+		}
+		if q.tokens == nil {
+			q.tokens = map[string]bool{}
+		}
+		if q.tokens[q.token] = true; len(found) > 0 {
+			return found, q, true, nil
+		}
+	}
+}
+
+// onePage is one request of a listing. token is where the next one begins.
+func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []minio.ObjectInfo, token string, more bool, err error) {
 	list := minio.ListObjectsOptions{
-		Prefix: q.prefix, StartAfter: q.after, Recursive: q.flat, MaxKeys: q.most, UseV1: u.opt.ListV1, FetchOwner: &owner,
+		Prefix: q.prefix, StartAfter: q.after, Recursive: q.flat, MaxKeys: q.most, UseV1: u.opt.ListV1, FetchOwner: new(false),
 	}
 	if q.most == 0 {
 		list.MaxKeys = mostKeys
 	}
-	next, found = q, q.room
+	resume := q.token
+	if list.UseV1 && resume != "" {
+		list.StartAfter, resume = resume, ""
+	}
+	found = q.room
 	err = u.do(ctx, op, name, func(ctx context.Context, c *call) error {
-		first, cancel := context.WithCancel(ctx)
+		at := &place{resume: resume}
+		first, cancel := context.WithCancel(context.WithValue(ctx, placeKey{}, at))
 		defer cancel()
 		c.onePage = cancel
-		found, more, next.after = found[:0], false, q.after
+		found = found[:0]
 		for o := range u.store.ListObjectsIter(first, u.opt.Bucket, list) {
 			if c.pages > 1 {
 				break
@@ -44,51 +72,54 @@ func (u *UFS) page(ctx context.Context, op, name string, q query) (found []minio
 			if o.Err != nil {
 				return o.Err
 			}
-			next.after = max(next.after, o.Key)
 			found = append(found, o)
 		}
-		more = c.pages > 1
+		token, more = at.asked, c.pages > 1
 		return ctx.Err()
 	})
-	if err == nil && more && next.after == q.after {
-		err = u.failed(op, name, syscall.EIO, "the store gives the same page of its listing again")
+	if more && list.UseV1 && token == list.StartAfter && len(found) > 0 { // only common prefixes, and no NextMarker
+		token = found[len(found)-1].Key
 	}
-	if !q.flat && next.after != q.prefix && strings.HasSuffix(next.after, "/") {
-		next.after += string(rune(0x10ffff)) // behind everything in that directory
-	}
-	slices.SortStableFunc(found, func(a, b minio.ObjectInfo) int { return strings.Compare(a.Key, b.Key) })
-	return found, next, more, err
+	return found, token, more, err
 }
 
-// identify finds the ids of the versions of a page's objects. The listing of versions alone would not do: it has directories
-// in which everything was removed.
-func (u *UFS) identify(ctx context.Context, op, name string, q query, found []minio.ObjectInfo) error {
-	at := map[string]int{}
-	last := ""
-	for i, o := range found {
-		if !strings.HasSuffix(o.Key, "/") {
-			at[o.Key], last = i, o.Key
-		}
+// place is where a listing is. The library's listings that take a context neither take a token nor tell one, and so could not repeat
+// a page that has failed. [paging] does both for them.
+type place struct {
+	resume string // the token to begin with; "": none, or the library has it
+	asked  string // the token or marker of the library's last request
+}
+
+type placeKey struct{}
+
+// paging keeps the [place] of a listing.
+type paging struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper. It hands a token to the library as an empty first page, which costs no request.
+func (p paging) RoundTrip(r *http.Request) (*http.Response, error) {
+	at, _ := r.Context().Value(placeKey{}).(*place)
+	if at == nil || !isListing(r) {
+		return p.next.RoundTrip(r)
 	}
-	if last == "" {
-		return nil
+	if at.resume == "" {
+		asked := r.URL.Query()
+		at.asked = asked.Get("continuation-token") + asked.Get("marker")
+		return p.next.RoundTrip(r)
 	}
-	return u.do(ctx, op, name, func(ctx context.Context, _ *call) error {
-		list := minio.ListObjectsOptions{Prefix: q.prefix, StartAfter: q.after, Recursive: q.flat, MaxKeys: mostKeys, WithVersions: true}
-		left := len(at)
-		for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, list) {
-			if o.Err != nil {
-				return o.Err
-			}
-			i, wanted := at[o.Key]
-			if wanted && o.IsLatest && !o.IsDeleteMarker {
-				found[i] = o
-				left--
-			}
-			if left == 0 || o.Key > last && !o.IsDeleteMarker && !strings.HasSuffix(o.Key, "/") { // some stores list those marks first
-				break
-			}
-		}
-		return ctx.Err()
-	})
+	body, err := xml.Marshal(struct {
+		XMLName               xml.Name `xml:"ListBucketResult"`
+		IsTruncated           bool
+		NextContinuationToken string
+	}{IsTruncated: true, NextContinuationToken: at.resume})
+	if err != nil {
+		return nil, err
+	}
+	at.resume = ""
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(string(body))), Request: r}, nil
+}
+
+// holdsKeys says whether any key has a prefix.
+func (u *UFS) holdsKeys(ctx context.Context, op, name, prefix string) (bool, error) {
+	keys, _, _, err := u.page(ctx, op, name, query{prefix: prefix, flat: true, most: 1})
+	return len(keys) > 0, err
 }

@@ -19,15 +19,16 @@ var _ ufs.Changer = (*UFS)(nil)
 // PutFile implements [ufs.Changer].
 func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
 	const op = "put"
-	name, err := u.enterTarget(ctx, op, d.Name)
+	name, err := u.enterNew(ctx, op, d.Name)
 	if err != nil {
 		return ufs.Info{}, err
 	}
 	size, sum := int64(len(content)), contentMD5(content)
 	o, err := u.apply(ctx, change{
-		op: op, name: name, over: d.Over, request: putting, testable: true,
-		send: func(ctx context.Context, c *call) (minio.ObjectInfo, error) {
-			made, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(content), size, sum, "", u.put(d.Token))
+		op: op, name: name, over: d.Over, request: putting, testable: true, inherits: true,
+		send: func(ctx context.Context, c *call, old *minio.ObjectInfo) (minio.ObjectInfo, error) {
+			options := u.nextVersion(old, name, d.Token, content)
+			made, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(content), size, sum, "", options)
 			return c.made(made.ETag, size), err
 		},
 		ours: func(ctx context.Context, o minio.ObjectInfo) (bool, error) {

@@ -62,6 +62,9 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 			return err
 		}
 	}
+	if err := u.removeFolderMarker(ctx, op, name); err != nil {
+		return err
+	}
 	return u.remove(ctx, op, name+"/")
 }
 

@@ -58,12 +58,13 @@ func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s surv
 		q.most = 4 * worthListing
 	}
 	for {
-		page, next, more, err := u.page(ctx, op, dir, q)
+		page, _, more, err := u.page(ctx, op, dir, q)
 		if err != nil {
 			return s, err
 		}
-		before := len(s.found)
+		before, last := len(s.found), q.after
 		for _, o := range page {
+			last = max(last, q.behind(o.Key))
 			if _, wanted := slices.BinarySearch(keys, o.Key); wanted {
 				s.found[o.Key] = o
 			} else {
@@ -71,11 +72,11 @@ func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s surv
 			}
 		}
 		s.whole = !more && q.after == ""
-		at, _ := slices.BinarySearch(keys, next.after+"\x00")
+		at, _ := slices.BinarySearch(keys, last+"\x00")
 		if !more || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
 			return s, nil
 		}
-		q.after = max(next.after, strings.ToValidUTF8(keys[at][:len(keys[at])-1], ""))
+		q.after = max(last, strings.ToValidUTF8(keys[at][:len(keys[at])-1], ""))
 	}
 }
 
@@ -107,6 +108,8 @@ type removal struct {
 	name string
 	key  minio.ObjectInfo // that is to go; no Key: none
 	err  error
+
+	beside minio.ObjectInfo // the folder marker of a directory; no Key: none
 }
 
 // byDirectory calls f for the removals in each directory that have no error yet, for several directories at a time. Its error is that
@@ -230,22 +233,48 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 	leave := u.byDirectory(ctx, all, func(dir string, at []int, shared bool) error {
 		var keys []string
 		for _, i := range at {
-			if all[i].key.Key != "" || len(inside[i]) > 0 {
-				keys = append(keys, u.folder(all[i].name))
-			}
+			keys = append(keys, u.folder(all[i].name), u.folderKey(all[i].name))
 		}
-		if j, goes := named[u.folder(dir)]; len(keys) == 0 || goes && !failing[j] {
-			return nil
+		slices.Sort(keys)
+		s, err := u.survey(ctx, op, dir, keys)
+		if err == nil {
+			err = inParallel(ctx, u, at, func(ctx context.Context, i int) (err error) {
+				o, listed := s.found[u.folderKey(all[i].name)]
+				if !listed && !s.whole {
+					o, err = u.folderMarker(ctx, op, all[i].name)
+				}
+				if _, marks := folderOf(o); marks {
+					all[i].beside = o
+				}
+				return err
+			})
 		}
-		return u.keepDir(ctx, op, dir, keys, shared)
+		there := func(i int) bool { return all[i].key.Key != "" || all[i].beside.Key != "" || len(inside[i]) > 0 }
+		if j, goes := named[u.folder(dir)]; err != nil || !slices.ContainsFunc(at, there) || goes && !failing[j] {
+			return err
+		}
+		return u.keep(ctx, dir, s, shared)
 	})
 	defer leave()
+	markers := make([]removal, len(all))
+	for i, r := range all {
+		markers[i] = removal{key: r.beside, err: r.err}
+	}
+	for i, err := range u.removeAll(ctx, op, markers) {
+		all[i].err = err
+	}
 	errs := u.removeAll(ctx, op, all)
 	for i := range errs {
 		for _, j := range inside[i] {
 			errs[i] = cmp.Or(errs[i], errs[j])
 		}
 	}
+	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
+		if j, goes := named[u.folder(ufs.Parent(all[i].name))]; errs[i] == nil && (!goes || errs[j] != nil) && (all[i].key.Key == "" || len(inside[i]) > 0) {
+			u.removeLeftover(ctx, op, all[i].name)
+		}
+		return nil
+	})
 	return errs
 }
 
@@ -258,6 +287,9 @@ func (u *UFS) emptied(ctx context.Context, op, name string, named map[string]int
 			return marker, nil, err
 		}
 		for _, o := range keys {
+			if key, marks := folderOf(o); marks {
+				o.Key = key + "/"
+			}
 			switch j, goes := named[o.Key]; {
 			case o.Key == folder:
 				marker.Key = folder

@@ -60,8 +60,14 @@ func (u *UFS) wantPlace(ctx context.Context, op, to string) error {
 
 // renameObject moves one object of the version that info tells.
 func (u *UFS) renameObject(ctx context.Context, op, from, to string, info ufs.Info) error {
-	p, _ := parsePin(info.Version)
-	if _, err := u.copy(ctx, op, from, to, minio.ObjectInfo{Size: p.size, ETag: p.etag}, true); err != nil {
+	o, err := u.head(ctx, op, from)
+	if err != nil {
+		return err
+	}
+	if !u.is(o, info.Version) {
+		return u.failed(op, from, syscall.ESTALE, "the object changed")
+	}
+	if err := u.copy(ctx, op, from, to, o); err != nil {
 		return err
 	}
 	return u.remove(ctx, op, from)
@@ -98,26 +104,10 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 			gone = gone[:0]
 		}
 	}
-	return u.removeKeys(ctx, op, gone)
-}
-
-// keys yields all keys with a prefix, in their order.
-func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[minio.ObjectInfo, error] {
-	return func(yield func(minio.ObjectInfo, error) bool) {
-		for next, more := (query{prefix: prefix, flat: true}), true; more; {
-			var keys []minio.ObjectInfo
-			var err error
-			if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
-				yield(minio.ObjectInfo{}, err)
-				return
-			}
-			for _, o := range keys {
-				if !yield(o, nil) {
-					return
-				}
-			}
-		}
+	if err := u.removeKeys(ctx, op, gone); err != nil {
+		return err
 	}
+	return u.removeFolderMarker(ctx, op, from)
 }
 
 // removeKeys removes up to mostKeys keys in one request.

@@ -73,14 +73,16 @@ func (u *UFS) Stage(ctx context.Context, staged, name string, _ fs.FileMode) (uf
 	if name, err = u.enterTarget(ctx, op, name); err != nil {
 		return nil, err
 	}
-	return &writer{upload: u.newUpload(ctx, name), stage: &staging{staged}}, nil
+	w := u.newUpload(ctx, name)
+	w.options = u.newFile(name, w.token)
+	return &writer{upload: w, stage: &staging{staged}}, nil
 }
 
 // keep lets what was written wait.
 func (s *staging) keep(ctx context.Context, w *upload) (ufs.Info, error) {
 	u := w.u
 	if w.id == "" {
-		return u.putWhole(ctx, s.staged, w.part, u.put(w.token), false)
+		return u.putWhole(ctx, s.staged, w.part, w.options, false)
 	}
 	if err := w.settle(ctx); err != nil {
 		return ufs.Info{}, err

@@ -74,29 +74,16 @@ func isCopy(copied, o minio.ObjectInfo) bool {
 	return copied.Size == o.Size && (o.ETag != "" && copied.ETag == o.ETag || copied.LastModified.After(o.LastModified))
 }
 
-// copyKey copies one object of a directory, or a marker in it. The copy says which version it was, if it is another one.
+// copyKey copies one object of a directory, or a marker in it.
 func (u *UFS) copyKey(ctx context.Context, op, from, to, rest string, o minio.ObjectInfo) error {
 	if o.Size == 0 && (rest == "" || strings.HasSuffix(rest, "/")) {
 		return u.mark(ctx, strings.TrimSuffix(to+"/"+rest, "/"))
 	}
-	if u.opt.Versioned || u.renaming.Load() || strings.Contains(o.ETag, "-") { // the ETag of an object made of parts
-		return u.copyNoted(ctx, op, from+"/"+rest, to+"/"+rest)
-	}
-	etag, err := u.copy(ctx, op, from+"/"+rest, to+"/"+rest, o, false)
-	if err != nil || etag == "" || etag == o.ETag {
+	o, err := u.head(ctx, op, from+"/"+rest)
+	if err != nil {
 		return err
 	}
-	u.renaming.Store(true)
-	return u.copyNoted(ctx, op, from+"/"+rest, to+"/"+rest)
-}
-
-// copyNoted copies an object, of whatever version, and notes which it was.
-func (u *UFS) copyNoted(ctx context.Context, op, from, to string) error {
-	o, err := u.head(ctx, op, from)
-	if err == nil {
-		_, err = u.copy(ctx, op, from, to, o, true)
-	}
-	return err
+	return u.copy(ctx, op, from+"/"+rest, to+"/"+rest, o)
 }
 
 // RemoveTree removes a directory with what is in it. See [ufs.Trees].
@@ -122,6 +109,9 @@ func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hid
 		return err
 	}
 	if _, err := u.removeMarkers(ctx, op, name, r, true); err != nil {
+		return err
+	}
+	if err := u.removeFolderMarker(ctx, op, name); err != nil {
 		return err
 	}
 	return u.keepParent(ctx, op, name)
@@ -165,9 +155,11 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, s
 		if err == nil {
 			err = leave(o.Key)
 		}
-		switch {
+		switch _, marks := folderOf(o); {
 		case err != nil:
 			return kept, err
+		case marks: // what stays in its directory keeps that
+			err = r.add(o.Key)
 		case strings.HasSuffix(o.Key, "/") && (staged || o.Size == 0):
 			open = append(open, o.Key)
 		case staged && ufs.IsStaged(ufs.Base(o.Key)):

@@ -27,6 +27,8 @@ type upload struct {
 	ctx    context.Context // of the parts; ends with the upload
 	cancel context.CancelCauseFunc
 
+	options minio.PutObjectOptions // of the object, unless the upload was begun elsewhere
+
 	least int64       // bytes of a part
 	part  []byte      // being filled
 	gaps  []gap       // in it
@@ -98,7 +100,7 @@ func (w *upload) grown(n int) []byte {
 func (w *upload) send() error {
 	if w.id == "" {
 		var err error
-		if w.id, w.crc, err = w.u.beginUpload(w.ctx, w.name, w.token); err != nil {
+		if w.id, w.crc, err = w.u.beginUpload(w.ctx, w.name, w.options); err != nil {
 			w.cancel(err)
 			return err
 		}
@@ -178,7 +180,7 @@ func (w *upload) settle(ctx context.Context) error {
 // finish makes the object of what was written, in one step. fresh refuses, with EEXIST, to replace another one.
 func (w *upload) finish(ctx context.Context, fresh bool) (ufs.Info, error) {
 	if w.id == "" {
-		return w.u.putWhole(ctx, w.name, w.part, w.u.put(w.token), fresh)
+		return w.u.putWhole(ctx, w.name, w.part, w.options, fresh)
 	}
 	if err := w.settle(ctx); err != nil {
 		return ufs.Info{}, err
@@ -208,15 +210,6 @@ func (u *UFS) forget(ctx context.Context, name, id string) error {
 		return nil
 	}
 	return err
-}
-
-// put is what all new objects have in common.
-func (u *UFS) put(token string) minio.PutObjectOptions {
-	options := minio.PutObjectOptions{ServerSideEncryption: u.opt.Encryption, StorageClass: u.opt.Storage, DisableContentSha256: true}
-	if token != "" {
-		options.UserMetadata = map[string]string{tokenKey: token}
-	}
-	return options
 }
 
 // putWhole puts a small object.
@@ -254,7 +247,7 @@ func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request 
 				return info, err
 			}
 		}
-		err = u.do(ctx, op, name, func(ctx context.Context, _ *call) error { return request(ctx, only) })
+		err = u.doLong(ctx, op, name, func(ctx context.Context, _ *call) error { return request(ctx, only) })
 		if only && ufs.Errno(err) == syscall.EOPNOTSUPP {
 			u.unconditional.Store(true)
 			continue

@@ -23,7 +23,7 @@ func TestFaults(t *testing.T) {
 func TestChanges(t *testing.T) {
 	g := s3test.Start(t, false)
 	p := objecttest.Start(t, g.Endpoint)
-	objecttest.Changes(t, p, 1, func(t *testing.T) (object.Options, ufstest.Fixture) {
+	objecttest.Changes(t, p, func(t *testing.T) (object.Options, ufstest.Fixture) {
 		bucket := g.Bucket(t)
 		opt, err := configure("s3://"+bucket, map[string]string{endpoint: "http://127.0.0.1:" + p.Port, accessKey: g.Key, secretKey: g.Secret, partSize: "5MB"}, nil)
 		if err != nil {

@@ -109,6 +109,34 @@ func (s *Server) Put(key string, data []byte) {
 	s.mu.objects[key] = newObject(data, http.Header{})
 }
 
+// Describe gives an object the headers that a request to put it may have had.
+func (s *Server) Describe(key string, header http.Header) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.mu.objects[key]
+	o.header = header
+	s.mu.objects[key] = o
+}
+
+// Entry is what the bucket's owner knows of an object.
+type Entry struct {
+	Key, ETag string
+	Size      int
+	Modified  time.Time
+	Header    http.Header // of the request that made it
+}
+
+// Entries describes all objects, in the order of their keys.
+func (s *Server) Entries() (all []Entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, key := range s.keys() {
+		o := s.mu.objects[key]
+		all = append(all, Entry{key, o.etag, len(o.data), o.modified, o.header})
+	}
+	return all
+}
+
 // Get is an object as the bucket's owner sees it; ok says whether it is there.
 func (s *Server) Get(key string) (data []byte, ok bool) {
 	s.mu.Lock()
@@ -235,12 +263,16 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, key string) *refusa
 		return &refusal{404, "NoSuchKey", "The specified key does not exist."}
 	}
 	for name, values := range o.header {
-		if strings.HasPrefix(name, "X-Amz-Meta-") || strings.HasPrefix(name, "X-Cos-Meta-") || name == "Content-Type" {
+		if strings.HasPrefix(name, "X-Amz-Meta-") || strings.HasPrefix(name, "X-Cos-Meta-") || strings.HasPrefix(name, "X-Amz-Server-Side-Encryption") ||
+			slices.Contains([]string{"Content-Type", "Content-Encoding", "Cache-Control", "X-Amz-Storage-Class"}, name) {
 			w.Header()[name] = values
 		}
 	}
 	w.Header().Set("ETag", `"`+o.etag+`"`)
 	w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(o.data, crc64.MakeTable(crc64.ECMA)), 10))
+	if o.header.Get("Content-Encoding") != "" && r.Header.Get("Range") == "" { // ServeContent leaves it out then
+		w.Header().Set("Content-Length", strconv.Itoa(len(o.data)))
+	}
 	http.ServeContent(w, r, "", o.modified, strings.NewReader(string(o.data)))
 	return nil
 }

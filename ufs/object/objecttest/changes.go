@@ -15,8 +15,8 @@ import (
 )
 
 // Changes runs the tests of a bucket as a [ufs.Changer]. open gives the options of a mount of an empty folder through the proxy, and the
-// owner's hands. rewrite is how many requests it takes to replace a small file.
-func Changes(t *testing.T, p *Proxy, rewrite int, open func(t *testing.T) (object.Options, ufstest.Fixture)) {
+// owner's hands.
+func Changes(t *testing.T, p *Proxy, open func(t *testing.T) (object.Options, ufstest.Fixture)) {
 	mount := func(t *testing.T) (*object.UFS, ufstest.Fixture) {
 		opt, f := open(t)
 		opt.Retry = ufs.Retry{Attempts: 4, Base: time.Millisecond}
@@ -35,7 +35,7 @@ func Changes(t *testing.T, p *Proxy, rewrite int, open func(t *testing.T) (objec
 	})
 	t.Run("RequestsOfPuts", func(t *testing.T) {
 		u, _ := mount(t)
-		requestsOfPuts(t, u, p, rewrite)
+		requestsOfPuts(t, u, p)
 	})
 	t.Run("BytesOfSplices", func(t *testing.T) {
 		u, f := mount(t)
@@ -90,7 +90,7 @@ func atMost(t *testing.T, p *Proxy, most int, what string, f func()) {
 	}
 }
 
-func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy, rewrite int) {
+func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy) {
 	var info ufs.Info
 	put := func(name string, over ufs.Version) func() {
 		return func() {
@@ -102,7 +102,7 @@ func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy, rewrite int) {
 	atMost(t, p, 3, "the first new file", put("d/a", ""))
 	atMost(t, p, 1, "a new file", put("d/b", ""))
 	atMost(t, p, 3, "the first rewritten file", put("d/b", info.Version))
-	atMost(t, p, rewrite, "a rewritten file", put("d/b", info.Version))
+	atMost(t, p, 2, "a rewritten file", put("d/b", info.Version))
 	atMost(t, p, 1, "a directory", func() { check(t, u.PutDir(t.Context(), "d/e/f", 0o755)) })
 }
 
@@ -125,7 +125,7 @@ func requestsOfRemovals(t *testing.T, u *object.UFS, f ufstest.Fixture, p *Proxy
 	}
 	wait.Wait()
 	atMost(t, p, 2*dirs+1, "files", func() { check(t, u.RemoveFiles(t.Context(), files)...) })
-	atMost(t, p, dirs+2, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
+	atMost(t, p, dirs+5, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
 	if left, err := ufstest.Collect(t.Context(), f.UFS, ""); len(left) > 0 || err != nil {
 		t.Errorf("left: %v, %v", left, err)
 	}

@@ -1,0 +1,64 @@
+package object
+
+import (
+	"context"
+	"io"
+	"strings"
+	"syscall"
+
+	"goosefs/ufs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// SeaweedFS 4.18 refuses to copy an object that was uploaded in parts on the condition of its own ETag. Without the condition the copy could
+// be of another version. So such an object is read, which is held to its version, and sent again.
+
+// copyOrResend calls copy, which has the store copy an object that a HEAD has described. If the store refuses although the object is
+// unchanged, the object is sent again as an upload, which complete ends.
+func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o minio.ObjectInfo, copy func() error, complete func(id string, parts []minio.CompletePart) error) error {
+	if !u.unmatched.Load() || !strings.Contains(o.ETag, "-") {
+		refusal := copy()
+		if ufs.Errno(refusal) != syscall.ESTALE {
+			return refusal
+		}
+		if now, err := u.head(ctx, op, from); err != nil {
+			return err
+		} else if !u.pinOf(now).sameBytes(u.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
+			return refusal
+		}
+		u.unmatched.Store(true)
+		for i := range u.trust[copying] { // the condition of the target has been blamed
+			u.trust[copying][i].learn(untested)
+		}
+		u.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+	}
+	w := u.newUpload(ctx, to)
+	w.options, w.least = u.copyOf(o, to), max(w.least, o.Size/partsInAll+1)
+	err := w.readFrom(ctx, op, from, o)
+	if err == nil {
+		err = complete(w.id, w.mu.parts)
+	}
+	if err != nil {
+		_ = w.abort() // else Sweep does
+	}
+	w.cancel(nil)
+	return err
+}
+
+// readFrom sends all bytes of an object as the parts of the upload.
+func (w *upload) readFrom(ctx context.Context, op, from string, o minio.ObjectInfo) error {
+	defer w.endWith(ctx, op)()
+	body, err := w.u.Open(ctx, from, w.u.pinOf(o).version(), 0, o.Size)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	if _, err := io.Copy(&writer{upload: w}, body); err != nil {
+		return err
+	}
+	if err := w.settle(ctx); ufs.Errno(err) != syscall.ENOENT {
+		return err
+	}
+	return w.u.unsettled(change{op: op, name: w.name}) // the upload is gone, not the source
+}

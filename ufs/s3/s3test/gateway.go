@@ -1,4 +1,5 @@
-// Package s3test starts real S3 servers for tests: versitygw, which keeps buckets in a folder, and moto, which keeps them in memory.
+// Package s3test starts real S3 servers for tests: versitygw and rclone, which keep buckets in a folder, moto, which keeps them in
+// memory, and SeaweedFS.
 package s3test
 
 import (
@@ -62,6 +63,42 @@ func StartMoto(t testing.TB) *Gateway {
 	server := exec.Command(program, "-H", host, "-p", port)
 	server.Env = append(os.Environ(), "AWS_EC2_METADATA_DISABLED=true", "AWS_ACCESS_KEY_ID="+g.Key, "AWS_SECRET_ACCESS_KEY="+g.Secret)
 	g.serve(t, server)
+	return g
+}
+
+// StartSeaweedFS starts SeaweedFS. It stores the first bytes only some ten seconds later.
+func StartSeaweedFS(t testing.TB) *Gateway {
+	t.Helper()
+	program, dir := find(t, "stores/bin/weed", "make prepare"), t.TempDir()
+	args := []string{
+		"server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-master.volumeSizeLimitMB=256",
+		"-volume.max=16", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
+	}
+	var held []net.Listener // until all are chosen, so that they differ
+	for _, port := range strings.Fields("s3.port s3.port.grpc master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc") {
+		free, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		held, args = append(held, free), append(args, fmt.Sprintf("-%s=%d", port, free.Addr().(*net.TCPAddr).Port))
+	}
+	g := newGateway(t)
+	g.Endpoint = held[0].Addr().String()
+	for _, free := range held {
+		free.Close()
+	}
+	server := exec.Command(program, args...)
+	server.Dir = dir
+	server.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID="+g.Key, "AWS_SECRET_ACCESS_KEY="+g.Secret, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1")
+	g.serve(t, server)
+	return g
+}
+
+// StartRclone starts rclone serve s3. The folders in root are its buckets.
+func StartRclone(t testing.TB, root string) *Gateway {
+	t.Helper()
+	program, g := find(t, "stores/bin/rclone", "make prepare"), newGateway(t)
+	g.serve(t, exec.Command(program, "serve", "s3", "--config", os.DevNull, "--addr", g.Endpoint, "--auth-key", g.Key+","+g.Secret, root))
 	return g
 }
 

@@ -17,6 +17,7 @@ import (
 
 const (
 	announceAfter = 100 * time.Millisecond
+	longPath      = 400 // bytes. Only the masters know whether a bucket takes such a path
 	modelsMax     = 256
 )
 
@@ -64,6 +65,9 @@ func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, err
 // createUnannounced makes a file without the masters; nil: they have to be asked. It is one step, so whoever has stopped a claim finds
 // all files of it.
 func (x *Files) createUnannounced(at string, id int64, as NewFile) *File {
+	if len(at) >= longPath {
+		return nil
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if _, c, ok := around(x.mu.claims, at); ok && x.mu.renames == 0 && c.Free(at) {

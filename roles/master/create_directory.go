@@ -41,6 +41,11 @@ func (s *fileService) CreateDirectory(ctx context.Context, req *pb.CreateDirecto
 		kind = s.writeType(ctx, path.Dir(r.Path), kind)
 	}
 	create.Persisted = persists(o.GetWriteType()) && r.Mount.ID != 0
+	if create.Persisted && r.Inode == nil {
+		if err := s.checkName("mkdir", r.Path, true); err != nil {
+			return nil, err
+		}
+	}
 	return &pb.CreateDirectoryPResponse{}, s.mkdir(ctx, create, r, kind != pb.WritePType_ASYNC_THROUGH)
 }
 

@@ -57,7 +57,7 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 		return nil, err
 	}
 	if persists(o.GetWriteType()) {
-		if err := checkPersistable("create", r); err != nil {
+		if err := cmp.Or(checkPersistable("create", r), s.checkName("create", r.Path, false)); err != nil {
 			return nil, err
 		}
 	}

@@ -32,6 +32,11 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 		BlockSize: roundBlockSize(0, s.m.options.BlockSize), Persist: persists(kind) && s.m.store.MountAt(p).ID != 0,
 	}
 	copy(c.OpID[:], req.GetOperation())
+	if c.Persist {
+		if err := s.m.checkName("link", p, false); err != nil {
+			return nil, err
+		}
+	}
 	if s.m.store.Reserved(c.ID) { // else it is repeated
 		if err := s.checkLink(ctx, c, b); err != nil {
 			return nil, err

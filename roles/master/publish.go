@@ -142,6 +142,11 @@ func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishReq
 	if s.retryCache.applied(c.OpID, s.now()) { // and counted
 		return c, nil
 	}
+	if c.Persist && req.GetUnfinished() && c.Length == 0 && c.Replaces == 0 { // what has been written is kept, and can be renamed
+		if err := s.checkName("create", p, false); err != nil {
+			return c, err
+		}
+	}
 	// The blocks of a used id are those of another file. The namespace says that, and the client can go on from there.
 	if err := s.registry.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil && s.store.Reserved(c.ID) {
 		return c, err

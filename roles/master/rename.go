@@ -65,6 +65,11 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		if err != nil {
 			return err
 		}
+		if src.Inode != nil {
+			if err := s.checkName("rename", c.Dst, src.Inode.Dir); err != nil {
+				return err
+			}
+		}
 		// It is known to be likely that the store refuses: the caller must hear of that.
 		wait = wait || src.Inode != nil && src.Inode.Xattr[metastore.ArchivedXattr] != nil
 	}

@@ -16,6 +16,7 @@ import (
 	"goosefs/roles/bench"
 	"goosefs/roles/csi"
 	"goosefs/roles/journald"
+	"goosefs/roles/standalone"
 	"goosefs/roles/systemd"
 	"goosefs/roles/trial"
 	"goosefs/roles/up"
@@ -48,6 +49,13 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		args = slices.Insert(slices.Clone(args), 1, shell.FuseProgram)
 	case roles.EntryPointScript:
 		args = slices.Insert(slices.Clone(args), 1, "entrypoint")
+	case standalone.MountHelper, standalone.UnmountHelper:
+		words, err := standalone.HelperArguments(filepath.Base(args[0]), args[1:])
+		if err != nil {
+			fmt.Fprintln(stderr, err)
+			return 1
+		}
+		args = append([]string{"goosefs"}, words...)
 	}
 	rest, properties := shell.SplitProperties(args)
 	app := newApp(properties, stdin, stdout, stderr)

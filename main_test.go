@@ -59,6 +59,10 @@ func TestCommandLine(t *testing.T) {
 		{"down now --dir " + dir, `down: unexpected "now"`, 2},
 		{"local /a /b --workers 2", `local: unexpected "/b"`, 2},
 		{"fuse /mnt/x / /more -o ro", "usage: goosefs fuse", 2},
+		{"mount s3://bucket", "usage: goosefs mount SOURCE MOUNTPOINT", 2},
+		{"mount --size 1 s3://bucket /mnt/x -o rw", "goosefs mount: option size: 1 is too small", 2},
+		{"unmount " + dir, "nothing is mounted at", 1},
+		{"umount /proc", "is no mount of goosefs", 1},
 		{"master start", `master: unexpected "start"; the command takes no arguments`, 2},
 		{"worker start", `worker: unexpected "start"; the command takes no arguments`, 2},
 		{"bench namespace x --json", `unexpected "x"`, 2},
@@ -92,7 +96,8 @@ func TestCommandLine(t *testing.T) {
 
 // A link to the program does what the script of its name does.
 func TestLinks(t *testing.T) {
-	for link, says := range map[string]string{"/entrypoint.sh": "entrypoint: name a service", "/opt/goosefs-fuse": "goosefs goosefs-fuse"} {
+	for link, says := range map[string]string{"/entrypoint.sh": "entrypoint: name a service", "/opt/goosefs-fuse": "goosefs goosefs-fuse",
+		"/sbin/mount.goosefs": "usage: goosefs mount", "/sbin/umount.fuse.goosefs-fuse": "usage: goosefs umount"} {
 		var out bytes.Buffer
 		if code := run([]string{link}, strings.NewReader(""), &out, &out); code == 0 || !strings.Contains(out.String(), says) {
 			t.Errorf("%s: exit code %d, %s", link, code, out.String())

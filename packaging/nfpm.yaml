@@ -21,6 +21,8 @@ overrides:
     recommends: [fuse3]
 contents:
   - {src: "dist/stage/${ARCH}/goosefs", dst: /usr/bin/goosefs, expand: true, file_info: {mode: 0755}}
+  - {src: ../bin/goosefs, dst: /usr/sbin/mount.goosefs, type: symlink}
+  - {src: ../bin/goosefs, dst: /usr/sbin/umount.fuse.goosefs-fuse, type: symlink}
   - {src: dist/stage/units/, dst: /usr/lib/systemd/system/, type: tree}
   - {src: packaging/goosefs-site.properties, dst: /etc/goosefs/goosefs-site.properties, type: config|noreplace, file_info: {mode: 0644}}
   - {src: dist/stage/man/, dst: /usr/share/man/man1/, type: tree}

@@ -31,7 +31,7 @@ type Env struct {
 
 // Commands returns the commands that run or prepare processes.
 func (e Env) Commands() []*cli.Command {
-	return []*cli.Command{e.localCommand(), e.masterCommand(), e.workerCommand(), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
+	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
 		e.formatCommandOfBoth(), e.formatMastersCommand(), e.formatWorkersCommand(), e.readJournalCommand(), e.entryPointCommand()}
 }
 

@@ -67,14 +67,8 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []
 	if err != nil {
 		return err
 	}
-	// A mount that is there already may wait for this process to go on with it. To look at it would be to wait, too.
-	if _, mounted, _ := mountinfo.At(mountpoint); !mounted {
-		// Charts name a mount point that does not exist yet. Mount reports whatever else is wrong with it.
-		if _, err := os.Lstat(mountpoint); os.IsNotExist(err) {
-			if err := os.MkdirAll(mountpoint, 0o755); err != nil {
-				return err
-			}
-		}
+	if err := makeMountPoint(mountpoint); err != nil {
+		return err
 	}
 	if state == "" && fuse.CanOutlive() {
 		return e.holdMount(ctx, ownMount(mountpoint, root, raw))
@@ -88,6 +82,18 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []
 			return e.mountService(fs, m, mountpoint, cfg, log), nil
 		})
 	})
+}
+
+// makeMountPoint makes one that does not exist yet, as charts name them. The mount reports whatever else is wrong with it.
+func makeMountPoint(path string) error {
+	// A mount that is there already may wait for this process to go on with it. To look at it would be to wait, too.
+	if _, mounted, _ := mountinfo.At(path); mounted {
+		return nil
+	}
+	if _, err := os.Lstat(path); !os.IsNotExist(err) {
+		return nil
+	}
+	return os.MkdirAll(path, 0o755)
 }
 
 // mount mounts the frozen state of a name, if there is one and this host can do that, and otherwise a directory.

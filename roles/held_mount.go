@@ -49,6 +49,7 @@ type heldMount struct {
 	env   []string // variables for the child
 	stays bool     // when this process is told to stop: others have the connection
 	leave func()
+	ready func() // called once, when the first child serves; may be nil
 }
 
 // holdMount takes a mount, and has children serve it until the process is told to stop, or somebody unmounts.
@@ -196,6 +197,10 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 	go func() { ended <- child.Wait() }()
 	stopping, tick := ctx.Done(), time.NewTicker(lookEvery)
 	defer tick.Stop()
+	var first <-chan struct{}
+	if h.ready != nil {
+		first = h.relay.Ready()
+	}
 	for last, leaves := servers.Runs, false; ; {
 		if h.stays && stopping == nil && !leaves && servers.StateOf(h.stuck) != servers.Stuck {
 			leaves = child.Process.Signal(syscall.SIGTERM) == nil
@@ -203,6 +208,9 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 		select {
 		case err := <-ended:
 			return err
+		case <-first:
+			h.ready()
+			h.ready, first = nil, nil
 		case <-stopping:
 			if !h.stays {
 				told.Write([]byte{1})

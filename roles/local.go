@@ -64,6 +64,7 @@ type local struct {
 	dir, root string
 	master    []string // -Dkey=value
 	workers   [][]string
+	adjust    func(*master.Options) // sets what properties cannot say; may be nil
 }
 
 // newLocal makes the plan from the command line. It reads nothing but the working directory.
@@ -127,54 +128,77 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 		if err := localFolders(cfg); err != nil {
 			return service{}, err
 		}
-		m, err := e.localMaster(cfg, log)
+		c, err := e.startLocal(l, cfg, log)
 		if err != nil {
 			return service{}, err
 		}
-		workers, err := e.localWorkers(l.workers, log)
-		stop := func() error {
-			for _, w := range slices.Backward(workers) {
-				if err := w.Close(); err != nil {
-					log.Error("cannot stop a worker cleanly", "err", err)
-				}
-			}
-			return m.Close()
-		}
-		if err == nil {
-			err = awaitCluster(ctx, cfg, len(workers))
-		}
-		if err != nil {
-			return service{}, errors.Join(err, stop())
+		if err := awaitCluster(ctx, cfg, len(c.workers)); err != nil {
+			return service{}, errors.Join(err, c.stop())
 		}
 		return service{
 			ready: func() {
 				fmt.Fprintf(stdout, "goosefs serves %s, its master on %s; / is %s\nIt runs until Ctrl-C; state and cache are kept in %s\n",
-					counted(len(workers), "worker"), cfg.MasterAddresses()[0], cfg.String(rootProperty), cfg.String("goosefs.work.dir"))
+					counted(len(c.workers), "worker"), cfg.MasterAddresses()[0], cfg.String(rootProperty), cfg.String("goosefs.work.dir"))
 			},
-			ended: m.Failed(),
-			err:   func() error { return errors.Join(m.Err(), stop()) },
+			ended: c.master.Failed(),
+			err:   func() error { return errors.Join(c.master.Err(), c.stop()) },
 			stop: func() error {
 				drainLocal(cfg, stderr)
-				return stop()
+				return c.stop()
 			},
-			does:   duty{alive: m.Alive},
-			reload: m.Reload, // workers have nothing to take over: the command sets their quotas
-			pages: web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: func(p *metrics.Page) {
-				m.Metrics(p)
-				for i, w := range workers {
-					w.Metrics(p.With("worker", strconv.Itoa(i)))
-				}
-			}},
+			does:   duty{alive: c.master.Alive},
+			reload: c.master.Reload, // workers have nothing to take over: the command sets their quotas
+			pages:  c.pages(),
 		}, nil
 	})
 }
 
-func (e Env) localMaster(cfg *conf.Conf, log *slog.Logger) (*master.Master, error) {
+// localCluster is a master and workers that run in this process.
+type localCluster struct {
+	master  *master.Master
+	workers []*worker.Worker
+	log     *slog.Logger
+}
+
+// startLocal starts the cluster of a plan. cfg is the master's.
+func (e Env) startLocal(l local, cfg *conf.Conf, log *slog.Logger) (c localCluster, err error) {
+	c.log = log
+	if c.master, err = e.localMaster(cfg, l.adjust, log); err != nil {
+		return c, err
+	}
+	if c.workers, err = e.localWorkers(l.workers, log); err != nil {
+		return c, errors.Join(err, c.stop())
+	}
+	return c, nil
+}
+
+func (c localCluster) stop() error {
+	for _, w := range slices.Backward(c.workers) {
+		if err := w.Close(); err != nil {
+			c.log.Error("cannot stop a worker cleanly", "err", err)
+		}
+	}
+	return c.master.Close()
+}
+
+func (c localCluster) pages() web.Service {
+	return web.Service{Ready: c.master.Ready, Leader: c.master.Leader, Metrics: func(p *metrics.Page) {
+		c.master.Metrics(p)
+		for i, w := range c.workers {
+			w.Metrics(p.With("worker", strconv.Itoa(i)))
+		}
+	}}
+}
+
+func (e Env) localMaster(cfg *conf.Conf, adjust func(*master.Options), log *slog.Logger) (*master.Master, error) {
 	o, err := master.FromConf(cfg, e.Version, log)
 	if err != nil {
 		return nil, err
 	}
 	o.Release, o.Network = e.build(), network(cfg, o.Network)
+	if adjust != nil {
+		adjust(&o)
+	}
 	return master.Start(o)
 }
 

@@ -1,0 +1,133 @@
+package roles
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"goosefs/roles/standalone"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/sys/unix"
+)
+
+const mountUsage = "goosefs mount SOURCE MOUNTPOINT [--cache DIR] [--size SIZE] [--refresh TIME] [-o OPTIONS] [--foreground]"
+
+func (e Env) mountCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "mount",
+		Usage:     "mount a bucket or any other source, with a cache on this host's disk",
+		UsageText: mountUsage,
+		Description: "It needs no cluster, no configuration and no root, and returns when the mount is ready. SOURCE is any URI that goosefs fs mount\n" +
+			"takes; credentials come from the usual places, such as the AWS_* variables. goosefs://[MASTERS]/PATH is a directory of a cluster.\n\n" +
+			"The mount is read-only, unless -o rw is given, and only you can use it, unless -o allow_other is. Changes in the source show within\n" +
+			"a minute. The cache stays for the next start, and so do pending changes if the mount is killed. goosefs umount waits for them.\n\n" +
+			"OPTIONS are separated by commas: those of goosefs fuse; those of the source, which goosefs fs mount --help lists; properties; and\n" +
+			"cache=, size= and refresh= for a line in /etc/fstab, whose type is goosefs.\n\n" +
+			"Examples:\n" +
+			"  goosefs mount s3://bucket/prefix /mnt/data\n" +
+			"  goosefs mount s3://bucket/results ~/results --cache /nvme/cache --size 100G -o rw\n" +
+			"  goosefs mount s3://bucket /mnt/data -o goosefs.underfs.s3.endpoint=http://127.0.0.1:9000\n" +
+			"  goosefs mount goosefs://m1:9200,m2:9200,m3:9200/hbase /mnt/hbase",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "cache", DefaultText: "~/.cache/goosefs, for root /var/cache/goosefs", Usage: "keep cache, state and log in a folder below `DIR`"},
+			&cli.StringFlag{Name: "size", DefaultText: "half of the free space, 100G at most", Usage: "the `SIZE` of the cache"},
+			&cli.StringFlag{Name: "refresh", DefaultText: "1m", Usage: "changes in the source show within this `TIME`; never: the source does not change"},
+			&cli.StringSliceFlag{Name: "o", Usage: "`OPTIONS`, separated by commas"},
+			&cli.BoolFlag{Name: "foreground", Aliases: []string{"f"}, DisableDefaultText: true, Usage: "serve until Ctrl-C or an unmount, and log to stderr"},
+			&cli.BoolFlag{Name: "sloppy", Hidden: true}, // of mount(8)
+			&cli.BoolFlag{Name: "fake", Hidden: true},
+		},
+		Action: func(c *cli.Context) error {
+			if c.NArg() != 2 {
+				return cli.Exit("usage: "+mountUsage+"\nThe mounts of a cluster's namespace are those of goosefs fs mount.", 2)
+			}
+			options := c.StringSlice("o")
+			for _, name := range []string{"cache", "size", "refresh"} {
+				if c.IsSet(name) {
+					options = append(options, standalone.Escape(name+"="+c.String(name)))
+				}
+			}
+			r, err := standalone.Parse(c.Args().Get(0), c.Args().Get(1), options, e.Properties, c.Bool("sloppy"))
+			if err == nil {
+				r, err = r.Absolute()
+			}
+			switch {
+			case err != nil:
+				return cli.Exit("goosefs mount: "+err.Error(), 2)
+			case c.Bool("fake"):
+				return nil
+			case c.Bool("foreground"):
+				return mountExit(e.runMount(c.Context, r, c.App.ErrWriter, nil))
+			}
+			return mountExit(standalone.Start(r, c.App.ErrWriter))
+		},
+	}
+}
+
+// serveSourceCommand is what goosefs mount starts in the background.
+func (e Env) serveSourceCommand() *cli.Command {
+	return &cli.Command{
+		Name: standalone.ServeCommand, Hidden: true, Usage: "serve a mount that goosefs mount has started",
+		Description: "goosefs mount runs this by itself.\n\nExamples:\n  goosefs serve-source s3://bucket /mnt/data",
+		Action: func(c *cli.Context) error {
+			r, starter, err := standalone.Started()
+			if err != nil {
+				return cli.Exit(err.Error(), 2)
+			}
+			user := io.MultiWriter(starter, os.Stderr)
+			if err := e.runMount(c.Context, r, user, starter); err != nil {
+				fmt.Fprintln(user, mountExit(err))
+				return cli.Exit("", 1)
+			}
+			return nil
+		},
+	}
+}
+
+func unmountCommand() *cli.Command {
+	return &cli.Command{
+		Name: "umount", Aliases: []string{"unmount"},
+		Usage:     "unmount, and wait until the source has all that was written",
+		UsageText: "goosefs umount [--lazy] MOUNTPOINT",
+		Description: "It shows what is left to send, and exits with 1 if changes stay pending: the next mount of the source goes on with them.\n" +
+			"Ctrl-C ends only the waiting. The pending changes of a cluster are not waited for, because the cluster has them.\n\n" +
+			"Examples:\n  goosefs umount /mnt/data",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "lazy", Aliases: []string{"l"}, DisableDefaultText: true, Usage: "free the mount point although files are open, and do not wait"},
+			&cli.BoolFlag{Name: "force", DisableDefaultText: true, Usage: "fail the calls that wait for the mount first; only for root"},
+		},
+		Action: func(c *cli.Context) error {
+			if c.NArg() != 1 {
+				return cli.Exit("usage: "+c.Command.UsageText, 2)
+			}
+			point, err := filepath.Abs(c.Args().First())
+			if err != nil {
+				return mountExit(err)
+			}
+			flags := 0
+			for name, flag := range map[string]int{"lazy": unix.MNT_DETACH, "force": unix.MNT_FORCE} {
+				if c.Bool(name) {
+					flags |= flag
+				}
+			}
+			ctx, _, end := stopSignals(c.Context)
+			defer end()
+			return mountExit(standalone.Unmount(ctx, standalone.MountPoint(point), flags, sayTo(c.App.ErrWriter)))
+		},
+	}
+}
+
+// mountExit is exit without the advice to be root, which does not help with a bucket that refuses.
+func mountExit(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cli.Exit(err.Error(), 1)
+}
+
+// sayTo writes each message as a line.
+func sayTo(w io.Writer) func(format string, args ...any) {
+	return func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+}

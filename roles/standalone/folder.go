@@ -1,0 +1,221 @@
+package standalone
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"goosefs/diskspace"
+	"goosefs/fuse/mountinfo"
+	"goosefs/wire"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	mostDefaultSize = 100 << 30
+	mostLog         = 10 << 20
+	// noticeWithin is how long a process may take to notice that its mount has ended, or to die.
+	noticeWithin = 2 * time.Second
+)
+
+// Folder has the cache, the namespace and the pending changes of one mount. It belongs to one source and one user, and one process has it
+// at a time. Mounts of a source that run side by side have a folder each. Its methods are for one goroutine at a time.
+type Folder struct {
+	Dir    string
+	Record Record // as last written
+	lock   *os.File
+	unused bool // this process has made it, and has not mounted yet
+}
+
+// candidate is a folder of a source, as found.
+type candidate struct {
+	dir string
+	Record
+	busy bool
+}
+
+// Take takes the folder for a request. identity tells its source from others of the same name. It waits for a mount at the same point that is ending,
+// because that has the warm cache, and changes that must arrive before new ones.
+func Take(ctx context.Context, r Request, identity string, say func(format string, args ...any)) (*Folder, error) {
+	if err := os.MkdirAll(r.Cache, 0o700); err != nil {
+		return nil, fmt.Errorf("cannot make the folder for the cache: %v; name another one by --cache", err)
+	}
+	stem := filepath.Join(r.Cache, folderName(r.Shown(), identity, os.Geteuid()))
+	for patience := time.Now().Add(noticeWithin); ; {
+		all := candidates(r.Cache, filepath.Base(stem)+".")
+		if i := slices.IndexFunc(all, func(c candidate) bool { return c.busy && c.Point == r.Point }); i >= 0 {
+			at, mounted, _ := mountinfo.At(r.Point)
+			var err error
+			switch before := all[i]; {
+			case before.Stopping:
+				_, err = await(ctx, before.dir, before.Record, say)
+				err = cmp.Or(err, pause(ctx))
+			case time.Now().Before(patience):
+				err = pause(ctx)
+			case mounted && at.Dev == before.Dev:
+				err = fmt.Errorf("%s is already mounted at %s; to replace the mount, first run: goosefs umount %s", r.Shown(), r.Point, r.Point)
+			default: // it serves files that are still open, or another namespace of mounts
+				i = -1
+			}
+			if err != nil {
+				return nil, err
+			}
+			if i >= 0 {
+				continue
+			}
+		}
+		f, err := lock(choose(stem, all, r.Point), r)
+		if err == errTaken {
+			if err = pause(ctx); err == nil {
+				continue
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, c := range candidates(r.Cache, "") {
+			if c.Pending && !c.busy && c.Source == r.Shown() {
+				say("warning: %s may have changes that its source has not got; to send them, mount that at %s again, from the same endpoint", c.dir, c.Point)
+			}
+		}
+		return f, nil
+	}
+}
+
+// folderName is a name that people recognize, and that differs for each identity and user.
+func folderName(shown, identity string, uid int) string {
+	words := strings.FieldsFunc(shown, func(r rune) bool { return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9') })
+	name := strings.Join(words, "-")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d\x00%s", uid, identity))
+	return strings.TrimPrefix(fmt.Sprintf("%s-%x", name[:min(len(name), 32)], sum[:8]), "-")
+}
+
+// candidates are this user's folders in cache whose names have a prefix.
+func candidates(cache, prefix string) (all []candidate) {
+	entries, _ := os.ReadDir(cache) // lock reports what is wrong with it
+	for _, e := range entries {
+		if dir := filepath.Join(cache, e.Name()); strings.HasPrefix(e.Name(), prefix) && e.IsDir() && ours(dir) {
+			all = append(all, candidate{dir, readRecord(dir), inUse(dir)})
+		}
+	}
+	return all
+}
+
+// ours says whether a path belongs to this user.
+func ours(path string) bool {
+	var st unix.Stat_t
+	return unix.Lstat(path, &st) == nil && int(st.Uid) == os.Geteuid()
+}
+
+// choose prefers the free folder that served this point, then one with pending changes, then any free one, to a new one.
+func choose(stem string, all []candidate, point string) string {
+	best, most := "", -1
+	for _, c := range all {
+		worth := 0
+		if c.Point == point {
+			worth += 2
+		}
+		if c.Pending {
+			worth++
+		}
+		if !c.busy && worth > most {
+			best, most = c.dir, worth
+		}
+	}
+	for n := 0; best == ""; n++ {
+		if dir := stem + "." + strconv.Itoa(n); !slices.ContainsFunc(all, func(c candidate) bool { return c.dir == dir }) {
+			best = dir
+		}
+	}
+	return best
+}
+
+var errTaken = errors.New("another process was faster")
+
+func lock(dir string, r Request) (*Folder, error) {
+	if err := wire.PrivateFolder(dir); err != nil {
+		return nil, fmt.Errorf("cannot use the folder for the cache: %v; --cache names another one", err)
+	}
+	file, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
+		file.Close()
+		if err == unix.EAGAIN || err == unix.EACCES {
+			return nil, errTaken
+		}
+		return nil, fmt.Errorf("cannot lock %s: %w; name a folder on a local disk by --cache", file.Name(), err)
+	}
+	entries, _ := os.ReadDir(dir)
+	before := readRecord(dir)
+	f := &Folder{Dir: dir, lock: file, unused: len(entries) == 1}
+	f.Record = Record{Source: r.Shown(), Point: r.Point, PID: os.Getpid(), Size: before.Size, Pending: before.Pending}
+	if free, _, err := diskspace.Free(dir); f.Record.Size == 0 {
+		if err != nil {
+			free = math.MaxInt64
+		}
+		f.Record.Size = defaultSize(free)
+	}
+	if err := f.Save(); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// defaultSize is half of the free space, 100 GB at most, as a round number.
+func defaultSize(free int64) int64 {
+	size := max(min(free/2, mostDefaultSize), leastSize)
+	if size > 4<<30 {
+		return size &^ (1<<30 - 1)
+	}
+	return size &^ (1<<20 - 1)
+}
+
+// Size is the size of the cache unless the user gives one. It is chosen once: the cache itself takes of the free space.
+func (f *Folder) Size() int64 { return f.Record.Size }
+
+// Save writes the record.
+func (f *Folder) Save() error { return f.Record.write(f.Dir) }
+
+// Mounted notes which mount the folder serves, and whether changes may be pending in it from now on.
+func (f *Folder) Mounted(writable bool) error {
+	at, _, err := mountinfo.At(f.Record.Point)
+	f.unused, f.Record.Dev, f.Record.Pending = false, at.Dev, f.Record.Pending || writable
+	return errors.Join(err, f.Save())
+}
+
+// Log is the path of the log of a mount in the background.
+func (f *Folder) Log() string { return filepath.Join(f.Dir, logFile) }
+
+// TakeOutput makes the log the standard output and error of this process and its children. A large log is put aside first.
+func (f *Folder) TakeOutput() error {
+	if info, err := os.Stat(f.Log()); err == nil && info.Size() > mostLog {
+		os.Rename(f.Log(), f.Log()+".1") // or it grows further
+	}
+	log, err := os.OpenFile(f.Log(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	return errors.Join(unix.Dup3(int(log.Fd()), 1, 0), unix.Dup3(int(log.Fd()), 2, 0))
+}
+
+// Close leaves the folder to the next process. A new folder that has never served a mount is removed.
+func (f *Folder) Close() {
+	if f.unused {
+		os.RemoveAll(f.Dir) // what stays is used by the next start
+	}
+	f.lock.Close()
+}

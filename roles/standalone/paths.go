@@ -1,0 +1,75 @@
+package standalone
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+
+	"goosefs/fuse/mountinfo"
+)
+
+// Absolute is the request with paths that mean the same in any working directory. It also makes those of the environment absolute that
+// name files with credentials, and sets HOME, which systemd does not.
+func (r Request) Absolute() (Request, error) {
+	if me, err := user.Current(); err == nil && os.Getenv("HOME") == "" {
+		os.Setenv("HOME", me.HomeDir)
+	}
+	var failed error
+	abs := func(path string) string {
+		full, err := filepath.Abs(path)
+		if err != nil {
+			failed = fmt.Errorf("%s: %w", path, err)
+		}
+		return full
+	}
+	if r.Cache == "" {
+		if r.Cache, failed = defaultCache(); failed != nil {
+			return r, failed
+		}
+	}
+	r.Cache, r.Point = abs(r.Cache), MountPoint(abs(r.Point))
+	if !strings.Contains(r.Source, "://") {
+		r.Source = abs(r.Source)
+	}
+	for name, value := range r.Options {
+		if strings.HasSuffix(name, ".file") && value != "" {
+			r.Options[name] = abs(value)
+		}
+	}
+	for _, name := range []string{"AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+		"AWS_CA_BUNDLE", "SSL_CERT_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "TKE_WEB_IDENTITY_TOKEN_FILE",
+		"HF_HOME", "HF_TOKEN_PATH", "HADOOP_CONF_DIR", "GOOSEFS_CONF_DIR", "GOOSEFS_CONFIG_FILE", "GOOSEFS_HOME"} {
+		if value := os.Getenv(name); value != "" {
+			os.Setenv(name, abs(value))
+		}
+	}
+	return r, failed
+}
+
+// defaultCache is the same for root at a terminal and at boot.
+func defaultCache() (string, error) {
+	if os.Geteuid() == 0 {
+		return "/var/cache/goosefs", nil
+	}
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("%w; name a folder by --cache", err)
+	}
+	return filepath.Join(dir, "goosefs"), nil
+}
+
+// MountPoint is an absolute path as the kernel's table of mounts has it. It does not look into a mount there, which may hang.
+func MountPoint(path string) string {
+	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+		path = filepath.Join(dir, filepath.Base(path))
+	}
+	if _, mounted, _ := mountinfo.At(path); mounted {
+		return path
+	}
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	return path
+}

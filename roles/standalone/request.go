@@ -1,0 +1,135 @@
+// Package standalone has what `goosefs mount` needs beside a cluster and a mount: its options, the folder with its cache and state,
+// the start in the background, and the unmount that waits for pending changes.
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/fuse"
+	"goosefs/secrets"
+)
+
+const (
+	// DefaultRefresh is the longest time until a change in the source shows.
+	DefaultRefresh = time.Minute
+	// Never is the Refresh of a source that does not change.
+	Never time.Duration = -1
+
+	leastSize = 16 << 20
+)
+
+// Request says what to mount, where, and how.
+type Request struct {
+	Source, Point string
+	Cache         string            // the folder below which the mount has its own; empty: the user's default
+	Size          int64             // of the cache; 0: see [Folder.Size]
+	Refresh       time.Duration     // see [DefaultRefresh]
+	Writable      bool              // what Fuse comes to
+	Fuse          []string          // options of the mount, one each
+	Options       map[string]string // of the source
+	Properties    []string          // -Dkey=value
+}
+
+// Parse reads the options of a mount: lists as typed after -o, of which later ones win. sloppy ignores unknown ones.
+func Parse(source, point string, lists, properties []string, sloppy bool) (Request, error) {
+	r := Request{Source: source, Point: point, Refresh: DefaultRefresh, Options: map[string]string{}, Properties: slices.Clone(properties)}
+	if source == "" || point == "" {
+		return r, errors.New("source and mount point must not be empty")
+	}
+	if strings.Contains(point, "://") {
+		return r, errors.New("write the source first, then the mount point; goosefs fs mount, which mounts into a cluster's namespace, has the other order")
+	}
+	_, _, cluster := r.Cluster()
+	for _, list := range lists {
+		for _, option := range split(list) {
+			name, value, _ := strings.Cut(option, "=")
+			if err := r.set(name, value, cluster); err != nil && !(sloppy && err == errUnknown) {
+				return r, fmt.Errorf("option %s: %w", name, err)
+			}
+		}
+	}
+	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
+	r.Writable = o.Writable
+	return r, err
+}
+
+var errUnknown = errors.New("there is no such option; goosefs mount --help lists them")
+
+func (r *Request) set(name, value string, cluster bool) (err error) {
+	switch {
+	case forOthers(name):
+	case cluster && (name == "size" || name == "refresh"):
+		return errors.New("a cluster has its own setting for that; leave it out")
+	case name == "cache":
+		r.Cache = value
+	case name == "size":
+		if r.Size, err = conf.ParseSize(value); err == nil && r.Size < leastSize {
+			err = fmt.Errorf("%s is too small; write at least %s, with a unit, such as 100G", value, conf.FormatSize(leastSize))
+		}
+	case name == "refresh" && value == "never":
+		r.Refresh = Never
+	case name == "refresh":
+		if r.Refresh, err = time.ParseDuration(value); err != nil || r.Refresh < 0 {
+			err = fmt.Errorf("%q is no time span; write one such as 10s or 1h, or never", value)
+		}
+	case name == "remount":
+		return errors.New("a mount cannot be changed; unmount it, and mount again")
+	case strings.HasPrefix(name, "goosefs.") && !strings.HasPrefix(name, "goosefs.underfs."), cluster && strings.Contains(name, "."):
+		r.Properties = append(r.Properties, "-D"+name+"="+value)
+	case strings.Contains(name, "."):
+		r.Options[name] = value
+	default:
+		option := strings.TrimSuffix(Escape(name+"="+value), "=")
+		_, ignored, err := fuse.ParseOptions(option)
+		if len(ignored) > 0 {
+			return errUnknown
+		}
+		r.Fuse = append(r.Fuse, option)
+		return errors.Unwrap(err) // the caller names the option
+	}
+	return err
+}
+
+// forOthers says whether an option of fstab is for mount(8) and systemd, or asks for what makes no difference here.
+func forOthers(name string) bool {
+	return strings.HasPrefix(strings.ToLower(name), "x-") || slices.Contains(strings.Fields(
+		"defaults auto noauto nofail _netdev user nouser users owner group comment dev suid async atime relatime nodiratime lazytime"), name)
+}
+
+// split splits at commas without a backslash before them.
+func split(list string) (options []string) {
+	var one []byte
+	for i := 0; i <= len(list); i++ {
+		switch {
+		case i == len(list) || list[i] == ',':
+			if len(one) > 0 {
+				options = append(options, string(one))
+			}
+			one = nil
+		case list[i] == '\\' && i+1 < len(list):
+			i++
+			fallthrough
+		default:
+			one = append(one, list[i])
+		}
+	}
+	return options
+}
+
+// Escape makes one option of a text that may have commas.
+func Escape(option string) string { return strings.NewReplacer(`\`, `\\`, `,`, `\,`).Replace(option) }
+
+// Shown is the source as everybody may see it.
+func (r Request) Shown() string { return secrets.MaskURI(r.Source) }
+
+// Cluster reads a source that is a directory of a cluster: goosefs://m1:9200,m2:9200/path. Without masters the configured ones count.
+func (r Request) Cluster() (masters, path string, ok bool) {
+	rest, ok := strings.CutPrefix(r.Source, "goosefs://")
+	masters, path, _ = strings.Cut(rest, "/")
+	return masters, "/" + path, ok
+}

@@ -1,0 +1,160 @@
+package standalone
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"goosefs/fuse"
+	"goosefs/fuse/mountinfo"
+
+	"golang.org/x/sys/unix"
+)
+
+// Unmount unmounts any mount of goosefs. Unless flags has MNT_DETACH, it then waits until the process of `goosefs mount` has ended,
+// and fails if changes stay pending. It also waits for a mount that others have unmounted. flags are those of umount2(2).
+func Unmount(ctx context.Context, point string, flags int, say func(format string, args ...any)) error {
+	at, mounted, err := mountinfo.At(point)
+	if err != nil {
+		return err
+	}
+	if mounted && at.Type != fuse.Type {
+		return fmt.Errorf("%s is no mount of goosefs, but of type %s; run: umount %s", point, at.Type, point)
+	}
+	server, served := serverOf(point, at.Dev)
+	if !mounted && !served {
+		return fmt.Errorf("nothing is mounted at %s", point)
+	}
+	if mounted {
+		if err := detach(ctx, point, flags); err != nil {
+			return err
+		}
+	}
+	if !served && ofSource(at.Source) {
+		say("warning: no process of yours served %s; if changes are pending, its process or the next mount of %s sends them", point, at.Source)
+	}
+	if !served || flags&unix.MNT_DETACH != 0 {
+		return nil
+	}
+	last, err := awaitEnd(ctx, server, say)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s is unmounted; process %d goes on with its pending changes", point, server.PID)
+	case last.Pending:
+		return fmt.Errorf("%s is unmounted, but %s", point, last.Left(server.dir))
+	}
+	return nil
+}
+
+// ofSource says whether the first column of a mount is that of a source, and not that of a cluster.
+func ofSource(name string) bool {
+	_, _, cluster := Request{Source: name}.Cluster()
+	return !cluster && (strings.HasPrefix(name, "/") || strings.Contains(name, "://"))
+}
+
+// Left says what stays in the folder dir, and what to do about it.
+func (r Record) Left(dir string) string {
+	why := "its process has ended early"
+	if r.Failure != "" {
+		why = r.Failure
+	}
+	return fmt.Sprintf("changes may not have reached %s: %s; keep %s: the next mount of this source goes on with them", r.Source, why, dir)
+}
+
+// awaitEnd waits for the process of a mount that was unmounted here. One whose mount lives on is not waited for.
+func awaitEnd(ctx context.Context, server candidate, say func(format string, args ...any)) (Record, error) {
+	for patience := time.Now().Add(livesOnAfter); inUse(server.dir) && !readRecord(server.dir).Stopping; {
+		if now := readRecord(server.dir); now.PID != server.PID {
+			break
+		}
+		if time.Now().After(patience) {
+			say("warning: process %d still serves the mount, for a bind mount, a container or open files; it sends pending changes meanwhile", server.PID)
+			return Record{}, nil
+		}
+		if err := pause(ctx); err != nil {
+			return Record{}, err
+		}
+	}
+	return await(ctx, server.dir, server.Record, say)
+}
+
+// livesOnAfter is longer than a mount takes to publish its last files and end.
+const livesOnAfter = 20 * time.Second
+
+// serverOf finds the folder of this user's process that serves the mount dev at point. With no dev, it is one that served a mount there.
+func serverOf(point, dev string) (candidate, bool) {
+	names, _ := filepath.Glob("/proc/[0-9]*/comm")
+	for _, name := range names {
+		if comm, _ := os.ReadFile(name); string(comm) != "goosefs\n" {
+			continue
+		}
+		process := filepath.Dir(name)
+		if !ours(process) { // another user could make root wait for ever
+			continue
+		}
+		files, _ := filepath.Glob(process + "/fd/*")
+		for _, file := range files {
+			to, _ := os.Readlink(file)
+			if filepath.Base(to) != lockFile {
+				continue
+			}
+			c := candidate{dir: filepath.Dir(to), Record: readRecord(filepath.Dir(to))}
+			if c.Point == point && inUse(c.dir) && (dev == "" && sameMounts(process) || dev != "" && c.Dev == dev && !c.Stopping) {
+				return c, true
+			}
+		}
+	}
+	return candidate{}, false
+}
+
+// sameMounts says whether a process, given by its folder in /proc, is in this one's namespace of mounts.
+func sameMounts(process string) bool {
+	theirs, _ := os.Readlink(process + "/ns/mnt")
+	ours, _ := os.Readlink("/proc/self/ns/mnt")
+	return theirs == ours
+}
+
+func detach(ctx context.Context, point string, flags int) error {
+	err := unix.Unmount(point, flags|unix.UMOUNT_NOFOLLOW)
+	if err == unix.EPERM && os.Geteuid() != 0 {
+		err = detachByHelper(ctx, point, flags&unix.MNT_DETACH != 0)
+	}
+	switch {
+	case errors.Is(err, unix.EBUSY):
+		by := ""
+		for _, u := range mountinfo.Users(point) {
+			by += "\n  " + u.String()
+		}
+		return fmt.Errorf("%s is in use; end the programs that use it, or unmount with --lazy%s", point, by)
+	case err != nil:
+		return fmt.Errorf("cannot unmount %s: %w", point, err)
+	}
+	return nil
+}
+
+func detachByHelper(ctx context.Context, point string, lazy bool) error {
+	args := []string{"-u", "--", point}
+	if lazy {
+		args = append([]string{"-z"}, args...)
+	}
+	for _, name := range []string{"fusermount3", "fusermount", "/usr/bin/fusermount3", "/bin/fusermount3", "/bin/fusermount"} { // umount(8) sets no PATH
+		if _, err := exec.LookPath(name); err != nil {
+			continue
+		}
+		out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
+		switch {
+		case err == nil:
+			return nil
+		case bytes.Contains(out, []byte("busy")):
+			return unix.EBUSY
+		}
+		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(out)), err)
+	}
+	return errors.New("only root can unmount without fusermount3; install it (Debian: apt install fuse3)")
+}

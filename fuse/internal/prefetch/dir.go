@@ -29,6 +29,8 @@ type dir struct {
 	below   map[string]*dir
 	reads   int       // that earned something, in it and below
 	touched time.Time // never later than that of its parent
+	last    *dir      // the subdirectory of the last such read; nil: it was of a file here
+	turns   int       // how often last has changed
 	guessed int64     // room of the files that were fetched before any of it was read
 	gone    bool      // it was forgotten
 

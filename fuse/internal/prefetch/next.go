@@ -36,7 +36,7 @@ const (
 
 // spend spends a grant in the directory of its file, and then in those above, up to the top of its tree.
 func (s *step) spend(g *grant) outcome {
-	top := g.dir.top()
+	top := s.top(g)
 	if top == nil || g.dir.gone {
 		return over
 	}
@@ -60,11 +60,13 @@ func (s *step) spend(g *grant) outcome {
 	return over
 }
 
-// top is the top of the tree that a read in d is part of; nil if it is of none. That is the highest directory with at least half of
-// its reads outside of the entry that leads to the file. So stray reads beside a tree do not widen the tree.
-func (d *dir) top() (top *dir) {
-	for reads := 1; d != nil; d, reads = d.parent, d.reads {
-		if 2*reads <= d.reads {
+// top is the top of the tree that a grant's read is part of; nil if it is of none. That is the highest directory with at least half
+// of its reads outside of the entry that leads to the file. So stray reads beside a tree do not widen the tree.
+//
+// Nor do a few trees that are read one after the other. Only a reader in order is expected to go on to the next, and gets its beginning.
+func (s *step) top(g *grant) (top *dir) {
+	for d, reads := g.dir, 1; d != nil; d, reads = d.parent, d.reads {
+		if 2*reads <= d.reads && (d == g.dir || d.turns >= turnsLeast || g.inOrder && s.guessed < guessMost) {
 			top = d
 		}
 	}

@@ -22,6 +22,8 @@ const (
 	beginAfter  = 16              // reads that earn nothing: a few files are not a tree
 	gain        = 4               // files and listings that a read earns, and times its bytes
 	listPerRead = 1024            // entries of a directory that are listed for each read in it: one request to a store
+	turnsLeast  = 8               // between the subdirectories of a directory, before they count as one tree
+	guessMost   = 32 << 20        // bytes, that a reader in order gets of directories that it has not come to
 	knownOver   = 64              // reads over which Plan.known is averaged
 	listsAtOnce = 16              // listings under way
 	grantsMost  = 1 << 14         // that wait to be spent
@@ -104,8 +106,11 @@ func (p *Plan) Read(now time.Time, path string, f File) {
 	if p.known -= p.known / knownOver; at >= 0 {
 		p.known += 1.0 / knownOver
 	}
-	for up := d; up != nil; up = up.parent {
-		up.reads++
+	for from, up := (*dir)(nil), d; up != nil; from, up = up, up.parent {
+		if up.reads++; up.last != from {
+			up.last = from
+			up.turns++
+		}
 	}
 	if p.root.reads > beginAfter && len(p.grants)+p.parked < grantsMost {
 		p.grants = append(p.grants, grant{d, f.ID, gain, p.order.sure()})
@@ -241,6 +246,9 @@ func (p *Plan) forget(d *dir) {
 	}
 	p.entries -= dirEntries
 	delete(d.parent.below, d.name)
+	if d.parent.last == d {
+		d.parent.last = nil
+	}
 	for up := d.parent; up != nil; up = up.parent {
 		up.reads -= d.reads
 	}

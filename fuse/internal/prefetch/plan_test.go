@@ -168,6 +168,8 @@ func TestTreeIsFetchedAhead(t *testing.T) {
 		switch {
 		case levels[len(levels)-1] == 1: // half of what is earned pays for listings
 			most = len(ids) / 2
+		case order == "backwards": // which directory comes next is guessed wrong
+			most = len(ids) / 2
 		case order == "in order":
 			most = len(ids) / 25
 		}
@@ -235,6 +237,21 @@ func TestStrayReadsDoNotWidenTheTree(t *testing.T) {
 	}
 }
 
+func TestTreesThatAreReadOneAfterTheOther(t *testing.T) {
+	for _, inOrder := range []bool{false, true} {
+		w := newWorld(t, plenty)
+		a, b := w.add("a", images, 20, 100), w.add("b", images, 20, 100)
+		w.add("c", images, 20, 100)
+		most := guessMost/image + 2*gain
+		if !inOrder {
+			a, b, most = shuffled(6, a), shuffled(7, b), gain
+		}
+		if w.read(slices.Concat(a, b)); w.fetches > len(a)+len(b)+most {
+			t.Errorf("in order %v: %d files of the next tree were fetched", inOrder, w.fetches-len(a)-len(b))
+		}
+	}
+}
+
 // Without prefetch each file is fetched once in the first pass.
 func TestTreeLargerThanTheCache(t *testing.T) {
 	each(t, func(t *testing.T, levels []int, order string, arrange func([]int) []int) {
@@ -280,7 +297,7 @@ func TestMemoryIsBounded(t *testing.T) {
 
 // Also with listings under way, and whatever was forgotten before.
 func TestAllIsForgotten(t *testing.T) {
-	each(t, func(t *testing.T, levels []int, _ string, arrange func([]int) []int) {
+	each(t, func(t *testing.T, levels []int, order string, arrange func([]int) []int) {
 		w := newWorld(t, plenty)
 		ids, late := arrange(w.add("data", images, levels...)), w.add("late", images, 100)
 		for some := range slices.Chunk(ids[:600], 50) {
@@ -300,7 +317,7 @@ func TestAllIsForgotten(t *testing.T) {
 		if len(list) == 0 || !p.Empty() || p.unread != 0 || p.ahead != 0 || p.guessed != 0 || p.parked != 0 || p.listings != 0 {
 			t.Errorf("after %d listings there is left %+v", len(list), p)
 		}
-		if c.Vain == 0 || c.VainBytes != c.Vain*image || c.Used+c.Vain != int64(w.fetches-w.misses) {
+		if c.Vain == 0 && order == "at random" || c.VainBytes != c.Vain*image || c.Used+c.Vain != int64(w.fetches-w.misses) {
 			t.Errorf("%+v of %d files that were fetched ahead", c, w.fetches-w.misses)
 		}
 	})

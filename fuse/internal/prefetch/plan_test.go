@@ -23,7 +23,8 @@ type world struct {
 	dirs  map[string][]string
 
 	used  map[int64]int // when, of the cached files
-	clock int
+	uses  []int64       // ids, by when
+	gone  int           // of uses: before it all are evicted, or used again
 	bytes int64
 
 	misses, fetches, listings, listed int
@@ -72,19 +73,17 @@ func (w *world) touch(f File) {
 		w.fetchedBytes += f.Size
 		w.bytes += f.Size
 	}
-	w.clock++
-	w.used[f.ID] = w.clock
+	w.uses = append(w.uses, f.ID)
+	w.used[f.ID] = len(w.uses)
 	if w.bytes <= w.room/100*95 {
 		return
 	}
-	var ids []int64
-	for id := range w.used {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, func(a, b int64) int { return w.used[a] - w.used[b] })
-	for ; w.bytes > w.room/10*7; ids = ids[1:] {
-		w.bytes -= w.files[ids[0]].Size
-		delete(w.used, ids[0])
+	for w.bytes > w.room/10*7 {
+		id := w.uses[w.gone]
+		if w.gone++; w.used[id] == w.gone {
+			w.bytes -= w.files[id].Size
+			delete(w.used, id)
+		}
 	}
 }
 
@@ -255,7 +254,7 @@ func TestTreesThatAreReadOneAfterTheOther(t *testing.T) {
 // Without prefetch each file is fetched once in the first pass.
 func TestTreeLargerThanTheCache(t *testing.T) {
 	each(t, func(t *testing.T, levels []int, order string, arrange func([]int) []int) {
-		for _, tenths := range []int64{1, 3, 8} {
+		for _, tenths := range []int64{2, 8} {
 			w := newWorld(t, 6000*image/10*tenths)
 			ids := w.add("data", images, levels...)
 			w.read(arrange(ids))

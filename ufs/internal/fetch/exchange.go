@@ -139,7 +139,7 @@ func (c *Client) follow(x *Exchange, method string, header http.Header, redirect
 		if err == nil && !follow {
 			return nil
 		}
-		x.release()
+		x.skipBody()
 		if err != nil {
 			return err
 		}
@@ -205,19 +205,29 @@ func (x *Exchange) Read(p []byte) (int, error) {
 func (x *Exchange) Close() error {
 	x.timer.Stop()
 	x.Unlink()
-	err := x.release()
-	x.cancel(nil)
-	return err
-}
-
-// release closes the body. It reads a short rest first, so that the connection is kept.
-func (x *Exchange) release() error {
-	if x.ContentLength > 0 && x.ContentLength <= maxDrain && x.Request.Method != http.MethodHead {
+	if x.isShort() {
 		enough := time.AfterFunc(time.Second, func() { x.cancel(errSilent) })
 		io.CopyN(io.Discard, x, maxDrain) // a failure costs the connection only
 		enough.Stop()
 	}
-	return x.Body.Close()
+	err := x.Body.Close()
+	x.cancel(nil)
+	return err
+}
+
+// skipBody closes the body of a redirect. It reads a short one, so that the connection is kept. That does not wait for the
+// mount's bandwidth: the exchange goes on.
+func (x *Exchange) skipBody() {
+	if x.isShort() {
+		x.timer.Reset(x.idle)
+		io.CopyN(io.Discard, x.Body, maxDrain) // a failure costs the connection only
+		x.timer.Stop()
+	}
+	x.Body.Close()
+}
+
+func (x *Exchange) isShort() bool {
+	return x.ContentLength > 0 && x.ContentLength <= maxDrain && x.Request.Method != http.MethodHead
 }
 
 // maxDrain is the longest answer whose rest is read to keep its connection.

@@ -38,10 +38,19 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
 	var pins map[string]string
-	empty, err := readTop(ctx, u)
-	if pinner, able := u.(ufs.Pinner); able && err == nil {
+	if pinner, able := u.(ufs.Pinner); able {
 		pins, err = pinner.Pin(ctx)
+	}
+	if len(pins) > 0 { // read it as it is going to be opened
 		maps.Copy(options, pins)
+		if u, _, err = scheme.Open(r.Source, options); err != nil {
+			return "", err
+		}
+		defer release(u)
+	}
+	empty := false
+	if err == nil {
+		empty, err = readTop(ctx, u)
 	}
 	if empty && isObject(ctx, r.Source, options) {
 		err = errIsFile

@@ -1,0 +1,158 @@
+// Package pack is the format of a file that holds many small cached files, and of the index by which other processes find them.
+//
+// A pack is a sparse file. Its first page is a [Header]. Each [Record] starts on a page of its own, so that its space can be freed
+// by punching a hole, and used again. Numbers are little-endian, checksums are crc32c.
+//
+//	header   0 "GOOSEPCK"   8 format   12 checksum   16 store id   24 salt   32 SHA-256 of the cluster's id
+//	record   0 "GREC"   4 checksum   8 file id   16 length   24 block size   32 time   40 flags
+//	         64 the checksums of up to 16 chunks of 64 KiB   128 the file's bytes
+//
+// The checksum of a record's first 128 bytes also covers the pack's salt and the record's offset. So neither a record of another
+// pack nor the content of a file passes for a record.
+//
+// Nothing here is synced or locked. Instead each read checks the record's id, length and checksums. The bytes of an id never
+// change, so a stale index, a torn write and a record that is being removed are all just [ErrMismatch].
+package pack
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+)
+
+const (
+	// Below is the length that a file in a pack stays below.
+	Below = 1 << 20
+	// Chunk is how many bytes one checksum covers.
+	Chunk = 64 << 10
+	// Page is the unit of space.
+	Page = 4096
+	// DataOffset is where the file's bytes begin in a record.
+	DataOffset = 128
+
+	format      = 1
+	headerMagic = "GOOSEPCK"
+	headerSize  = 64
+	recordMagic = "GREC"
+	sumsOffset  = 64
+	nearFlag    = 1
+)
+
+// ErrMismatch says that the bytes are not the header or the record that was expected.
+var ErrMismatch = errors.New("the pack does not hold what was expected")
+
+// Header says whose records a pack holds.
+type Header struct {
+	StoreID int64
+	Salt    uint64            // random
+	Cluster [sha256.Size]byte // see [ClusterSum]
+}
+
+// ClusterSum stands for a cluster's id in a header.
+func ClusterSum(id string) [sha256.Size]byte { return sha256.Sum256([]byte(id)) }
+
+// Encode returns what a pack begins with.
+func (h Header) Encode() []byte {
+	b := make([]byte, headerSize)
+	copy(b, headerMagic)
+	binary.LittleEndian.PutUint32(b[8:], format)
+	binary.LittleEndian.PutUint64(b[16:], uint64(h.StoreID))
+	binary.LittleEndian.PutUint64(b[24:], h.Salt)
+	copy(b[32:], h.Cluster[:])
+	binary.LittleEndian.PutUint32(b[12:], checksum(0, b[16:]))
+	return b
+}
+
+// ReadHeader reads the header of a pack. One of another format is ErrMismatch.
+func ReadHeader(pack io.ReaderAt) (Header, error) {
+	b := make([]byte, headerSize)
+	if err := readFull(pack, b, 0); err != nil {
+		return Header{}, err
+	}
+	if string(b[:8]) != headerMagic || binary.LittleEndian.Uint32(b[8:]) != format || binary.LittleEndian.Uint32(b[12:]) != checksum(0, b[16:]) {
+		return Header{}, ErrMismatch
+	}
+	return Header{int64(binary.LittleEndian.Uint64(b[16:])), binary.LittleEndian.Uint64(b[24:]), [sha256.Size]byte(b[32:])}, nil
+}
+
+// Record describes a file in a pack.
+type Record struct {
+	ID, Length, BlockSize int64
+	Time                  int64 // when it was written, in Unix nanoseconds
+	Near                  bool  // another worker has the file, too
+	Sums                  [Below / Chunk]uint32
+}
+
+// Fits says whether a file of a length can be in a pack.
+func Fits(length int64) bool { return 0 < length && length < Below }
+
+// Size is the space that the record of a file takes.
+func Size(length int64) int64 { return (DataOffset + length + Page - 1) / Page * Page }
+
+// Sums returns the checksums of a file that fits.
+func Sums(content []byte) (sums [Below / Chunk]uint32) {
+	for i := 0; i*Chunk < len(content); i++ {
+		sums[i] = checksum(0, content[i*Chunk:min((i+1)*Chunk, len(content))])
+	}
+	return sums
+}
+
+// Write writes a record at an offset. Its head comes last, so a process that is killed leaves none without its bytes.
+func (h Header) Write(pack io.WriterAt, at int64, r Record, content []byte) error {
+	b := make([]byte, DataOffset)
+	copy(b, recordMagic)
+	for i, n := range []int64{r.ID, r.Length, r.BlockSize, r.Time} {
+		binary.LittleEndian.PutUint64(b[8+8*i:], uint64(n))
+	}
+	if r.Near {
+		b[40] = nearFlag
+	}
+	for i, sum := range r.Sums {
+		binary.LittleEndian.PutUint32(b[sumsOffset+4*i:], sum)
+	}
+	binary.LittleEndian.PutUint32(b[4:], h.seal(b, at))
+	if _, err := pack.WriteAt(content, at+DataOffset); err != nil {
+		return err
+	}
+	_, err := pack.WriteAt(b, at)
+	return err
+}
+
+// decode parses the head of the record at an offset.
+func (h Header) decode(b []byte, at int64) (r Record, ok bool) {
+	if string(b[:4]) != recordMagic || binary.LittleEndian.Uint32(b[4:]) != h.seal(b, at) {
+		return r, false
+	}
+	number := func(off int) int64 { return int64(binary.LittleEndian.Uint64(b[off:])) }
+	r = Record{ID: number(8), Length: number(16), BlockSize: number(24), Time: number(32), Near: b[40]&nearFlag != 0}
+	for i := range r.Sums {
+		r.Sums[i] = binary.LittleEndian.Uint32(b[sumsOffset+4*i:])
+	}
+	return r, r.ID > 0 && Fits(r.Length) && r.Length <= r.BlockSize
+}
+
+// seal is the checksum of a record's head in its place.
+func (h Header) seal(head []byte, at int64) uint32 {
+	var place [16]byte
+	binary.LittleEndian.PutUint64(place[:], h.Salt)
+	binary.LittleEndian.PutUint64(place[8:], uint64(at))
+	return checksum(checksum(0, place[:]), head[8:DataOffset])
+}
+
+func checksum(before uint32, p []byte) uint32 {
+	return crc32.Update(before, crc32.MakeTable(crc32.Castagnoli), p)
+}
+
+// readFull fills p. A pack that ends before is ErrMismatch.
+func readFull(from io.ReaderAt, p []byte, off int64) error {
+	n, err := from.ReadAt(p, off)
+	switch {
+	case n == len(p):
+		return nil
+	case err == io.EOF:
+		return ErrMismatch
+	}
+	return err
+}

@@ -10,9 +10,9 @@ import (
 )
 
 // bodyFor returns the files of a cached file, and creates them if there are none. nil means that there is no space, or no
-// directory in service. content is all bytes of a file of one chunk, or nil: new files get them at once, and stored says so.
+// directory in service. content is all bytes of the file, or nil: small new files get them at once, and stored says so.
 func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bool) {
-	for range len(c.dirs) + 1 {
+	for range 2*len(c.dirs) + 1 {
 		e.mu.Lock()
 		b, retired := e.mu.body, e.mu.retired
 		e.mu.Unlock()
@@ -26,22 +26,23 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 		if c.checkInPlace(d) != nil {
 			continue
 		}
-		cost := overhead(e.info, d.quota.Load())
-		if content != nil {
-			cost = nameSpace + allocated(e.info, 0)
+		form, cost := asPair, overhead(e.info, d.quota.Load())
+		switch {
+		case content != nil && c.packs(e.info) && !d.packer.unable.Load():
+			form, cost = asRecord, packedCost(e.info)
+		case content != nil && e.info.chunks() == 1:
+			form, cost = asSealed, nameSpace+allocated(e.info, 0)
 		}
 		cost += pageSize // perhaps for the shard
-		ok, full := d.reserve(cost, near)
-		if full {
-			c.wake()
-		}
-		if !ok && c.makeRoom(d, cost, near) {
-			ok, _ = d.reserve(cost, near)
-		}
-		if !ok {
+		if !c.reserveFor(d, cost, near) {
 			return nil, false
 		}
-		b, stored, err := c.create(e, d, cost, content, near)
+		b, stored, err := c.create(e, d, form, cost, content, near)
+		if err == errNoPack || form == asRecord && errors.Is(err, syscall.EFBIG) {
+			c.log.Info("small files are not packed in this cache directory", "path", d.path, "reason", err)
+			d.packer.unable.Store(true)
+			continue
+		}
 		switch judge(err) {
 		case noFault:
 			return b, stored
@@ -59,6 +60,27 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 	return nil, false
 }
 
+// bodyForm is how a body lies on disk.
+type bodyForm int
+
+const (
+	asPair bodyForm = iota
+	asSealed
+	asRecord
+)
+
+// reserveFor reserves the space of a new body, and evicts for it if need be. The caller holds no lock.
+func (c *Cache) reserveFor(d *dir, cost int64, near bool) bool {
+	ok, full := d.reserve(cost, near)
+	if full {
+		c.wake()
+	}
+	if !ok && c.makeRoom(d, cost, near) {
+		ok, _ = d.reserve(cost, near)
+	}
+	return ok
+}
+
 // chooseDir returns the directory that planDir chooses. Near copies only go where there is room.
 func chooseDir(tiers []*tier, info FileInfo, near bool) *dir {
 	choose := planDir
@@ -74,7 +96,7 @@ func chooseDir(tiers []*tier, info FileInfo, near bool) *dir {
 
 // create creates the body's files, whose cost is reserved, unless another call was faster. If it fails, nothing is left and
 // the cost is released.
-func (c *Cache) create(e *entry, d *dir, cost int64, content []byte, near bool) (b *body, stored bool, err error) {
+func (c *Cache) create(e *entry, d *dir, form bodyForm, cost int64, content []byte, near bool) (b *body, stored bool, err error) {
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
@@ -84,7 +106,11 @@ func (c *Cache) create(e *entry, d *dir, cost int64, content []byte, near bool) 
 		d.release(cost)
 		return b, false, nil
 	}
-	made, err := d.makeShard(e.info.ID)
+	named := e.info.ID
+	if form == asRecord {
+		named = packName
+	}
+	made, err := d.makeShard(named)
 	if err == nil && !made {
 		d.release(pageSize)
 		cost -= pageSize
@@ -96,18 +122,15 @@ func (c *Cache) create(e *entry, d *dir, cost int64, content []byte, near bool) 
 	if made {
 		cost -= pageSize // the shard stays
 	}
-	var data, index diskFile
-	if content != nil {
-		b, data, err = c.createSealed(e, d, content, near)
-	} else if data, index, err = c.createPair(d, e.info); err == nil {
-		b = newBody(e, d)
+	if form == asRecord {
+		b, err = c.createPacked(e, d, content, near)
+	} else {
+		b, err = c.createFiles(e, d, form, cost, content, near)
 	}
 	if err != nil {
-		d.release(cost)
 		return nil, false, err
 	}
-	b.charge = cost
-	c.fds.release(c.fds.add(b, data, index))
+	k := b.blocks[0] // nil in a new pair
 
 	e.mu.Lock()
 	d.mu.Lock()
@@ -123,10 +146,27 @@ func (c *Cache) create(e *entry, d *dir, cost int64, content []byte, near bool) 
 		c.retire(b)
 		return nil, false, failed
 	}
-	if content != nil {
-		d.touch(b.blocks[0], c.touches.Add(1))
+	if k != nil {
+		d.touch(k, c.touches.Add(1))
 	}
-	return b, content != nil, nil
+	return b, k != nil, nil
+}
+
+// createFiles creates a body with files of its own. If it fails, it releases the cost.
+func (c *Cache) createFiles(e *entry, d *dir, form bodyForm, cost int64, content []byte, near bool) (b *body, err error) {
+	var data, index diskFile
+	if form == asSealed {
+		b, data, err = c.createSealed(e, d, content, near)
+	} else if data, index, err = c.createPair(d, e.info); err == nil {
+		b = newBody(e, d)
+	}
+	if err != nil {
+		d.release(cost)
+		return nil, err
+	}
+	b.charge = cost
+	c.fds.release(c.fds.add(b, data, index))
+	return b, nil
 }
 
 // makeShard creates the sub-directory for a file if it does not exist. It checks each time, because users delete

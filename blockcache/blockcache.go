@@ -40,6 +40,9 @@ type Options struct {
 	// that is not mounted. Empty: it does not.
 	Notes string
 
+	// Pack has files below 1 MiB that are put at once share one file in each directory. Packs that exist are read in any case.
+	Pack bool
+
 	// Deprecated: Use SharedFiles. Handouts counts where that is 0.
 	Handouts int
 

@@ -25,14 +25,17 @@ type entry struct {
 	}
 }
 
-// body is one pair of files on disk, or one sealed file. It is left behind, gone, when the pair is
+// body is one pair of files on disk, one sealed file, or one record in a pack. It is left behind, gone, when the pair is
 // unlinked or its directory fails; calls that are under way finish on it, and
-// what they return is still verified. All fields but the first three are guarded
+// what they return is still verified. All fields but the first four are guarded
 // by entry.mu.
 type body struct {
-	entry *entry
-	dir   *dir
-	seal  uint64 // of a file without an index, see sealed.go; 0: it has one
+	entry  *entry
+	dir    *dir
+	seal   uint64  // of a file without an index, see sealed.go; 0: it has one
+	packed *packed // its place in a pack, see packed.go; nil: it has files of its own
+
+	unpacked *body // that has taken its place, with the same bytes
 
 	pages  map[int64]*page
 	paid   []bool // index pages that are allocated on disk

@@ -23,6 +23,7 @@ type Cache struct {
 	disks   []*tier // where durable files go: the tiers without their directories in memory, or the spool
 	spool   *dir    // nil: none is open
 	evicts  bool    // the policy evicts
+	pack    bool    // see Options
 
 	fds        *descriptors
 	changes    *changeLog
@@ -192,6 +193,7 @@ func (c *Cache) Close() error {
 		}
 		d.mu.orphans = nil
 		d.mu.Unlock()
+		d.closePack()
 	}
 	return unlockAll(c.dirs)
 }

@@ -47,6 +47,7 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 		}
 	}
 	for d := range other {
+		d.restartPack(cluster)
 		if d.isFailed() { // it keeps its old cluster, and will be asked again
 			continue
 		}

@@ -94,6 +94,9 @@ func (d *descriptors) dataNamed(b *body) (p *pair, release func(), err error) {
 }
 
 func (d *descriptors) cached(b *body) *pair {
+	if b.packed != nil {
+		return b.packedPair()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.mu.pairs[b]
@@ -140,6 +143,9 @@ func (d *descriptors) dropLocked(p *pair) {
 
 // release ends a use that began with get.
 func (d *descriptors) release(p *pair) {
+	if p.body.packed != nil {
+		return
+	}
 	d.mu.Lock()
 	p.refs--
 	var idle []*pair

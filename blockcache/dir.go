@@ -33,6 +33,8 @@ type dir struct {
 	marks    marks       // guarded by checking
 	cleared  atomic.Bool // a folder of it vanished
 
+	packer packer
+
 	evicting   sync.Mutex   // one at a time frees space here
 	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
 	readErrors atomic.Int32 // in a row; see maxReadErrors

@@ -17,6 +17,8 @@ type diskFile interface {
 	io.Closer
 	Truncate(size int64) error
 	Sync() error
+	// NextData is the first offset from off on that is not in a hole, or io.EOF.
+	NextData(off int64) (int64, error)
 	// writeBack has the disk begin to write a range, so that Sync has less to wait for.
 	writeBack(off, n int64)
 	// punch frees the space of a range, which then reads as zeros.
@@ -68,6 +70,14 @@ func (f osFile) punch(off, n int64) error {
 			return err
 		}
 	}
+}
+
+func (f osFile) NextData(off int64) (int64, error) {
+	at, err := unix.Seek(int(f.Fd()), off, unix.SEEK_DATA)
+	if err == unix.ENXIO {
+		err = io.EOF
+	}
+	return at, err
 }
 
 func (f osFile) stat() (diskState, error) {

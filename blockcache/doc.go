@@ -27,6 +27,7 @@
 //	DIR/blocks/XX/ID.idx        a header, then 8 bytes for each chunk
 //	DIR/blocks/XX/ID.N.new      a file that is being written, see Create
 //	DIR/blocks/XX/ID.B.SEAL.new a small file without an index, see sealed.go
+//	DIR/blocks/69/0.pack.new    the pack: many small files, see below
 //	DIR/quarantine/             unknown files that were found there; bounded
 //	DIR/aside/cluster-ID/       kept files of an earlier cluster, see aside.go
 //
@@ -37,6 +38,18 @@
 //
 // Nothing is synced (but the store id, and what is kept): after a crash index and
 // data may disagree in any way, and the checksums decide which chunks are still there.
+//
+// # Packs
+//
+// With Options.Pack, a file below 1 MiB that is put at once is a record in the directory's pack (pack.go, packed.go; the format is
+// in internal/pack). Files that Create writes never are, so all that a pack holds can be fetched again. A record is a body like
+// any other: it is ranked, pinned, verified, scrubbed and counted by itself. It is removed by punching its pages, and the next
+// record of its size takes the place. The pack goes with its last record. Open finds the records by their heads, and punches what
+// lies between them. A pack of another worker, cluster or format is removed.
+//
+// Other processes get the pack and its index once, and read by themselves (pack_share.go). They verify each read, so they lock
+// nothing, and they report their uses. Whoever needs a descriptor of one file has it moved out of the pack first. Where the file
+// system cannot free single pages there are no packs.
 //
 // # Directories that others empty, disks that are not mounted
 //
@@ -109,10 +122,11 @@
 //	entry.names     the names of one file's pair are created, opened, punched or unlinked
 //	Cache.files     the map of entries
 //	entry.mu        everything known of one file
+//	packer.mu       a directory's pack is written or punched; never under entry.mu
 //	dir.mu          a directory's use and its blocks in order of heat
 //
 // descriptors.mu, changeLog.mu, sharedFiles.mu and verifyQueue.mu are leaves. Disk I/O
-// happens under the first four only.
+// happens under the first five and packer.mu only.
 //
 // # Why the policies are ours
 //

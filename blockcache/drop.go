@@ -36,13 +36,14 @@ func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 }
 
 func (c *Cache) drop(e *entry) int64 {
-	e.mu.Lock()
-	b := e.mu.body
-	e.mu.Unlock()
-	if b == nil {
-		return 0
+	var bytes int64
+	for b := e.body(); b != nil; {
+		bytes += c.dropBody(b, func() bool { return true })
+		e.mu.Lock()
+		b = b.unpacked // it may have left its pack meanwhile
+		e.mu.Unlock()
 	}
-	return c.dropBody(b, func() bool { return true })
+	return bytes
 }
 
 // dropBody unlinks a body if, under its locks, the condition still holds. The

@@ -113,6 +113,7 @@ func (c *Cache) remake(d *dir) error {
 
 // dropVanished drops the files of a directory whose names are gone, and counts them and those that had no other copy.
 func (c *Cache) dropVanished(d *dir) (files, kept int, bytes int64) {
+	d.checkPack()
 	for _, e := range c.entries() {
 		e.mu.Lock()
 		b := e.mu.body

@@ -46,6 +46,9 @@ func (c *Cache) checkDirs() {
 	}
 	for _, d := range c.dirs {
 		c.releaseOrphans(d)
+		if d.checkPack() {
+			d.cleared.Store(true)
+		}
 		if d.isFailed() || c.checkInPlace(d) != nil {
 			continue
 		}
@@ -341,6 +344,10 @@ func (b *body) detachLocked() (keys []blockKey, idle bool) {
 // retire gives back a gone body's space once nobody holds it: neither a call
 // (there is none any more) nor a descriptor elsewhere.
 func (c *Cache) retire(b *body) {
+	if b.packed != nil {
+		b.retirePacked()
+		return
+	}
 	c.fds.forget(b)
 	c.shared.drop(b)
 	if w := b.witness; w != nil {

@@ -64,7 +64,11 @@ func (c *Cache) install(b *body) {
 	b.dir.mu.used += b.charge
 	b.dir.mu.Unlock()
 	if c.files.byID[e.info.ID] != nil {
-		c.log.Warn("another cache directory has the same file, dropped", "path", b.dataPath())
+		c.log.Warn("the cache has the same file twice, dropped one", "path", b.dataPath())
+		if b.packed != nil {
+			b.retirePacked()
+			return
+		}
 		if err := b.unlink(); err != nil {
 			c.failDir(b.dir, err) // else its space would be taken and not counted
 			return
@@ -74,6 +78,9 @@ func (c *Cache) install(b *body) {
 	}
 	c.files.byID[e.info.ID] = e
 	e.mu.body = b
+	if b.packed != nil {
+		b.indexPacked()
+	}
 	b.countKept(b.kept.Load())
 	blocks := make([]*block, 0, len(b.blocks))
 	for _, k := range b.blocks {
@@ -88,6 +95,9 @@ func (c *Cache) install(b *body) {
 // loadDir reads back one directory. What is not ours is moved out of the way.
 func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
 	if _, err := d.bringBack(); err != nil { // a crash has interrupted that
+		return nil, err
+	}
+	if found, err = c.loadPack(d); err != nil {
 		return nil, err
 	}
 	root := filepath.Join(d.path, "blocks")
@@ -130,6 +140,9 @@ func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
 func (c *Cache) loadName(d *dir, shardName string, name fs.DirEntry) (loaded, error) {
 	path := filepath.Join(d.path, "blocks", shardName, name.Name())
 	if strings.HasSuffix(name.Name(), newSuffix) && name.Type().IsRegular() {
+		if path == d.packPath() {
+			return loaded{}, nil
+		}
 		l, err := c.loadSealed(d, path, name)
 		if err == nil && l.body == nil {
 			err = os.Remove(path) // its writer is no more

@@ -21,6 +21,7 @@ func Open(o Options) (*Cache, error) {
 		notes:      o.Notes,
 		open:       o.open,
 		evicts:     o.Policy != NONE,
+		pack:       o.Pack,
 		fds:        newDescriptors(o.open, o.OpenFiles),
 		changes:    newChangeLog(maxChanges),
 		shared:     newSharedFiles(o.open, o.SharedFiles),
@@ -37,6 +38,9 @@ func Open(o Options) (*Cache, error) {
 		c.tiers = append(c.tiers, tt)
 	}
 	if err := c.start(o); err != nil {
+		for _, d := range c.dirs {
+			d.closePack()
+		}
 		_ = unlockAll(c.dirs)
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (c *Cache) putSpan(e *entry, off int64, p []byte, near bool) (n int64, resu
 		return 0, spanRefused
 	}
 	var content []byte
-	if off == 0 && int64(len(p)) == e.info.Length && e.info.chunks() == 1 {
+	if off == 0 && int64(len(p)) == e.info.Length {
 		content = p
 	}
 	b, stored := c.bodyFor(e, content, near)

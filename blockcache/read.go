@@ -167,7 +167,7 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 }
 
 // invalidate drops a damaged chunk of a pinned block. Its space stays allocated: the
-// reader is about to fetch and put it again. A sealed file is dropped whole.
+// reader is about to fetch and put it again. A sealed or packed file is dropped whole.
 func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
 	b, e := s.body, s.body.entry
 	e.mu.Lock()
@@ -175,7 +175,7 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
 		e.mu.Unlock()
 		return
 	}
-	if b.seal != 0 {
+	if b.seal != 0 || b.packed != nil {
 		e.mu.Unlock()
 		c.openFailed(b, errDamaged)
 		return

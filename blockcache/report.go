@@ -31,11 +31,15 @@ func (c *Cache) Usage() []TierUsage {
 	return all
 }
 
-// usage also tells how much of it the folders take.
+// usage also tells how much of it the folders and the pack's header take.
 func (d *dir) usage() (u DirUsage, folders int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return DirUsage{Path: d.path, Quota: d.quota.Load(), Used: d.mu.used, Failed: d.mu.failed}, int64(ownNames+len(d.mu.shards)) * pageSize
+	folders = int64(ownNames+len(d.mu.shards)) * pageSize
+	if d.packer.exists.Load() {
+		folders += pageSize
+	}
+	return DirUsage{Path: d.path, Quota: d.quota.Load(), Used: d.mu.used, Failed: d.mu.failed}, folders
 }
 
 // Blocks yields every block of which something is present, a file at a time.

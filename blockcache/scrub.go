@@ -145,6 +145,9 @@ func (c *Cache) readOpened(b *body, flag int, p []byte, off int64) (int, error) 
 		return 0, err
 	}
 	defer f.Close()
+	if b.packed != nil {
+		return b.packed.readAligned(f, p, off)
+	}
 	return f.ReadAt(p, off)
 }
 

@@ -104,6 +104,9 @@ func (b *body) fill(seal uint64, near bool) {
 
 // dataPath is where the body's data lies.
 func (b *body) dataPath() string {
+	if b.packed != nil {
+		return b.dir.packPath()
+	}
 	if b.seal != 0 {
 		return b.dir.sealedPath(b.entry.info, b.seal)
 	}
@@ -112,11 +115,17 @@ func (b *body) dataPath() string {
 
 // hasNames says whether the body's names are on disk.
 func (b *body) hasNames() bool {
+	if b.packed != nil {
+		return b.inOpenPack()
+	}
 	return exists(b.dataPath()) && (b.seal != 0 || exists(b.dir.indexPath(b.entry.info.ID)))
 }
 
-// unlink removes the body's names.
+// unlink removes the body's names. A record in a pack has none, and goes when the body is retired.
 func (b *body) unlink() error {
+	if b.packed != nil {
+		return nil
+	}
 	if b.seal == 0 {
 		return removeBoth(b.dir.indexPath(b.entry.info.ID), b.dataPath())
 	}

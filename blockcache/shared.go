@@ -18,7 +18,7 @@ var errReplaced = errors.New("another program replaced or truncated the file")
 
 // OpenShared opens the data file of a completely cached file for other processes or the kernel, which then read it
 // directly. The descriptor carries a shared flock that lasts as long as any copy of it. Until then the file is not evicted,
-// and if it is dropped, its readers keep the bytes. The caller closes the file.
+// and if it is dropped, its readers keep the bytes. The caller closes the file. A file in a pack is moved out of it.
 //
 // The errors ErrMiss, ErrPartial, ErrUnverified and ErrTooMany give the reason. After ErrUnverified the file is verified in
 // the background.
@@ -29,11 +29,9 @@ func (c *Cache) OpenShared(id int64) (*os.File, error) {
 	if e == nil || c.closed {
 		return nil, ErrMiss
 	}
-	e.mu.Lock()
-	b := e.mu.body
-	e.mu.Unlock()
-	if b == nil {
-		return nil, ErrMiss
+	b, err := c.ownBody(e)
+	if err != nil {
+		return nil, err
 	}
 	f, err := c.openShared(b)
 	switch err {

@@ -16,11 +16,12 @@ func (f *File) OpenSharedRange(off, n int64, have SharedID) (ready int64, file *
 	c, e := f.cache, f.entry
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e.mu.Lock()
-	b := e.mu.body
-	e.mu.Unlock()
-	if b == nil || c.closed || f.released.Load() || off < 0 || n <= 0 || off >= e.info.Length {
+	if c.closed || f.released.Load() || off < 0 || n <= 0 || off >= e.info.Length {
 		return 0, nil, 0, ErrMiss
+	}
+	b, err := c.ownBody(e)
+	if err != nil {
+		return 0, nil, 0, err
 	}
 	ready, file, lent, err = c.openSharedRange(b, off, min(n, e.info.Length-off), have)
 	switch err {

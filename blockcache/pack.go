@@ -1,0 +1,298 @@
+package blockcache
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"goosefs/internal/pack"
+
+	"golang.org/x/sys/unix"
+)
+
+// packGrowth is the step in which a pack gets longer. Writes within its length keep file systems from preallocating.
+const packGrowth = 4 << 20
+
+// packer keeps the pack of a directory. There is one while it has records.
+type packer struct {
+	unable atomic.Bool // the file system cannot free single pages: small files are files of their own
+	exists atomic.Bool // current is not nil; for those who hold dir.mu
+
+	// mu guards all packFiles of the directory. It is held while one is written or punched, never while it is read.
+	mu struct {
+		sync.Mutex
+		cluster string    // for the next pack's header
+		current *packFile // nil: there is none
+	}
+}
+
+// packFile is an open pack. Its fields from size on are guarded by packer.mu.
+type packFile struct {
+	id     PackID
+	file   diskFile
+	header pack.Header
+	state  diskState // when it was opened
+
+	size    int64
+	space   pack.Space
+	index   pack.Index
+	shared  *os.File      // a copy of the index for other processes, see pack_share.go; nil until one asks
+	records int           // bodies that are not retired yet
+	stuck   []pack.Extent // could not be punched yet; still counted as used
+	closed  bool
+}
+
+// packName is the id that a pack is named by. No file has it.
+const packName = 0
+
+// packPath ends like the name of a file whose writer has died, so versions that know no packs remove it.
+func (d *dir) packPath() string { return d.dataPath(packName) + ".pack" + newSuffix }
+
+// errNoPack says that a directory cannot have a pack.
+var errNoPack = errors.New("the file system cannot free single pages of a file")
+
+// addRecord writes a record. The caller has reserved its size and one more page, for the header of a new pack. spent is how much of
+// that is used now, even if it fails.
+func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, at pack.Extent, spent int64, err error) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	if d.packer.mu.current == nil {
+		if d.packer.mu.current, err = c.createPack(d, d.packer.mu.cluster); err != nil {
+			return nil, at, 0, err
+		}
+		d.packer.exists.Store(true)
+		spent = pageSize
+	}
+	p = d.packer.mu.current
+	at = p.space.Take(pack.Size(r.Length))
+	if end := at.At + at.Size; end > p.size {
+		size := (end/packGrowth + 1) * packGrowth
+		if err = p.file.Truncate(size); err == nil {
+			p.size = size
+		}
+	}
+	if err == nil {
+		err = p.header.Write(p.file, at.At, r, content)
+	}
+	if err != nil {
+		return nil, at, spent + at.Size - d.freeLocked(p, at), err
+	}
+	p.records++
+	p.publishLocked(p.index.Set(r.ID, at.At))
+	return p, at, spent + at.Size, nil
+}
+
+// createPack creates an empty pack. If it fails, nothing is left.
+func (c *Cache) createPack(d *dir, cluster string) (*packFile, error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(d.path, &disk); err == nil && disk.Bsize > pageSize {
+		return nil, errNoPack
+	}
+	file, err := c.createSparse(d.packPath(), packGrowth)
+	if err != nil {
+		return nil, err
+	}
+	header := pack.Header{StoreID: d.storeID, Salt: rand.Uint64(), Cluster: pack.ClusterSum(cluster)}
+	if err = file.punch(pageSize, pageSize); errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
+		err = errNoPack
+	}
+	if err == nil {
+		_, err = file.WriteAt(header.Encode(), 0)
+	}
+	var p *packFile
+	if err == nil {
+		p, err = newPackFile(file, header)
+	}
+	if err != nil {
+		_ = file.Close()
+		_ = os.Remove(d.packPath())
+	}
+	return p, err
+}
+
+func newPackFile(file diskFile, header pack.Header) (*packFile, error) {
+	state, err := file.stat()
+	if err != nil {
+		return nil, err
+	}
+	return &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size}, nil
+}
+
+// removeRecord takes the record of a file out of its pack, and releases its space.
+func (d *dir) removeRecord(id int64, p *packFile, at pack.Extent) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	p.records--
+	p.publishLocked(p.index.Delete(id, at.At))
+	d.release(d.freeLocked(p, at))
+}
+
+// freeLocked frees a place, and with the last record the whole pack. It returns how many bytes the caller may release.
+func (d *dir) freeLocked(p *packFile, at pack.Extent) (freed int64) {
+	switch {
+	case p.closed:
+	case p.records == 0 || d.isFailed():
+		return at.Size + d.discardLocked()
+	case p.file.punch(at.At, at.Size) == nil:
+		p.space.Free(at)
+	default:
+		_, _ = p.file.WriteAt(make([]byte, pack.DataOffset), at.At) // so that the next start does not find it
+		p.stuck = append(p.stuck, at)
+		return 0
+	}
+	return at.Size
+}
+
+// discardLocked removes the pack, and returns what it took beside its records. It is emptied first, so that processes which
+// have it open keep no space.
+func (d *dir) discardLocked() (freed int64) {
+	p := d.packer.mu.current
+	if p == nil {
+		return 0
+	}
+	if !d.isFailed() {
+		_ = p.file.Truncate(0)
+		if p.isAt(d.packPath()) {
+			_ = os.Remove(d.packPath()) // what stays is removed at the next start
+		}
+	}
+	d.closePackLocked()
+	for _, at := range p.stuck {
+		freed += at.Size
+	}
+	return freed + pageSize
+}
+
+func (d *dir) closePackLocked() {
+	if p := d.packer.mu.current; p != nil {
+		p.unshareLocked()
+		_ = p.file.Close()
+		p.closed, d.packer.mu.current = true, nil
+		d.packer.exists.Store(false)
+	}
+}
+
+// closePack leaves the pack on the disk.
+func (d *dir) closePack() {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	d.closePackLocked()
+}
+
+// restartPack removes the pack. The next one is that of another cluster.
+func (d *dir) restartPack(cluster string) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	d.release(d.discardLocked())
+	d.packer.mu.cluster = cluster
+}
+
+// isAt says whether the pack has a name. One that cannot be looked up for now counts as there.
+func (p *packFile) isAt(path string) bool {
+	var s unix.Stat_t
+	if err := unix.Lstat(path, &s); err != nil {
+		return judge(err) == faultCaller
+	}
+	return s.Dev == p.state.dev && s.Ino == p.state.ino
+}
+
+// checkPack gives up a pack that another program has removed, replaced or emptied, and says so. It also frees what could not be freed before.
+func (d *dir) checkPack() (vanished bool) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	p := d.packer.mu.current
+	if p == nil {
+		return false
+	}
+	if _, err := pack.ReadHeader(p.file); err == pack.ErrMismatch || !p.isAt(d.packPath()) {
+		d.release(d.discardLocked())
+		return true
+	}
+	p.stuck = slices.DeleteFunc(p.stuck, func(at pack.Extent) bool {
+		if p.file.punch(at.At, at.Size) != nil {
+			return false
+		}
+		p.space.Free(at)
+		d.release(at.Size)
+		return true
+	})
+	return false
+}
+
+// loadPack reads back the pack of a directory. One that cannot be used is removed: all that it holds can be fetched again.
+func (c *Cache) loadPack(d *dir) ([]loaded, error) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	d.packer.mu.cluster = d.cluster
+	if stat, err := os.Lstat(d.packPath()); err != nil || !stat.Mode().IsRegular() {
+		return nil, nil // anything else is moved to the quarantine
+	}
+	file, err := c.open(d.packPath(), os.O_RDWR)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	p, found, err := d.scanPack(file)
+	if err == nil && len(found) > 0 {
+		d.packer.mu.current = p
+		d.packer.exists.Store(true)
+		return found, nil
+	}
+	defer file.Close()
+	if err != nil && judge(err) != faultFile && !errors.Is(err, syscall.EIO) {
+		return nil, err // the file is not to blame
+	}
+	if err != nil {
+		c.counts.damaged.Add(1)
+		c.log.Warn("cannot use the pack of small files, dropped", "path", d.packPath(), "reason", err)
+	}
+	_ = file.Truncate(0)
+	return nil, os.Remove(d.packPath())
+}
+
+// scanPack finds the records of a pack, and frees what a crash has left between them.
+func (d *dir) scanPack(file diskFile) (p *packFile, found []loaded, err error) {
+	header, err := pack.ReadHeader(file)
+	if err != nil {
+		return nil, nil, err
+	}
+	if header.StoreID != d.storeID || header.Cluster != pack.ClusterSum(d.cluster) {
+		return nil, nil, errOtherPack
+	}
+	if p, err = newPackFile(file, header); err != nil {
+		return nil, nil, err
+	}
+	var gaps []pack.Extent
+	err = header.Scan(file, p.size, func(offset int64, r pack.Record) {
+		at := pack.Extent{At: offset, Size: pack.Size(r.Length)}
+		if gap := p.space.Found(at); gap.Size > 0 {
+			gaps = append(gaps, gap)
+		}
+		p.records++
+		found = append(found, loadedRecord(d, p, at, r))
+	})
+	if err != nil || len(found) == 0 {
+		return nil, nil, err
+	}
+	for _, gap := range append(gaps, pack.Extent{At: p.space.End(), Size: p.size - p.space.End()}) {
+		if data, err := file.NextData(gap.At); err == io.EOF || err == nil && data >= gap.At+gap.Size {
+			continue
+		}
+		if err := file.punch(gap.At, gap.Size); err != nil {
+			return nil, nil, errNoPack
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.used += pageSize
+	return p, found, nil
+}
+
+var errOtherPack = errors.New("it belongs to another worker or cluster")

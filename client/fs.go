@@ -21,6 +21,7 @@ type FS struct {
 	workers  *workers
 	stats    *statBatcher
 	sockets  *sockets
+	packs    packs
 	reserved reserved
 	leases   nameLeases
 	claims   claims
@@ -61,6 +62,7 @@ func New(cfg Config) (*FS, error) {
 
 // Close drops all connections. Open files, and calls under way, fail from then on with EBADF.
 func (f *FS) Close() error {
+	f.reportLastUses()
 	f.mu.Lock()
 	f.mu.closed = true
 	f.mu.Unlock()

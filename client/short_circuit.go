@@ -6,8 +6,10 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"goosefs/internal/pack"
 	"goosefs/wire/clusterpb"
 )
 
@@ -15,6 +17,7 @@ const (
 	shortCircuitTimeout = 5 * time.Second // how long a worker on this host may take to answer that it needs longer
 	shortCircuitWait    = 3 * time.Second // how long bytes are waited for before a stream, which knows what is wrong, waits for them
 	shortCircuitBackoff = time.Second     // after a refusal, before it is asked about this file again
+	packTries           = 2               // how often a file is looked for in the pack that the worker names; then a file of its own is asked for
 	maxExtents          = 4096            // pieces that are known to be ready; then all are forgotten
 )
 
@@ -22,6 +25,8 @@ const (
 // said is ready. Bytes that are ready stay, whatever becomes of the cache and the worker, until the descriptor is closed.
 // All else is read by streams.
 type shortCircuit struct {
+	told atomic.Bool // the worker knows that the file is used, or is about to be told; see short_circuit_pack.go
+
 	mu struct {
 		sync.Mutex
 		files   map[string]*borrowedFile // by the worker's address
@@ -52,13 +57,26 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 	}
 	l, ahead := &x.shortCircuit, x.readAheadBytes(off, int64(len(p)))
 	p = p[:min(int64(len(p)), block.Offset+block.Length-off)]
+	tries := 0
+	if pack.Fits(x.info.Length) {
+		tries = packTries
+	}
 	for end := time.Now().Add(shortCircuitWait); time.Now().Before(end); {
 		if n := l.readReady(at, p, off); n > 0 {
 			x.fs.CountLocalRead(int64(n))
 			return n
 		}
-		req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near}
-		switch l.request(ctx, x, socket, req) {
+		if pack.Fits(x.info.Length) && x.readPacked(at, p, off) {
+			return len(p)
+		}
+		req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0}
+		switch how, packID := l.request(ctx, x, socket, req); how {
+		case inPack:
+			tries--
+			l.told.Store(true)
+			if err := x.fs.borrowPack(ctx, at, socket, packID); err != nil {
+				x.fs.cfg.Log.Debug("cannot borrow the worker's pack", "worker", at, "reason", err)
+			}
 		case refused:
 			return 0
 		case heldOnly:
@@ -98,17 +116,18 @@ type lending int
 
 const (
 	lent     lending = iota // the bytes are ready, or on their way
+	inPack                  // it has the file in a pack
 	heldOnly                // it has them, and lends no descriptor
 	refused
 )
 
 // request has the worker fetch what is missing, and tell what is ready.
-func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req *clusterpb.HandoutRequest) lending {
+func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req *clusterpb.HandoutRequest) (how lending, packID uint64) {
 	at := req.GetWorker()
 	l.mu.Lock()
 	if l.mu.closed || time.Since(l.mu.refused[at]) < shortCircuitBackoff {
 		l.mu.Unlock()
-		return refused
+		return refused, 0
 	}
 	if d := l.mu.files[at]; d != nil {
 		req.Lent = d.id
@@ -123,9 +142,11 @@ func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req 
 	switch {
 	case err == nil && (reply.GetLater() || reply.GetReady() > 0) && !l.mu.closed:
 		l.recordLocked(at, req.GetOffset(), reply, file)
-		return lent
+		return lent, 0
+	case err == nil && reply.GetPack() != 0 && file == nil && req.GetReadsPacks():
+		return inPack, reply.GetPack()
 	case err == nil && reply.GetHeld() && file == nil:
-		return heldOnly
+		return heldOnly, 0
 	case err == nil && reply.GetRefused() != "":
 		err = errors.New(reply.GetRefused())
 	}
@@ -136,7 +157,7 @@ func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req 
 		x.fs.cfg.Log.Debug("cannot read from the worker's disk, reading from its stream", "path", x.info.Path, "worker", at, "reason", err)
 		l.backOffLocked(at)
 	}
-	return refused
+	return refused, 0
 }
 
 // recordLocked takes note of what a worker told, and takes over the file. What is ready in a descriptor that another

@@ -12,11 +12,12 @@ import (
 
 // counts are what a worker counts for its masters, since it started or since they were cleared.
 type counts struct {
-	cache         *blockcache.Cache
-	meters        *limit.Meters
-	fromCache     atomic.Int64 // bytes
-	fromUFS       atomic.Int64 // bytes
-	shortCircuits atomic.Int64 // descriptors, ever
+	cache          *blockcache.Cache
+	meters         *limit.Meters
+	fromCache      atomic.Int64 // bytes
+	fromUFS        atomic.Int64 // bytes
+	shortCircuits  atomic.Int64 // descriptors, ever
+	socketRequests atomic.Int64 // ever
 
 	mu struct {
 		sync.Mutex

@@ -225,7 +225,7 @@ func (f *fills) keepBeside(src *source, fl *flight) (kept func() bool) {
 	return func() bool { return <-ended }
 }
 
-// keep caches the flight's bytes chunk by chunk until the flight ends.
+// keep caches the flight's bytes chunk by chunk until the flight ends. A small file is put at once, so that it is packed.
 func (f *fills) keep(src *source, fl *flight) bool {
 	cached, err := f.cache.Acquire(src.info())
 	if err != nil {
@@ -236,8 +236,12 @@ func (f *fills) keep(src *source, fl *flight) bool {
 	if fl.owner == nil {
 		defer cached.Own(fl.off, fl.size()) // what came as a near copy meanwhile
 	}
+	step := int64(chunk)
+	if cached.Packs() && fl.size() == src.GetLength() {
+		step = fl.size()
+	}
 	for done := int64(0); done < fl.size(); {
-		data, err := fl.follow(f.ctx, min(done+chunk, fl.size()))
+		data, err := fl.follow(f.ctx, min(done+step, fl.size()))
 		end := int64(len(data))
 		if end < fl.size() {
 			end = end / chunk * chunk

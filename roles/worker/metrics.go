@@ -22,6 +22,7 @@ func (w *Worker) Metrics(p *metrics.Page) {
 	_, requests := w.counts.meters.Counts()
 	p.Requests(requests)
 	p.Counter("goosefs_worker_short_circuits_total", "Descriptors of cached files that were passed to clients on the same host.", float64(w.counts.shortCircuits.Load()))
+	p.Counter("goosefs_worker_short_circuit_requests_total", "Requests of clients on the same host over the worker's socket.", float64(w.counts.socketRequests.Load()))
 	p.Gauge("goosefs_worker_masters", "Masters that know what this worker holds.", float64(w.registrations()))
 
 	p.Counter("goosefs_cache_hits_total", "Reads of the cache that found all that they wanted.", float64(stats.Hits))

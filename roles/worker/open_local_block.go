@@ -64,7 +64,7 @@ func (w *Worker) openBlockFile(ctx context.Context, block int64) (f *os.File, le
 		return nil, 0, err
 	}
 	defer cached.Release()
-	if f, err = w.openVerified(ctx, &file{info: info, cached: cached}, length); err == blockcache.ErrMiss {
+	if f, err = w.openVerified(ctx, &file{info: info, cached: cached}, length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
 		err = notLocal(block)
 	}
 	if err != nil {

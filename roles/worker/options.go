@@ -54,6 +54,7 @@ func (o Options) WithDefaults() Options {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Auth.Log = o.Log
+	o.Cache.Pack = true
 	d := fromProperties(conf.Defaults(), nil)
 	o.Report = cmp.Or(max(o.Report, 0), d.Report)
 	o.UFSWait = cmp.Or(max(o.UFSWait, 0), d.UFSWait)

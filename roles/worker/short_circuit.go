@@ -128,6 +128,7 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 // answer answers one request. lent is the descriptor that came with it, if any.
 func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
+	w.counts.socketRequests.Add(1)
 	if req.GetClusterId() == "" || !w.cache.InCluster(req.GetClusterId()) {
 		return &clusterpb.HandoutReply{Refused: "the worker belongs to another cluster", Foreign: true}, nil
 	}
@@ -136,6 +137,9 @@ func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest,
 			return &clusterpb.HandoutReply{Refused: err.Error()}, nil
 		}
 		return &clusterpb.HandoutReply{Stored: true}, nil
+	}
+	if req.GetPack() != nil {
+		return w.answerPack(req.GetPack())
 	}
 	if req.GetLength() > 0 {
 		return h.openRange(req)

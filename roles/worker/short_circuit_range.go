@@ -18,8 +18,8 @@ const (
 	rangeReady = 16 << 20
 )
 
-// openRange fetches the missing bytes of a range and returns a descriptor that has them. If it refuses, the client reads
-// over the network instead and gets the reason from there.
+// openRange fetches the missing bytes of a range and returns a descriptor that has them, or names their pack. If it refuses, the
+// client reads over the network instead and gets the reason from there.
 func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	if req.GetWorker() != w.address() {
@@ -54,6 +54,7 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 	if off < 0 || off >= x.info.Length || n > x.info.Length-off || ahead < 0 {
 		return nil, nil, outside(req.GetFileId())
 	}
+	packs := req.GetReadsPacks() && x.cached.Packs()
 	x.near = req.GetNear()
 	x.copies = x.near && x.cached.HasNearRoom()
 	if x.near && len(x.cached.Missing(off, n)) > 0 {
@@ -65,11 +66,20 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 			return nil, nil, errNotNear
 		}
 	}
-	err = w.fills.fetchRange(ctx, x, off, n, min(ahead, aheadMost, x.info.Length-off-n))
+	fetched := n
+	if packs && off == 0 && !w.cache.Has(x.info.ID) {
+		fetched = x.info.Length // only what comes at once is packed
+	}
+	err = w.fills.fetchRange(ctx, x, off, fetched, min(ahead, aheadMost, x.info.Length-off-fetched))
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil, err
 	}
 	for {
+		if packs {
+			if id := x.cached.Packed(); id != 0 {
+				return &clusterpb.HandoutReply{Pack: uint64(id)}, nil, nil
+			}
+		}
 		ready, f, lent, err := x.cached.OpenSharedRange(off, n+rangeReady, blockcache.SharedID(req.GetLent()))
 		if err == blockcache.ErrUnverified && ctx.Err() == nil {
 			w.verify(x, off, n)

@@ -1,0 +1,241 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"goosefs/internal/pack"
+	"goosefs/wire/clusterpb"
+)
+
+// A worker keeps small files in packs. When it answers that a file is in one, the client borrows the pack and its index, and from
+// then on finds that worker's small files by itself. Each read is verified, so nothing has to be invalidated. Once a second the
+// client tells the worker which files were read, and so hears that the pack is still that of its cluster.
+
+const (
+	packReportEvery = time.Second
+	packLease       = 3 * time.Second // how long after the worker's last answer a pack is read
+	packIdleReports = 5               // without a read; then the pack is given back
+	packUsesAtOnce  = 960             // ids that fit into one request
+	packUsesMost    = 1 << 18         // that wait for a report; further uses are not told
+)
+
+// packs are those that the client has borrowed. The zero value has none.
+type packs struct {
+	borrowing sync.Mutex // one at a time asks for descriptors; taken before mu
+	mu        struct {
+		sync.Mutex
+		byWorker map[string][]*borrowedPack // by address; a list is replaced, never changed
+	}
+}
+
+// borrowedPack is a pack and its index. The files may be closed while they are read: that read fails.
+type borrowedPack struct {
+	id             uint64
+	worker, socket string
+	records, index *os.File
+	indexSize      int64
+	reader         *pack.Reader
+	until          atomic.Pointer[time.Time] // the end of the lease
+
+	mu struct {
+		sync.Mutex
+		used []int64
+	}
+}
+
+// readPacked fills p from a borrowed pack of a worker, or returns false.
+func (x *File) readPacked(worker string, p []byte, off int64) bool {
+	if x.ctx.Err() != nil {
+		return false
+	}
+	for _, b := range x.fs.packs.of(worker) {
+		at, err := b.find(x.info.ID)
+		if err != nil || at == 0 || b.reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
+			continue
+		}
+		if !x.shortCircuit.told.Swap(true) {
+			b.use(x.info.ID)
+		}
+		x.fs.CountLocalRead(int64(len(p)))
+		return true
+	}
+	return false
+}
+
+var errPackLease = errors.New("the worker has not confirmed the pack lately")
+
+// find is where a file is in the pack, or 0. An error says that the pack must be borrowed again.
+func (b *borrowedPack) find(file int64) (at int64, err error) {
+	if time.Now().After(*b.until.Load()) {
+		return 0, errPackLease
+	}
+	return pack.Lookup(b.index, b.indexSize, file)
+}
+
+// confirm extends the lease, from the time of a request that the worker has answered.
+func (b *borrowedPack) confirm(asked time.Time) {
+	until := asked.Add(packLease)
+	b.until.Store(&until)
+}
+
+func (b *borrowedPack) use(file int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.mu.used) < packUsesMost {
+		b.mu.used = append(b.mu.used, file)
+	}
+}
+
+func (b *borrowedPack) takeUses() (used []int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	used, b.mu.used = b.mu.used, nil
+	return used
+}
+
+func (s *packs) of(worker string) []*borrowedPack {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.byWorker[worker]
+}
+
+// borrowPack gets a pack from a worker, unless the client has it and can use it.
+func (f *FS) borrowPack(ctx context.Context, worker, socket string, id uint64) error {
+	f.packs.borrowing.Lock()
+	defer f.packs.borrowing.Unlock()
+	for _, b := range f.packs.of(worker) {
+		if b.id != id {
+			continue
+		}
+		if _, err := b.find(0); err == nil {
+			return nil
+		}
+		f.packs.remove(b)
+	}
+	b := &borrowedPack{id: id, worker: worker, socket: socket}
+	if err := f.openPack(ctx, b); err != nil {
+		b.close()
+		return err
+	}
+	f.packs.add(b)
+	f.background(func(ctx context.Context) { f.keepPack(ctx, b) })
+	if f.ctx.Err() != nil { // Close may have come first
+		f.packs.remove(b)
+	}
+	return nil
+}
+
+func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
+	if b.records, err = f.askPack(ctx, b, &clusterpb.PackRequest{Open: clusterpb.PackRequest_RECORDS}); err != nil {
+		return err
+	}
+	if b.reader, err = pack.NewReader(b.records); err != nil {
+		return err
+	}
+	if b.index, err = f.askPack(ctx, b, &clusterpb.PackRequest{Open: clusterpb.PackRequest_INDEX}); err != nil {
+		return err
+	}
+	stat, err := b.index.Stat()
+	if err == nil {
+		b.indexSize = stat.Size()
+	}
+	return err
+}
+
+// askPack sends a request about a pack. There is a file if and only if one was asked for.
+func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRequest) (*os.File, error) {
+	req.Id = b.id
+	asked := time.Now()
+	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{Pack: req})
+	if err == nil && (reply.GetPack() != b.id || (file != nil) != (req.GetOpen() != clusterpb.PackRequest_NONE)) {
+		err = errors.New("the worker does not lend the pack: " + reply.GetRefused())
+	}
+	if err != nil {
+		if file != nil {
+			file.Close()
+		}
+		return nil, err
+	}
+	b.confirm(asked)
+	return file, nil
+}
+
+// keepPack reports the uses of a pack until it is idle, replaced, or not the worker's any more. Then it gives the pack back.
+func (f *FS) keepPack(ctx context.Context, b *borrowedPack) {
+	defer f.packs.remove(b)
+	tick := time.NewTicker(packReportEvery)
+	defer tick.Stop()
+	for idle := 0; idle < packIdleReports; idle++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		kept, used := slices.Contains(f.packs.of(b.worker), b), b.takeUses()
+		if len(used) > 0 {
+			idle = -1
+		}
+		if !kept && len(used) == 0 || f.reportUses(ctx, b, used) != nil || !kept {
+			return
+		}
+	}
+}
+
+// reportUses sends one request at least.
+func (f *FS) reportUses(ctx context.Context, b *borrowedPack, used []int64) error {
+	for {
+		n := min(len(used), packUsesAtOnce)
+		_, err := f.askPack(ctx, b, &clusterpb.PackRequest{Used: used[:n]})
+		if used = used[n:]; err != nil || len(used) == 0 {
+			return err
+		}
+	}
+}
+
+// reportLastUses is for a client that is about to be closed.
+func (f *FS) reportLastUses() {
+	var all []*borrowedPack
+	f.packs.mu.Lock()
+	for _, list := range f.packs.mu.byWorker {
+		all = append(all, list...)
+	}
+	f.packs.mu.Unlock()
+	for _, b := range all {
+		if used := b.takeUses(); len(used) > 0 {
+			ctx, cancel := context.WithTimeout(f.ctx, directFor)
+			_ = f.reportUses(ctx, b, used) // they are only evicted a little sooner
+			cancel()
+		}
+	}
+}
+
+func (s *packs) add(b *borrowedPack) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.byWorker == nil {
+		s.mu.byWorker = map[string][]*borrowedPack{}
+	}
+	s.mu.byWorker[b.worker] = append(slices.Clone(s.mu.byWorker[b.worker]), b)
+}
+
+// remove gives a pack back. It may be called twice.
+func (s *packs) remove(b *borrowedPack) {
+	s.mu.Lock()
+	left := slices.DeleteFunc(slices.Clone(s.mu.byWorker[b.worker]), func(other *borrowedPack) bool { return other == b })
+	if s.mu.byWorker[b.worker] = left; len(left) == 0 {
+		delete(s.mu.byWorker, b.worker)
+	}
+	s.mu.Unlock()
+	b.close()
+}
+
+func (b *borrowedPack) close() {
+	b.records.Close() // nil is fine
+	b.index.Close()
+}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"goosefs/client"
 	"goosefs/conf"
@@ -270,7 +271,13 @@ func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []s
 	_, _, cluster := s.Cluster()
 	mount := ownMount(s.Point, path, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse))
 	err := e.holdMount(ctx, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (heldMount, error) {
+		waits := time.AfterFunc(masterSilent, func() {
+			if cluster && s.starter != nil { // the log says it in the foreground
+				s.say("waiting for a master of %s", strings.Join(cfg.MasterAddresses(), ", "))
+			}
+		})
 		held, err := mount(ctx, cfg, log)
+		waits.Stop()
 		if err != nil {
 			return held, err
 		}

@@ -114,7 +114,9 @@ func unmountCommand() *cli.Command {
 			}
 			ctx, _, end := stopSignals(c.Context)
 			defer end()
-			return mountExit(standalone.Unmount(ctx, standalone.MountPoint(point), flags, sayTo(c.App.ErrWriter)))
+			say := sayTo(c.App.ErrWriter)
+			flush := func(dir string) error { return flushSource(ctx, dir, say) }
+			return mountExit(standalone.Unmount(ctx, standalone.MountPoint(point), flags, flush, say))
 		},
 	}
 }

@@ -315,3 +315,21 @@ func (s *sourceMount) save() {
 		s.say("warning: %v", err)
 	}
 }
+
+// flushSource waits for the pending changes of the mount that runs in a folder.
+func flushSource(ctx context.Context, dir string, say func(format string, args ...any)) error {
+	cfg, _, err := conf.Load(conf.Input{ConfDir: dir, Env: func(string) string { return "" }, Args: []string{"goosefs.user.rpc.retry.max.duration=10s"}})
+	if err != nil {
+		return err
+	}
+	o, err := clientConfig(cfg, nil)
+	if err != nil {
+		return err
+	}
+	masters, err := client.New(o)
+	if err != nil {
+		return err
+	}
+	defer masters.Close()
+	return masters.Drain(ctx, "/", localFailingFor, client.ProgressLines(say))
+}

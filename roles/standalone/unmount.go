@@ -19,7 +19,8 @@ import (
 
 // Unmount unmounts any mount of goosefs. Unless flags has MNT_DETACH, it then waits until the process of `goosefs mount` has ended,
 // and fails if changes stay pending. It also waits for a mount that others have unmounted. flags are those of umount2(2).
-func Unmount(ctx context.Context, point string, flags int, say func(format string, args ...any)) error {
+// flush waits for the pending changes of the process with a folder; it is called if that one goes on serving the mount elsewhere.
+func Unmount(ctx context.Context, point string, flags int, flush func(dir string) error, say func(format string, args ...any)) error {
 	at, mounted, err := mountinfo.At(point)
 	if err != nil {
 		return err
@@ -42,7 +43,16 @@ func Unmount(ctx context.Context, point string, flags int, say func(format strin
 	if !served || flags&unix.MNT_DETACH != 0 {
 		return nil
 	}
-	last, err := awaitEnd(ctx, server, say)
+	if livesOn(ctx, server) {
+		say("process %d still serves the mount, for a bind mount, a container or open files", server.PID)
+		if !server.Pending {
+			return nil
+		}
+		if err := flush(server.dir); err == nil || serves(server) { // otherwise it has ended meanwhile
+			return err
+		}
+	}
+	last, err := await(ctx, server.dir, server.Record, say)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s is unmounted; process %d goes on with its pending changes", point, server.PID)
@@ -67,25 +77,23 @@ func (r Record) Left(dir string) string {
 	return fmt.Sprintf("changes may not have reached %s: %s; keep %s: the next mount of this source goes on with them", r.Source, why, dir)
 }
 
-// awaitEnd waits for the process of a mount that was unmounted here. One whose mount lives on is not waited for.
-func awaitEnd(ctx context.Context, server candidate, say func(format string, args ...any)) (Record, error) {
-	for patience := time.Now().Add(livesOnAfter); inUse(server.dir) && !readRecord(server.dir).Stopping; {
-		if now := readRecord(server.dir); now.PID != server.PID {
-			break
-		}
+// livesOnAfter is longer than a mount takes to end.
+const livesOnAfter = 10 * time.Second
+
+// livesOn says whether a process goes on serving a mount that was unmounted here.
+func livesOn(ctx context.Context, server candidate) bool {
+	for patience := time.Now().Add(livesOnAfter); serves(server) && pause(ctx) == nil; {
 		if time.Now().After(patience) {
-			say("warning: process %d still serves the mount, for a bind mount, a container or open files; it sends pending changes meanwhile", server.PID)
-			return Record{}, nil
-		}
-		if err := pause(ctx); err != nil {
-			return Record{}, err
+			return true
 		}
 	}
-	return await(ctx, server.dir, server.Record, say)
+	return false
 }
 
-// livesOnAfter is longer than a mount takes to publish its last files and end.
-const livesOnAfter = 20 * time.Second
+func serves(server candidate) bool {
+	now := readRecord(server.dir)
+	return inUse(server.dir) && now.PID == server.PID && !now.Stopping
+}
 
 // serverOf finds the folder of this user's process that serves the mount dev at point. With no dev, it is one that served a mount there.
 func serverOf(point, dev string) (candidate, bool) {

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/fuse/mountinfo"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -31,9 +32,39 @@ type oneLine struct {
 	gate                  atomic.Pointer[chan struct{}] // writes wait until it is closed
 }
 
+// ranApart runs a test again in a namespace of mounts of its own, if this user can, and says whether it did. Otherwise other tests
+// that make a namespace copy its mounts, which then outlive their unmount.
+func ranApart(t *testing.T) bool {
+	const apart = "GOOSEFS_TEST_APART"
+	program(t)
+	needMount(t)
+	if os.Getenv(apart) != "" {
+		mounts, err := mountinfo.Read()
+		must(t, err)
+		for _, m := range mounts {
+			if m.Type == "fuse.goosefs-fuse" {
+				unmount(m.Point) // the copy of another test's mount
+			}
+		}
+		return false
+	}
+	if os.Geteuid() != 0 {
+		return false
+	}
+	again := exec.Command(os.Args[0], "-test.v", "-test.timeout=5m", "-test.run=^"+t.Name()+"$")
+	again.Env, again.SysProcAttr = append(os.Environ(), apart+"=1"), &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS} // and private
+	out, err := again.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, bytes.ReplaceAll(out, []byte("\n"), []byte("\n| ")))
+	}
+	if !bytes.Contains(out, []byte("--- PASS")) {
+		t.Skipf("%q", out)
+	}
+	return true
+}
+
 func newOneLine(t *testing.T) *oneLine {
 	o := &oneLine{t: t, program: program(t)}
-	needMount(t)
 	o.store, o.home = s3test.Start(t, false), publicDir(t)
 	o.bucket = o.store.Bucket(t)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -161,6 +192,9 @@ func listensOnTCP(pid int) bool {
 }
 
 func TestOneLineReads(t *testing.T) {
+	if ranApart(t) {
+		return
+	}
 	o := newOneLine(t)
 	large := strings.Repeat("large", 1<<19)
 	o.put("large", []byte(large))
@@ -197,6 +231,9 @@ func TestOneLineReads(t *testing.T) {
 }
 
 func TestOneLineRefuses(t *testing.T) {
+	if ranApart(t) {
+		return
+	}
 	o := newOneLine(t)
 	wrongKey := o.mounting("a")
 	wrongKey.Env = append(wrongKey.Env, "AWS_SECRET_ACCESS_KEY=wrong")
@@ -219,6 +256,9 @@ func TestOneLineRefuses(t *testing.T) {
 
 // However a mount ends, the bucket gets what was written.
 func TestOneLineLosesNoWrite(t *testing.T) {
+	if ranApart(t) {
+		return
+	}
 	o := newOneLine(t)
 	const progress = "waiting for the under file system: "
 	waits := func(p *process) {
@@ -268,6 +308,9 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 }
 
 func TestOneLineKeepsAConflict(t *testing.T) {
+	if ranApart(t) {
+		return
+	}
 	o := newOneLine(t)
 	o.expect(o.mounting("a", "-o", "rw,refresh=never"), 0, "is mounted")
 	if !o.shows("a/file", "old") {
@@ -328,13 +371,16 @@ ann ./goosefs umount ann/data
 `
 
 func TestOneLineAsUserAndByFstab(t *testing.T) {
+	if ranApart(t) {
+		return
+	}
 	o := newOneLine(t)
 	needRoot(t)
 	for _, tool := range []string{"unshare", "setpriv", "fusermount3"} {
 		_, err := exec.LookPath(tool)
 		need(t, err)
 	}
-	script := exec.Command("unshare", "--mount", "sh", "-exc", asUser)
+	script := exec.Command("unshare", "--mount", "sh", "-exc", asUser) // so that nothing stays mounted in the home folder
 	script.Dir, script.Env = o.home, append(o.command().Env, "PROGRAM="+o.program, "SOURCE="+o.source)
 	o.expect(script, 0, "")
 	for name, want := range map[string]string{"user": "by a user\n", "root": "by root\n"} {

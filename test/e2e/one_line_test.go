@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"goosefs/fuse/mountinfo"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -28,43 +27,13 @@ type oneLine struct {
 	program, home, bucket string
 	source, endpoint      string
 	store                 *s3test.Gateway
-	fetched               atomic.Int64                  // requests for the bytes of objects
-	gate                  atomic.Pointer[chan struct{}] // writes wait until it is closed
-}
-
-// ranApart runs a test again in a namespace of mounts of its own, if this user can, and says whether it did. Otherwise other tests
-// that make a namespace copy its mounts, which then outlive their unmount.
-func ranApart(t *testing.T) bool {
-	const apart = "GOOSEFS_TEST_APART"
-	program(t)
-	needMount(t)
-	if os.Getenv(apart) != "" {
-		mounts, err := mountinfo.Read()
-		must(t, err)
-		for _, m := range mounts {
-			if m.Type == "fuse.goosefs-fuse" {
-				unmount(m.Point) // the copy of another test's mount
-			}
-		}
-		return false
-	}
-	if os.Geteuid() != 0 {
-		return false
-	}
-	again := exec.Command(os.Args[0], "-test.v", "-test.timeout=5m", "-test.run=^"+t.Name()+"$")
-	again.Env, again.SysProcAttr = append(os.Environ(), apart+"=1"), &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS} // and private
-	out, err := again.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, bytes.ReplaceAll(out, []byte("\n"), []byte("\n| ")))
-	}
-	if !bytes.Contains(out, []byte("--- PASS")) {
-		t.Skipf("%q", out)
-	}
-	return true
+	fetched               atomic.Int64              // requests for the bytes of objects
+	gate                  atomic.Pointer[chan bool] // writes wait for it, and fail if it is closed
 }
 
 func newOneLine(t *testing.T) *oneLine {
 	o := &oneLine{t: t, program: program(t)}
+	needMount(t)
 	o.store, o.home = s3test.Start(t, false), publicDir(t)
 	o.bucket = o.store.Bucket(t)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -76,9 +45,11 @@ func newOneLine(t *testing.T) *oneLine {
 			o.fetched.Add(1)
 		}
 		if gate := o.gate.Load(); gate != nil && r.Method != http.MethodGet && r.Method != http.MethodHead {
-			<-*gate
-			http.Error(w, "try again", http.StatusServiceUnavailable) // so that nothing arrives of a process that was killed meanwhile
-			return
+			if passes := <-*gate; !passes {
+				http.Error(w, "try again", http.StatusServiceUnavailable)
+				return
+			}
+			*gate <- true // the next one, too
 		}
 		proxy.ServeHTTP(w, r)
 	}))
@@ -105,13 +76,16 @@ func (o *oneLine) put(name string, data []byte) {
 	must(o.t, o.store.Put(o.t.Context(), o.bucket, "p/"+name, data))
 }
 
-func (o *oneLine) hold() { o.gate.Store(new(make(chan struct{}))) }
+func (o *oneLine) hold() { o.gate.Store(new(make(chan bool, 1))) }
 
 func (o *oneLine) release() {
 	if gate := o.gate.Swap(nil); gate != nil {
-		close(*gate)
+		*gate <- true
 	}
 }
+
+// drop fails the writes that were held.
+func (o *oneLine) drop() { close(*o.gate.Swap(nil)) }
 
 // command has the usual variables of a bucket, and settings of a cluster that must not count.
 func (o *oneLine) command(args ...string) *exec.Cmd {
@@ -192,9 +166,6 @@ func listensOnTCP(pid int) bool {
 }
 
 func TestOneLineReads(t *testing.T) {
-	if ranApart(t) {
-		return
-	}
 	o := newOneLine(t)
 	large := strings.Repeat("large", 1<<19)
 	o.put("large", []byte(large))
@@ -231,9 +202,6 @@ func TestOneLineReads(t *testing.T) {
 }
 
 func TestOneLineRefuses(t *testing.T) {
-	if ranApart(t) {
-		return
-	}
 	o := newOneLine(t)
 	wrongKey := o.mounting("a")
 	wrongKey.Env = append(wrongKey.Env, "AWS_SECRET_ACCESS_KEY=wrong")
@@ -256,9 +224,6 @@ func TestOneLineRefuses(t *testing.T) {
 
 // However a mount ends, the bucket gets what was written.
 func TestOneLineLosesNoWrite(t *testing.T) {
-	if ranApart(t) {
-		return
-	}
 	o := newOneLine(t)
 	const progress = "waiting for the under file system: "
 	waits := func(p *process) {
@@ -301,16 +266,13 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 	_, pid := o.server()
 	must(t, syscall.Kill(pid, syscall.SIGKILL))
 	eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
-	o.release()
+	o.drop()
 	o.expect(o.mounting("a"), 0, "is mounted") // read-only
 	o.expect(o.command("umount", "a"), 0, "")
 	arrived()
 }
 
 func TestOneLineKeepsAConflict(t *testing.T) {
-	if ranApart(t) {
-		return
-	}
 	o := newOneLine(t)
 	o.expect(o.mounting("a", "-o", "rw,refresh=never"), 0, "is mounted")
 	if !o.shows("a/file", "old") {
@@ -333,6 +295,8 @@ func TestOneLineKeepsAConflict(t *testing.T) {
 // asUser sets up, in a namespace of mounts, a host with the helpers of the packages and two users who may use FUSE. Then the first user
 // mounts the bucket, and root mounts that user's master like a cluster.
 const asUser = `
+# Copies of other tests' mounts would keep these from ending.
+awk '$3 == "fuse.goosefs-fuse" || $3 == "erofs" {print $2}' /proc/mounts | while read -r point; do umount -n -i -c -l "$point" || true; done
 cp "$PROGRAM" goosefs
 mkdir dev sbin ann fstab-bucket fstab-cluster
 chown 4321:4321 ann
@@ -371,16 +335,13 @@ ann ./goosefs umount ann/data
 `
 
 func TestOneLineAsUserAndByFstab(t *testing.T) {
-	if ranApart(t) {
-		return
-	}
 	o := newOneLine(t)
 	needRoot(t)
 	for _, tool := range []string{"unshare", "setpriv", "fusermount3"} {
 		_, err := exec.LookPath(tool)
 		need(t, err)
 	}
-	script := exec.Command("unshare", "--mount", "sh", "-exc", asUser) // so that nothing stays mounted in the home folder
+	script := exec.Command("unshare", "--mount", "sh", "-exc", asUser)
 	script.Dir, script.Env = o.home, append(o.command().Env, "PROGRAM="+o.program, "SOURCE="+o.source)
 	o.expect(script, 0, "")
 	for name, want := range map[string]string{"user": "by a user\n", "root": "by root\n"} {

@@ -164,6 +164,7 @@ func (n node) show(info client.Info) client.Info {
 	if o.misplaced.Swap(false) || outdated {
 		n.m.notifier.pages(n.id)
 		n.m.pushes.notePages(n.id, changed)
+		o.resized.Store(true)
 	}
 	return info
 }
@@ -194,5 +195,24 @@ func (n node) catchUp(ctx context.Context) error {
 		}
 	}
 	n.showLast()
+	n.showLength()
 	return nil
+}
+
+// showLength has the kernel ask how long an open file is, if others have changed it. A read at the end would do that, but a page of a
+// mapping does not: the program would get SIGBUS. Only a stat makes the kernel ask.
+func (n node) showLength() {
+	o, at := n.m.openNodes.find(n.id), n.path()
+	if o == nil || at == "" || !o.resized.Swap(false) {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		n.m.notifier.stat(path.Join(n.m.at.point, strings.TrimPrefix(at, n.m.opts.Root)))
+	}()
+	select {
+	case <-done:
+	case <-time.After(settleWait): // a directory on the way is locked
+	}
 }

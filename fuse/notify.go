@@ -17,7 +17,7 @@ type notifier struct {
 	fd      int     // a copy of the connection, so that it cannot have become another file
 	backing Backing // nil: this process may do that itself
 
-	names sync.RWMutex // held for reading while the kernel is told of a name
+	names sync.RWMutex // held for reading while the kernel is told of a name, or looks one up for this process
 }
 
 func newNotifier(connection int, b Backing) (*notifier, error) {
@@ -46,6 +46,13 @@ func (n *notifier) pages(node uint64) { n.InodeNotify(node, 0, 0) }
 
 // pagesFrom has it drop those from an offset on.
 func (n *notifier) pagesFrom(node uint64, off int64) { n.InodeNotify(node, off, 0) }
+
+// stat has the kernel ask for the attributes of what is at a path of this host. Errors say that it is no longer there.
+func (n *notifier) stat(path string) {
+	n.names.RLock()
+	defer n.names.RUnlock()
+	_ = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_SIZE, &unix.Statx_t{})
+}
 
 // mapsDirect says whether the kernel maps files that bypass its pages.
 func (n *notifier) mapsDirect() bool {

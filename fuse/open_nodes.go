@@ -22,6 +22,7 @@ type openNode struct {
 
 	// following is held while the kernel drops the file's pages. That waits for requests that hold pages, so those never take it.
 	following sync.Mutex
+	resized   atomic.Bool // the kernel may not know its length
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
 	// The lock of openNodes guards these.

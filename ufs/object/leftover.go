@@ -11,7 +11,12 @@ import (
 
 // removeLeftover removes a directory that the store still lists although it has no key. SeaweedFS keeps such a one for a while, unless its
 // marker is removed, which it never had. A failure only leaves it empty, and is logged.
+//
+// The directory must have been seen: SeaweedFS takes the removal of "a/" for that of a file "a", too.
 func (u *UFS) removeLeftover(ctx context.Context, op, name string) {
+	if !u.leftovers.Load() {
+		return
+	}
 	info, _, err := u.find(ctx, op, name)
 	if err == nil && info.Dir {
 		var there bool

@@ -108,6 +108,7 @@ type UFS struct {
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
 	unmatched     atomic.Bool // the store refused to copy an object by its own ETag
+	leftovers     atomic.Bool // the store lists directories that have no keys any more
 	plainRemovals atomic.Bool // the store refused ETags in a removal
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
 

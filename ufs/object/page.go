@@ -74,6 +74,9 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 			}
 			found = append(found, o)
 		}
+		if strings.HasPrefix(c.header.Get("Server"), "SeaweedFS") {
+			u.leftovers.Store(true)
+		}
 		token, more = at.asked, c.pages > 1
 		return ctx.Err()
 	})

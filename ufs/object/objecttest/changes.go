@@ -125,7 +125,7 @@ func requestsOfRemovals(t *testing.T, u *object.UFS, f ufstest.Fixture, p *Proxy
 	}
 	wait.Wait()
 	atMost(t, p, 2*dirs+1, "files", func() { check(t, u.RemoveFiles(t.Context(), files)...) })
-	atMost(t, p, dirs+5, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
+	atMost(t, p, dirs+4, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
 	if left, err := ufstest.Collect(t.Context(), f.UFS, ""); len(left) > 0 || err != nil {
 		t.Errorf("left: %v, %v", left, err)
 	}

@@ -3,6 +3,7 @@ package cosn
 import (
 	"slices"
 
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 )
@@ -35,7 +36,7 @@ func Options() options.Table {
 		{Name: sessionToken, Aliases: []string{"fs.cosn.userinfo.token", "fs.cosn.session.token"}, Secret: true, Default: "$COS_SESSION_TOKEN", Meaning: "token of a temporary secret"},
 		{Name: keyFile, Meaning: "file with the lines secretId=, secretKey= and sessionToken=, read again when it changes"},
 		{Name: keyEndpoint, Meaning: "URL of a role, or of the list of roles, in a service like the metadata service of CVM"},
-		{Name: provider, Meaning: "Hadoop's classes that say where the secret is looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
+		{Name: provider, Accepts: keys.Accepts(provider, classes()), Meaning: "Hadoop's classes that say where the secret is looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
 		{Name: region, Aliases: []string{"fs.cosn.userinfo.region"}, Meaning: "region of the bucket, such as ap-guangzhou"},
 		{Name: suffix, Aliases: []string{"fs.cosn.userinfo.endpoint_suffix", "fs.cos.endpoint"}, Default: "cos.REGION.myqcloud.com", Meaning: "what follows the bucket in the host's name"},
 		{Name: appid, Meaning: "put behind the bucket's name, where that lacks it"},

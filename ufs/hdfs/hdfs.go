@@ -19,13 +19,11 @@ import (
 	"log/slog"
 	"os"
 	"os/user"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"goosefs/ufs"
-	"goosefs/ufs/options"
 
 	"github.com/colinmarc/hdfs/v2"
 )
@@ -52,8 +50,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*UFS, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	// Refused options are judged when a mount is made or updated. One that has them from before stays as safe as the cluster makes it.
-	values, _, err := slices.DeleteFunc(Options(), func(o options.Option) bool { return o.Refused }).Read(given)
+	values, _, err := Options().Read(given)
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: uri, Err: err}
 	}

@@ -33,6 +33,8 @@ type Option struct {
 	// meaning here. It is accepted, and the log names it.
 	Unused bool
 
+	// Accepts refuses values of an option about security that cannot be followed; nil accepts all.
+	Accepts func(value string) error
 	// Refused marks an option about security that cannot be followed; Meaning says why. A mount that has it is refused, unless its value
 	// is empty or one of Harmless, which ask for what is done anyway.
 	Refused  bool

@@ -20,9 +20,25 @@ func (t Table) claims(key string) bool {
 	})
 }
 
+// Judge refuses an option about security that would have no effect.
+func (t Table) Judge(key, value string) error {
+	if o, known := t.Find(key); known {
+		return o.judge(key, value)
+	}
+	if t.claims(key) {
+		return judgeUnknown(key, value)
+	}
+	return nil
+}
+
 // judge refuses a value that the row cannot follow. The error does not show the value, which may be a secret.
 func (o Option) judge(key, value string) error {
 	value = strings.TrimSpace(value)
+	if o.Accepts != nil {
+		if err := o.Accepts(value); err != nil {
+			return &ufs.Reason{Errno: syscall.EINVAL, Text: err.Error()}
+		}
+	}
 	if !o.Refused || value == "" || slices.ContainsFunc(o.Harmless, func(h string) bool { return strings.EqualFold(h, value) }) {
 		return nil
 	}

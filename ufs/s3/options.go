@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/options"
 )
@@ -55,7 +56,7 @@ func Options() options.Table {
 		{Name: accessKey, Aliases: []string{"s3a.accessKeyId", "fs.s3a.access.key", "fs.s3.awsAccessKeyId", "access-key"}, Secret: true, Meaning: "access key"},
 		{Name: secretKey, Aliases: []string{"s3a.secretKey", "fs.s3a.secret.key", "fs.s3.awsSecretAccessKey", "secret-key"}, Secret: true, Meaning: "its secret"},
 		{Name: sessionToken, Aliases: []string{"fs.s3a.session.token"}, Secret: true, Meaning: "token of temporary keys"},
-		{Name: provider, Meaning: "Hadoop's classes that say where keys are looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
+		{Name: provider, Accepts: keys.Accepts(provider, classes()), Meaning: "Hadoop's classes that say where keys are looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
 		{Name: keyFile, Meaning: "file with keys, in the form of ~/.aws/credentials, read again when it changes"},
 		{Name: profile, Default: "$AWS_PROFILE or default", Meaning: "section of that file, or else profile in ~/.aws"},
 		{Name: keyEndpoint, Meaning: "URL that answers with temporary keys, as the agents of containers and the metadata service of EC2 do"},

@@ -3,6 +3,7 @@ package scheme
 import (
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -88,11 +89,31 @@ func Check(uri string, given map[string]string) (unused []string, err error) {
 		return nil, nil
 	}
 	given = own(k.Name, given)
-	maps.DeleteFunc(given, func(name, _ string) bool { return strings.HasPrefix(name, "fs.s3a.bucket.") }) // those of one bucket
+	maps.DeleteFunc(given, func(name, _ string) bool { return ofOneBucket(name) })
 	if _, unused, err = k.Options.Read(given); err != nil {
 		err = &fs.PathError{Op: "mount", Path: web.Mask(uri), Err: err}
 	}
 	return unused, err
+}
+
+func ofOneBucket(option string) bool { return strings.HasPrefix(option, "fs.s3a.bucket.") }
+
+// asStored gives the options of a mount of a known kind, without those about security that cannot be followed. [Check] refuses them when
+// a mount is made or updated. But earlier versions ignored them, and what those mounted goes on working, with a warning.
+func asStored(uri string, given map[string]string, log *slog.Logger) map[string]string {
+	k, _ := kindOf(uri)
+	given = own(k.Name, given)
+	maps.DeleteFunc(given, func(name, value string) bool {
+		err := k.Options.Judge(name, value)
+		if err == nil || ofOneBucket(name) {
+			return false
+		}
+		if log != nil {
+			log.Warn("an option about security has no effect", "ufs", web.Mask(uri), "err", err)
+		}
+		return true
+	})
+	return given
 }
 
 // own leaves out what only other kinds know: a cluster may have options for all its mounts.

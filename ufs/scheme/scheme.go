@@ -97,13 +97,13 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 		u, err = hf.New(uri, options, rule)
 		kind = KindHub
 	case found && scheme == "hdfs":
-		u, err = hdfs.New(uri, own(KindHDFS, options), log)
+		u, err = hdfs.New(uri, asStored(uri, options, log), log)
 		kind = KindHDFS
 	case found && (scheme == "s3" || scheme == "s3a"):
-		u, err = s3.New(uri, own(KindS3, options), log)
+		u, err = s3.New(uri, asStored(uri, options, log), log)
 		kind = KindS3
 	case found && (scheme == "cosn" || scheme == "cos"):
-		u, err = cosn.New(uri, own(KindCOS, options), log)
+		u, err = cosn.New(uri, asStored(uri, options, log), log)
 		kind = KindCOS
 	case found && scheme == "oss":
 		u, err = oss.New(uri, own(KindOSS, options), log)

@@ -1,6 +1,8 @@
 package scheme
 
 import (
+	"errors"
+	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -156,5 +158,28 @@ func TestHub(t *testing.T) {
 	}
 	if _, err := Check("hf://o/r", map[string]string{"goosefs.underfs.hf.ssl.truststore": "/ca"}); ufs.Errno(err) != syscall.EINVAL {
 		t.Errorf("an option about security: %v", err)
+	}
+}
+
+// Released versions ignored these options. A new mount is refused for them; one that is stored opens, and the log says why it is less safe.
+func TestStoredMountKeepsOpening(t *testing.T) {
+	for _, c := range []struct{ uri, option, value string }{
+		{"s3://bucket/", "fs.s3a.aws.credentials.provider", "com.example.OwnCredentialsProvider"},
+		{"s3a://bucket/", "fs.s3a.custom.signers", "own:com.example.Signer"},
+		{"cos://bucket-125/", "fs.cosn.credentials.provider", "com.example.OwnCredentialProvider"},
+		{"cosn://bucket-125/", "fs.cosn.ranger.plugin.client.impl", "com.example.Ranger"},
+		{"hdfs://127.0.0.1:1/", "hadoop.rpc.protection", "privacy"},
+	} {
+		given := map[string]string{
+			c.option: c.value, "aws.accessKeyId": "id", "aws.secretKey": "secret", "fs.s3a.endpoint": "http://127.0.0.1:1",
+			"fs.cosn.userinfo.secretId": "id", "fs.cosn.userinfo.secretKey": "secret", "fs.cosn.bucket.region": "ap-shanghai",
+		}
+		if _, err := Check(c.uri, given); !errors.Is(err, syscall.EINVAL) || !strings.Contains(err.Error(), c.option) {
+			t.Errorf("a new mount with %s: %v", c.option, err)
+		}
+		var log strings.Builder
+		if _, _, err := OpenLogged(c.uri, given, slog.New(slog.NewTextHandler(&log, nil))); err != nil || !strings.Contains(log.String(), c.option) {
+			t.Errorf("a stored mount with %s: %v; the log has %q", c.option, err, &log)
+		}
 	}
 }

@@ -22,3 +22,11 @@ func Classes[S any](option, list string, known map[string][]S) (sources []S, err
 	}
 	return sources, nil
 }
+
+// Accepts is [Classes] for a table of options, which only wants to know whether a list can be followed.
+func Accepts[S any](option string, known map[string][]S) func(list string) error {
+	return func(list string) error {
+		_, err := Classes(option, list, known)
+		return err
+	}
+}

@@ -46,10 +46,23 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 		}
 		asked = target
 		err = l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.syncPath(ctx, target) })
+		if max > 0 && outOfReach(err) {
+			return l.lastKnown(p, err, func(r metastore.Resolution) bool { return decideStat(r, anyAge, l.now()) == upToDate })
+		}
 		if err != nil {
 			return r, err
 		}
 	}
+}
+
+// lastKnown resolves p without its source, which has failed with err, if enough is known of it. A cache is of most use then. Callers that
+// ask for the present state do not come here.
+func (l *metadataSync) lastKnown(p string, err error, enough func(metastore.Resolution) bool) (metastore.Resolution, error) {
+	r, failed := l.store.Resolve(p)
+	if failed != nil || enough(r) {
+		return r, failed
+	}
+	return r, err
 }
 
 // listingFresh says whether a listing of r can be answered without a look into the under file system. Only the listing itself
@@ -108,6 +121,9 @@ func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max max
 		return r, nil
 	}
 	err := l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
+	if max > 0 && outOfReach(err) {
+		return l.lastKnown(r.Path, err, func(r metastore.Resolution) bool { return listingFresh(r, anyAge, l.now()) })
+	}
 	if err != nil {
 		return r, err
 	}

@@ -260,6 +260,25 @@ func TestSourceOutOfReach(t *testing.T) {
 	want(t, listError(t, m.FS, "/m"), syscall.EIO, "the under file system of /m does not exist")
 }
 
+// What is known stays in use while its source is down, however old it is. What is not known is not guessed.
+func TestKnownOutlivesItsSource(t *testing.T) {
+	const uri = "mem://sick"
+	src := faulty()
+	put(t, src, "d/a", "one")
+	put(t, src, "e/b", "two")
+	m := alone(t, func(o *master.Options) { o.SyncInterval = time.Nanosecond }, map[string]ufs.UFS{uri: src})
+	must(t, m.Mount(t.Context(), "/m", uri, client.MountOptions{}))
+	wantNames(t, m.FS, "/m/d", false, "a")
+	src.SetPlan(ufstest.Fault{Err: outage(uri)})
+	stat(t, m.FS, "/m/d/a")
+	wantNames(t, m.FS, "/m/d", false, "a")
+	_, err := m.Stat(t.Context(), "/m/d/new", client.StatOptions{})
+	want(t, err, syscall.ENOENT, "")
+	_, err = m.Stat(t.Context(), "/m/e/b", client.StatOptions{})
+	want(t, err, syscall.EIO, uri)
+	want(t, listError(t, m.FS, "/m/d"), syscall.EIO, uri)
+}
+
 // listError is how a listing, as the source has it now, ends.
 func listError(t *testing.T, f *client.FS, p string) error {
 	for _, err := range f.List(t.Context(), p, client.StatOptions{Sync: true}) {

@@ -233,3 +233,9 @@ func (src *source) failure(cause error) error {
 	at := &fs.PathError{Op: "ufs", Path: secrets.MaskURI(src.mount.UFS), Err: syscall.EIO}
 	return &metastore.Error{Text: cause.Error(), Err: at}
 }
+
+// outOfReach says whether an error is a [source.failure].
+func outOfReach(err error) bool {
+	at, is := errors.AsType[*fs.PathError](err)
+	return is && at.Op == "ufs" && at.Err == syscall.EIO
+}

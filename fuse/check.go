@@ -147,7 +147,7 @@ func (s mountPointState) verdict() error {
 	case !s.isDir:
 		return s.refuse(syscall.ENOTDIR, "the mount point is not a directory; choose another path")
 	case s.isMount && s.mounted.Type == Type:
-		return s.refuse(syscall.EBUSY, "goosefs is already mounted there; to replace it, first run: fusermount3 -u %s", s.point)
+		return s.refuse(syscall.EBUSY, "goosefs is already mounted there; to replace it, first run: goosefs umount %s", s.point)
 	case !s.empty && !s.nonEmpty:
 		return s.refuse(syscall.ENOTEMPTY, "the mount point is not empty; choose an empty directory, or mount with -o nonempty to hide what it holds")
 	}

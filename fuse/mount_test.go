@@ -138,7 +138,7 @@ func TestMountTwice(t *testing.T) {
 	dir, _ := mounted(t, tree, Options{})
 	_, err := Mount(context.Background(), newMemTree(), dir, Options{NonEmpty: true})
 	wantErrno(t, "mounting on a mount", err, syscall.EBUSY)
-	if err == nil || !strings.Contains(err.Error(), "first run: fusermount3 -u "+dir) {
+	if err == nil || !strings.Contains(err.Error(), "first run: goosefs umount "+dir) {
 		t.Errorf("%v does not tell the way out", err)
 	}
 }

@@ -49,7 +49,7 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 	e.held = true // the warnings are printed
 	options := master.UFSOptions(cfg)
 	maps.Copy(options, r.Options)
-	identity := r.Source
+	identity := standalone.Identity{Text: r.Source}
 	if !cluster {
 		if err := checkNesting(r); err != nil {
 			return err
@@ -200,7 +200,8 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 	}
 	pending := left.Total().Changes
 	if s.folder.Record.Pending = pending > 0; pending > 0 {
-		s.say("sending %s that an earlier mount has left", counted(int(pending), "pending change"))
+		s.say("an earlier mount has left %s; GOOSEFS_CONF_DIR=%s goosefs fs flush says whether the source takes them",
+			counted(int(pending), "pending change"), s.folder.Dir)
 	}
 	want := !s.Writable && pending == 0
 	is, err := rootReadOnly(ctx, masters)
@@ -256,7 +257,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	}
 	record.Status = ""
 	if record.Pending = record.Pending && err != nil; record.Pending {
-		record.Failure = fmt.Sprintf("%v (goosefs fs reaches a running mount with GOOSEFS_CONF_DIR=%s)", err, s.folder.Dir)
+		record.Failure = fmt.Sprintf("%v\nTo run goosefs fs on these changes, mount again and set GOOSEFS_CONF_DIR=%s", err, s.folder.Dir)
 		err = errors.New(record.Left(s.folder.Dir))
 	}
 	s.save()

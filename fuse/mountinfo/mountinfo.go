@@ -14,6 +14,8 @@ type Mount struct {
 	Point  string
 	Type   string
 	Source string
+
+	ReadOnly bool
 }
 
 // Read returns the mounts that this process sees. Of several at one path the last is on top.
@@ -48,10 +50,11 @@ func parse(text string) ([]Mount, error) {
 			return nil, fmt.Errorf("mountinfo: cannot read %q", line)
 		}
 		all = append(all, Mount{
-			Dev:    fields[2],
-			Point:  unescape(fields[4]),
-			Type:   fields[dash+1],
-			Source: unescape(fields[dash+2]),
+			ReadOnly: strings.HasPrefix(fields[5], "ro"),
+			Dev:      fields[2],
+			Point:    unescape(fields[4]),
+			Type:     fields[dash+1],
+			Source:   unescape(fields[dash+2]),
 		})
 	}
 	return all, nil

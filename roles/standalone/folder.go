@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/conf"
 	"goosefs/diskspace"
 	"goosefs/fuse/mountinfo"
 	"goosefs/wire"
@@ -44,13 +45,13 @@ type candidate struct {
 	busy bool
 }
 
-// Take takes the folder for a request. identity tells its source from others of the same name. It waits for a mount at the same point that is ending,
-// because that has the warm cache, and changes that must arrive before new ones.
-func Take(ctx context.Context, r Request, identity string, say func(format string, args ...any)) (*Folder, error) {
+// Take takes the folder for a request. It waits for a mount at the same point that is ending, because that has the warm cache, and changes
+// that must arrive before new ones.
+func Take(ctx context.Context, r Request, identity Identity, say func(format string, args ...any)) (*Folder, error) {
 	if err := os.MkdirAll(r.Cache, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the folder for the cache: %v; name another one by --cache", err)
 	}
-	stem := filepath.Join(r.Cache, folderName(r.Shown(), identity, os.Geteuid()))
+	stem := r.stem(identity)
 	for patience := time.Now().Add(noticeWithin); ; {
 		all := candidates(r.Cache, filepath.Base(stem)+".")
 		if i := slices.IndexFunc(all, func(c candidate) bool { return c.busy && c.Point == r.Point }); i >= 0 {
@@ -88,8 +89,17 @@ func Take(ctx context.Context, r Request, identity string, say func(format strin
 				say("warning: %s may have changes that its source has not got; to send them, mount that at %s again, from the same endpoint", c.dir, c.Point)
 			}
 		}
+		if free, _, err := diskspace.Free(f.Dir); err == nil && f.unused && r.Size > free {
+			say("warning: the size is %s, but only %s are free in %s", conf.FormatSize(r.Size), conf.FormatSize(free&^(1<<20-1)), r.Cache)
+		}
+		f.Record.Pins = identity.Pins
 		return f, nil
 	}
+}
+
+// stem is what the paths of a source's folders begin with.
+func (r Request) stem(identity Identity) string {
+	return filepath.Join(r.Cache, folderName(r.Shown(), identity.Text, os.Geteuid()))
 }
 
 // folderName is a name that people recognize, and that differs for each identity and user.
@@ -160,7 +170,7 @@ func lock(dir string, r Request) (*Folder, error) {
 	entries, _ := os.ReadDir(dir)
 	before := readRecord(dir)
 	f := &Folder{Dir: dir, lock: file, unused: len(entries) == 1}
-	f.Record = Record{Source: r.Shown(), Point: r.Point, PID: os.Getpid(), Size: before.Size, Pending: before.Pending}
+	f.Record = Record{Source: r.Shown(), Point: r.Point, PID: os.Getpid(), Size: before.Size, Pins: before.Pins, Pending: before.Pending}
 	if free, _, err := diskspace.Free(dir); f.Record.Size == 0 {
 		if err != nil {
 			free = math.MaxInt64

@@ -19,7 +19,7 @@ func must(t *testing.T, err error) {
 // take takes the folder for a mount of one bucket, and returns what the user is told.
 func take(t *testing.T, cache, point string, writable bool) (f *Folder, said string) {
 	t.Helper()
-	f, err := Take(t.Context(), Request{Source: "s3://b", Point: point, Cache: cache}, "b", func(format string, args ...any) { said += fmt.Sprintf(format, args...) })
+	f, err := Take(t.Context(), Request{Source: "s3://b", Point: point, Cache: cache}, Identity{Text: "b"}, func(format string, args ...any) { said += fmt.Sprintf(format, args...) })
 	must(t, err)
 	must(t, f.Mounted(writable))
 	return f, said
@@ -54,7 +54,7 @@ func TestTakeWaitsForAMountThatEnds(t *testing.T) {
 		before.Record.Stopping, before.Record.Status = true, "3 changes left"
 		must(t, before.Save())
 		said := ""
-		next, err := Take(t.Context(), Request{Source: "s3://b", Point: "/none/a", Cache: cache}, "b", func(format string, args ...any) {
+		next, err := Take(t.Context(), Request{Source: "s3://b", Point: "/none/a", Cache: cache}, Identity{Text: "b"}, func(format string, args ...any) {
 			said = fmt.Sprintf(format, args...)
 			before.Close()
 		})
@@ -75,7 +75,7 @@ func TestTakeWaitsForAMountThatEnds(t *testing.T) {
 func TestOnlyAFolderThatNeverServedIsRemoved(t *testing.T) {
 	r := Request{Source: "s3://b", Point: "/none/a", Cache: t.TempDir()}
 	fail := func() (left int) {
-		f, err := Take(t.Context(), r, "b", t.Logf)
+		f, err := Take(t.Context(), r, Identity{Text: "b"}, t.Logf)
 		must(t, err)
 		f.Close()
 		entries, err := os.ReadDir(r.Cache)
@@ -99,7 +99,7 @@ func TestTakeRefuses(t *testing.T) {
 	f.Close()
 	must(t, os.Chmod(f.Dir, 0o755))
 	for dir, says := range map[string]string{cache: "is not private", filepath.Join(f.Dir, recordFile): "name another one by --cache"} {
-		if _, err := Take(t.Context(), Request{Source: "s3://b", Point: "/none/a", Cache: dir}, "b", t.Logf); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Take(t.Context(), Request{Source: "s3://b", Point: "/none/a", Cache: dir}, Identity{Text: "b"}, t.Logf); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v, want %q", dir, err, says)
 		}
 	}

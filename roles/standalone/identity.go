@@ -9,6 +9,12 @@ import (
 	"goosefs/ufs"
 )
 
+// Identity tells a source from others of the same name.
+type Identity struct {
+	Text string
+	Pins map[string]string // options that hold the source to one of its states
+}
+
 // identity is equal for sources that have the same files. A URI is not enough: other stores have buckets of that name, and must get neither
 // its cached bytes nor its pending changes. u is the open source, options are all its options, and pins those that choose one of its states.
 func identity(uri string, u ufs.UFS, options, pins map[string]string) string {

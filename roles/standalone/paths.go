@@ -31,6 +31,9 @@ func (r Request) Absolute() (Request, error) {
 	}
 	r.Cache, r.Point = abs(r.Cache), MountPoint(abs(r.Point))
 	if !strings.Contains(r.Source, "://") {
+		if _, err := os.Stat(r.Source); err != nil && strings.Contains(r.Source, ":") {
+			return r, fmt.Errorf("%s is neither a folder nor a URI, such as s3://bucket/prefix or http://host/path", r.Shown())
+		}
 		r.Source = abs(r.Source)
 	}
 	for name, value := range r.Options {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -21,18 +23,18 @@ var errIsFile = errors.New("it is a file; name the folder that it is in")
 
 // Probe reads the top of the source, so that a wrong name or key is an error of the command and not of the first ls. It returns the
 // identity that [Take] wants. options are all those of the source; it adds those that hold the source to its present state, see
-// [ufs.Pinner]. say gets warnings.
-func (r Request) Probe(ctx context.Context, options map[string]string, say func(format string, args ...any)) (string, error) {
+// [ufs.Pinner]. A source that is down is no error if it has been mounted before. say gets warnings.
+func (r Request) Probe(ctx context.Context, options map[string]string, say func(format string, args ...any)) (Identity, error) {
 	unused, err := scheme.Check(r.Source, r.Options)
 	if err != nil {
-		return "", err
+		return Identity{}, err
 	}
 	if len(unused) > 0 {
 		say("warning: options without effect on this source: %s", strings.Join(unused, ", "))
 	}
 	u, _, err := scheme.Open(r.Source, options)
 	if err != nil {
-		return "", err
+		return Identity{}, err
 	}
 	defer release(u)
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
@@ -44,7 +46,7 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 	if len(pins) > 0 { // read it as it is going to be opened
 		maps.Copy(options, pins)
 		if u, _, err = scheme.Open(r.Source, options); err != nil {
-			return "", err
+			return Identity{}, err
 		}
 		defer release(u)
 	}
@@ -55,15 +57,38 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 	if empty && isObject(ctx, r.Source, options) {
 		err = errIsFile
 	}
+	silent := err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if silent || ufs.Retryable(err) {
+		if known, found := r.mountedBefore(u, options); found {
+			say("warning: %s does not answer, so the mount shows what is cached: %v", r.Shown(), err)
+			maps.Copy(options, known.Pins)
+			return known, nil
+		}
+	}
 	switch {
-	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return "", fmt.Errorf("cannot mount %s: no answer within %s: %w", r.Shown(), probeLimit, err)
+	case silent:
+		return Identity{}, fmt.Errorf("cannot mount %s: no answer within %s: %w", r.Shown(), probeLimit, err)
 	case err != nil:
-		return "", fmt.Errorf("cannot mount %s: %w", r.Shown(), err)
+		return Identity{}, fmt.Errorf("cannot mount %s: %w", r.Shown(), err)
 	case empty && !r.Writable:
 		say("warning: %s is empty", r.Shown())
 	}
-	return identity(r.Source, u, options, pins), nil
+	return Identity{identity(r.Source, u, options, pins), pins}, nil
+}
+
+// mountedBefore finds the state of the source that was mounted last.
+func (r Request) mountedBefore(u ufs.UFS, options map[string]string) (last Identity, found bool) {
+	var latest time.Time
+	for _, c := range candidates(r.Cache, "") {
+		pinned := maps.Clone(options)
+		maps.Copy(pinned, c.Pins)
+		id := Identity{identity(r.Source, u, pinned, c.Pins), c.Pins}
+		record, err := os.Stat(filepath.Join(c.dir, recordFile))
+		if err == nil && strings.HasPrefix(c.dir, r.stem(id)+".") && record.ModTime().After(latest) {
+			last, found, latest = id, true, record.ModTime()
+		}
+	}
+	return last, found
 }
 
 // readTop reads the first entry of a source.

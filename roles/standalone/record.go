@@ -32,6 +32,8 @@ type Record struct {
 	Stopping bool   `json:"stopping,omitempty"` // the mount has ended
 	Status   string `json:"status,omitempty"`   // what it waits for then
 	Failure  string `json:"failure,omitempty"`  // why it gave up
+
+	Pins map[string]string `json:"pins,omitempty"` // see [Identity]
 }
 
 // readRecord reads the record of a folder. Of one that cannot be read nothing is known, so changes may be pending.

@@ -37,8 +37,9 @@ func Unmount(ctx context.Context, point string, flags int, flush func(dir string
 			return err
 		}
 	}
-	if !served && ofSource(at.Source) {
-		say("warning: no process of yours served %s; if changes are pending, its process or the next mount of %s sends them", point, at.Source)
+	if !served && ofSource(at.Source) && !at.ReadOnly {
+		return fmt.Errorf("%s is unmounted, but no process of yours served it, so changes may not have reached %s.\n"+
+			"Keep its folder in the cache. If its process has died, mount the source at this point again: that sends them", point, at.Source)
 	}
 	if !served || flags&unix.MNT_DETACH != 0 {
 		return nil
@@ -74,7 +75,7 @@ func (r Record) Left(dir string) string {
 	if r.Failure != "" {
 		why = r.Failure
 	}
-	return fmt.Sprintf("changes may not have reached %s: %s; keep %s: the next mount of this source goes on with them", r.Source, why, dir)
+	return fmt.Sprintf("changes may not have reached %s: %s\nKeep %s: the next mount of this source at %s goes on with them", r.Source, why, dir, r.Point)
 }
 
 // livesOnAfter is longer than a mount takes to end.
@@ -138,6 +139,9 @@ func detach(ctx context.Context, point string, flags int) error {
 		by := ""
 		for _, u := range mountinfo.Users(point) {
 			by += "\n  " + u.String()
+		}
+		if by == "" {
+			by = "\n  no program that you can see: it may be another user's, or a call that still waits for the source"
 		}
 		return fmt.Errorf("%s is in use; end the programs that use it, or unmount with --lazy%s", point, by)
 	case err != nil:

@@ -21,7 +21,7 @@ func TestUnmountWaitsForTheProcess(t *testing.T) {
 		says     string
 	}{
 		"it sends all":                   {stopping: true, then: func(f *Folder) { f.Record.Pending = false; f.Save(); f.Close() }},
-		"it gives up":                    {stopping: true, then: func(f *Folder) { f.Record.Failure = "no store"; f.Save(); f.Close() }, says: "no store; keep "},
+		"it gives up":                    {stopping: true, then: func(f *Folder) { f.Record.Failure = "no store"; f.Save(); f.Close() }, says: "no store\nKeep "},
 		"it is killed":                   {stopping: true, then: (*Folder).Close, says: "its process has ended early"},
 		"it serves a container":          {then: func(*Folder) {}},
 		"it does, and changes are stuck": {then: func(*Folder) {}, flush: errors.New("stuck"), says: "stuck"},

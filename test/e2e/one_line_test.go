@@ -28,6 +28,7 @@ type oneLine struct {
 	source, endpoint      string
 	store                 *s3test.Gateway
 	fetched               atomic.Int64              // requests for the bytes of objects
+	down                  atomic.Bool               // nothing is answered
 	gate                  atomic.Pointer[chan bool] // writes wait for it, and fail if it is closed
 }
 
@@ -41,6 +42,9 @@ func newOneLine(t *testing.T) *oneLine {
 		r.Out.Host = r.In.Host // it is signed
 	}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if o.down.Load() {
+			panic(http.ErrAbortHandler)
+		}
 		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/p/") {
 			o.fetched.Add(1)
 		}
@@ -209,6 +213,7 @@ func TestOneLineRefuses(t *testing.T) {
 	must(t, os.MkdirAll(o.path("full", "of"), 0o755))
 	o.expect(o.mounting("full"), 1, "the mount point is not empty")
 	o.expect(o.mounting("a", "-o", "wr"), 2, "no such option")
+	o.expect(o.command("mount", "s3:/bucket", "a"), 2, "neither a folder nor a URI")
 	o.expect(o.mounting("a", "--cache", "a/cache"), 1, "is inside of the mount point")
 	for source, says := range map[string]string{
 		"s3://no-such-bucket": "no bucket no-such-bucket", o.source + "/file": "it is a file", "ftp://host/": "not supported",
@@ -272,6 +277,33 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 	arrived()
 }
 
+// Nobody is told that all is stored when the mount has died.
+func TestOneLineUnmountsADeadMount(t *testing.T) {
+	o := newOneLine(t)
+	for options, code := range map[string]int{"rw": 1, "ro": 0} {
+		o.expect(o.mounting("a", "-o", options), 0, "is mounted")
+		_, pid := o.server()
+		must(t, syscall.Kill(pid, syscall.SIGKILL))
+		eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+		o.expect(o.command("umount", "a"), code, strings.Repeat("changes may not have reached", code))
+	}
+}
+
+// While the store is down, what is cached is read, also after a new start.
+func TestOneLineOutlivesItsStore(t *testing.T) {
+	o := newOneLine(t)
+	o.expect(o.mounting("a"), 0, "is mounted")
+	if _, err := os.ReadDir(o.path("a")); err != nil || !o.shows("a/file", "old") {
+		t.Fatalf("the mount does not show the bucket: %v", err)
+	}
+	o.expect(o.command("umount", "a"), 0, "")
+	o.down.Store(true)
+	o.expect(o.mounting("a", "--refresh", "2ms"), 0, "shows what is cached")
+	if !o.shows("a/file", "old") {
+		t.Error("a cached file cannot be read")
+	}
+}
+
 func TestOneLineKeepsAConflict(t *testing.T) {
 	o := newOneLine(t)
 	o.expect(o.mounting("a", "-o", "rw,refresh=never"), 0, "is mounted")
@@ -281,7 +313,7 @@ func TestOneLineKeepsAConflict(t *testing.T) {
 	o.put("file", []byte("theirs"))
 	must(t, os.WriteFile(o.path("a", "file"), []byte("ours"), 0o644))
 	o.expect(o.command("umount", "a"), 1, "another program has written /file")
-	o.expect(o.mounting("a"), 0, "sending 1 pending change")
+	o.expect(o.mounting("a"), 0, "has left 1 pending change")
 	dir, _ := o.server()
 	resolve := o.command("fs", "resolve", "--keep", "goosefs", "/")
 	resolve.Env = append(resolve.Env, "GOOSEFS_CONF_DIR="+dir)

@@ -97,7 +97,7 @@ func (u *UFS) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion", "IllegalLocationConstraintException":
 		reason.Errno = syscall.EINVAL
 		if answer.Region != "" {
-			reason.Text = "the bucket is in region " + answer.Region + ": set it as the mount's region"
+			reason.Text = "the bucket is in region " + answer.Region + ": set it as the mount's region, by an option or AWS_REGION"
 		}
 	case "NotImplemented": // some stores say it with 400
 		reason.Errno = syscall.EOPNOTSUPP

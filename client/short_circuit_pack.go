@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -66,6 +67,17 @@ func (x *File) readPacked(worker string, p []byte, off int64) bool {
 		return true
 	}
 	return false
+}
+
+// Packed says whether a worker on this host is known to have the file in a pack. It asks nobody.
+func (x *File) Packed() bool {
+	x.fs.packs.mu.Lock()
+	all := slices.Concat(slices.Collect(maps.Values(x.fs.packs.mu.byWorker))...)
+	x.fs.packs.mu.Unlock()
+	return slices.ContainsFunc(all, func(b *borrowedPack) bool {
+		at, err := b.find(x.info.ID)
+		return err == nil && at != 0
+	})
 }
 
 var errPackLease = errors.New("the worker has not confirmed the pack lately")

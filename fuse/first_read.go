@@ -67,6 +67,10 @@ func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno 
 	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
 		return 0
 	}
+	if file, able := h.file.(interface{ Packed() bool }); able && file.Packed() { // the answer about it is older than that
+		h.n.m.firstReads.note(h.n.id)
+		return 0
+	}
 	look := info.Length
 	if look > smallFile {
 		look = firstLook

@@ -251,7 +251,7 @@ func TestMountPointCheck(t *testing.T) {
 		"not there":        {func(s *mountPointState) { s.statErr = syscall.ENOENT }, syscall.ENOENT, "mkdir -p /m"},
 		"file":             {func(s *mountPointState) { s.isDir = false }, syscall.ENOTDIR, "another path"},
 		"forbidden":        {func(s *mountPointState) { s.statErr = syscall.EACCES }, syscall.EACCES, "cannot be used"},
-		"mounted":          {func(s *mountPointState) { s.isMount, s.mounted = true, ours }, syscall.EBUSY, "fusermount3 -u /m"},
+		"mounted":          {func(s *mountPointState) { s.isMount, s.mounted = true, ours }, syscall.EBUSY, "goosefs umount /m"},
 		"dead, other's":    {func(s *mountPointState) { s.statErr, s.isMount, s.mounted.Type = syscall.ENOTCONN, true, "fuse.x" }, syscall.ENOTCONN, "fusermount3 -uz /m"},
 		"hangs":            {func(s *mountPointState) { s.statErr, s.isMount, s.mounted = syscall.ETIMEDOUT, true, ours }, syscall.ETIMEDOUT, "fusermount3 -uz /m"},
 		"no fuse":          {func(s *mountPointState) { s.device = syscall.ENOENT }, syscall.ENOENT, "modprobe fuse"},

@@ -130,6 +130,8 @@ func TestTwoMounts(t *testing.T) {
 	a, b := direct(t, m, one+"/f"), direct(t, n, two+"/f")
 	same(t, "in one", a, data)
 	a.Close()
+	// The kernel tells of a close later. Until then the next open would share its descriptor, and have nothing cached again.
+	eventually(t, "the mount hears of the close", func() bool { return m.Stats().Open == 0 })
 	if err := f.Free(t.Context(), "/f", false); err != nil {
 		t.Fatal(err)
 	}

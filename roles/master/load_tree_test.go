@@ -147,6 +147,7 @@ func TestLoadTreeIsShared(t *testing.T) {
 		})
 	}
 	<-g.reach
+	eventually(t, "both ask", func() bool { return m.AskingForTree("/") == 2 }) // or the second call could start another listing, late
 	leave()
 	left.Wait()
 	<-g.ended

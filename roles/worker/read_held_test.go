@@ -24,6 +24,11 @@ func TestReadHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 2*mib }, func() string { return "not cached" })
+	eventually(t, func() bool { // until then the bytes come from memory, whatever the disk has
+		s.worker.fills.mu.Lock()
+		defer s.worker.fills.mu.Unlock()
+		return len(s.worker.fills.mu.flights) == 0
+	}, func() string { return "the fetch has not ended" })
 	asked := fmt.Sprint(s.source.asked())
 	got, _, err := read(wire.OnlyHeld(t.Context()), c, request(block+1, 1000, mib))
 	if err != nil || !bytes.Equal(got, data[4*mib+1000:][:mib]) {

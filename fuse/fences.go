@@ -1,7 +1,10 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +16,10 @@ type fences struct {
 	mu     sync.Mutex
 	passed map[string]bool
 	more   chan struct{} // closed when one passes
+
+	// forgotten is the last of those that were dropped from passed: most are other mounts', and nobody here waits for them. The masters
+	// number fences in order, so an earlier one needs no waiting either.
+	forgotten string
 }
 
 const (
@@ -29,7 +36,10 @@ func (f *fences) pass(paths []string) {
 		if !strings.HasPrefix(p, fenceMark) {
 			continue
 		}
-		if f.passed == nil || len(f.passed) >= mostPast {
+		if len(f.passed) >= mostPast {
+			f.forgotten, f.passed = slices.MaxFunc(slices.Collect(maps.Keys(f.passed)), compareFences), nil
+		}
+		if f.passed == nil {
 			f.passed = make(map[string]bool)
 		}
 		f.passed[p] = true
@@ -38,6 +48,11 @@ func (f *fences) pass(paths []string) {
 		close(f.more)
 		f.more = nil
 	}
+}
+
+// compareFences orders fences by their numbers, which have no leading zeros.
+func compareFences(a, b string) int {
+	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }
 
 // await returns when a fence has passed. Empty is none. If the masters push nothing now, or have begun anew, it returns when nothing from
@@ -51,7 +66,7 @@ func (f *fences) await(ctx context.Context, fence string, t *trust) {
 			return
 		}
 		f.mu.Lock()
-		if f.passed[fence] {
+		if f.passed[fence] || compareFences(fence, f.forgotten) <= 0 {
 			delete(f.passed, fence)
 			f.mu.Unlock()
 			return

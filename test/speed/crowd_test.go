@@ -24,7 +24,7 @@ type crowdHost struct {
 	dir string
 }
 
-// TestCrowd is the part of `make bench` about hosts that read one new file at the same moment. Each is a network namespace whose
+// TestCrowd is the part of `make bench-long` about hosts that read one new file at the same moment. Each is a network namespace whose
 // link is limited, as is that of the source.
 func TestCrowd(t *testing.T) {
 	s := said(t)

@@ -1,6 +1,5 @@
-// Package speed compares mounts of one web server: `make bench` runs it, `make test` only its small parts.
+// Package speed has the benchmarks of `make bench` and `make bench-long`. `make test` runs only the tests of their helpers.
 //
-// A folder with a large file and many small ones is served by nginx. goosefs and rclone mount it. What each reads for the
-// first time is held against curl, of nginx and of a relay before it that is 40 ms slower to ask; what each reads again, against
-// the folder itself, by goosefs bench files. The result goes to docs/performance.md and docs/performance.svg.
+// Each part is a test that starts real processes, measures, and writes its table to docs/performance.md. The page's headline, its
+// chart and the figures in README.md are derived from those tables (headline_test.go).
 package speed

@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"goosefs/roles/bench"
 
 	"golang.org/x/sys/unix"
 )
@@ -72,68 +73,46 @@ func (c *cluster) mount(t *testing.T, host string, properties ...string) (dir st
 	return dir, pid
 }
 
-// TestHosts is the part of `make bench` about files that are larger than a worker's stripe, and about readers on hosts whose
+// TestHosts is the part of `make bench-long` about files that are larger than a worker's stripe, and about readers on hosts whose
 // worker does not own the file.
 func TestHosts(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	size, first, rounds := "3GiB", "512MiB", 5
+	size := "3GiB"
 	if s.quick {
-		size, first, rounds = "256MiB", "64MiB", 3
+		size = "256MiB"
 	}
 	source := publicDir(t)
 	command(t, s.program, "bench", "files", "--lay", filepath.Join(source, "bench"), "--size", size, "--files", "100")
-	command(t, s.program, "bench", "files", "--lay", filepath.Join(source, "first"), "--size", first, "--files", "1")
-	for round := range rounds {
-		for _, kind := range []string{"copied", "streamed"} {
-			must(t, os.Link(filepath.Join(source, "first", "large"), filepath.Join(source, fmt.Sprint(kind, round))))
+	measure := func(t *testing.T, c *cluster, host string) *bench.FilesReport {
+		dir, _ := c.mount(t, host)
+		readTwice(t, dir)
+		return s.compare(t, dir, source, "--only", "sequential,random", "--duration", "500ms", s.dropCaches())
+	}
+	var three, another *bench.FilesReport
+	t.Run("three workers", func(t *testing.T) {
+		c := startCluster(t, s.program, source)
+		for i := range 3 {
+			c.worker(t, fmt.Sprint("worker", i), "host")
 		}
-	}
-
-	var all []measured
-	wanted := func(name string) bool { return s.only == "" || s.only == name }
-	if name := "three workers"; wanted(name) {
-		t.Run(name, func(t *testing.T) {
-			c := startCluster(t, s.program, source)
-			for i := range 3 {
-				c.worker(t, fmt.Sprint("worker", i), "host")
-			}
-			dir, pid := c.mount(t, "host")
-			readTwice(t, dir)
-			all = append(all, measured{name: name, report: compareLarge(t, s, dir, source, pid)})
-		})
-	}
-	var firsts pair
-	if name := "another host"; wanted(name) {
-		t.Run(name, func(t *testing.T) {
-			c := startCluster(t, s.program, source)
-			c.worker(t, "owner", "owner")
-			command(t, s.program, append([]string{"fs", "load", "/"}, c.shared...)...)
-			c.worker(t, "near", "reader") // it owns nothing, for all is cached
-			dir, pid := c.mount(t, "reader")
-			streams, _ := c.mount(t, "reader", "-Dgoosefs.user.file.passive.cache.enabled=false")
-			for round := range rounds {
-				firsts.curl = append(firsts.curl, rate(t, filepath.Join(streams, fmt.Sprint("streamed", round))))
-				firsts.mount = append(firsts.mount, rate(t, filepath.Join(dir, fmt.Sprint("copied", round))))
-			}
-			readTwice(t, dir)
-			all = append(all, measured{name: name, report: compareLarge(t, s, dir, source, pid)})
-		})
-	}
-	if t.Failed() {
+		three = measure(t, c, "host")
+	})
+	t.Run("another host", func(t *testing.T) {
+		c := startCluster(t, s.program, source)
+		c.worker(t, "owner", "owner")
+		command(t, s.program, append([]string{"fs", "load", "/"}, c.shared...)...)
+		c.worker(t, "near", "reader") // it owns nothing, for all is cached
+		another = measure(t, c, "reader")
+	})
+	if three == nil || another == nil {
 		return
 	}
-	text := hostsTable(all, size, first, firsts)
-	t.Log("\n" + text)
 	for _, operation := range []string{"sequential", "random"} {
 		for _, phase := range []string{"warm", "cold"} {
-			var of []string
-			for _, m := range all {
-				of = append(of, m.name+" "+parts(m.report, operation, phase))
-			}
-			s.reached(t, fmt.Sprintf("file of 3 GiB, %s, %s", operation, phase), strings.Join(of, "; "))
+			s.reached(t, fmt.Sprintf("file of 3 GiB, %s, %s", operation, phase),
+				fmt.Sprintf("three workers %s; another host %s", parts(three, operation, phase), parts(another, operation, phase)))
 		}
 	}
 }
@@ -144,11 +123,4 @@ func readTwice(t *testing.T, dir string) {
 		_, err := readAll(filepath.Join(dir, "bench", "large"))
 		must(t, err)
 	}
-}
-
-func rate(t *testing.T, name string) float64 {
-	began := time.Now()
-	n, err := readAll(name)
-	must(t, err)
-	return float64(n) / time.Since(began).Seconds() / 1e6
 }

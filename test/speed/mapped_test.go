@@ -21,7 +21,7 @@ var mappings = []struct {
 	{"pages, shuffled", 4 << 10},
 }
 
-// TestMapped is the part of `make bench` about large files that are mapped, as programs load models: what nobody has read before
+// TestMapped is the part of `make bench-long` about large files that are mapped, as programs load models: what nobody has read before
 // is read through page faults, and by read in order.
 func TestMapped(t *testing.T) {
 	s := said(t)
@@ -54,7 +54,7 @@ func TestMapped(t *testing.T) {
 		if p.late > 0 {
 			url = relay(t, near, p.far)
 		}
-		dir, _ := goosefs(s.program, "goosefs").mount(t, url)
+		dir := goosefs(s.program, "goosefs").mount(t, url)
 		took := make([][]float64, 1+len(mappings))
 		for round := range rounds {
 			for i := range took {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -109,36 +110,36 @@ http {
 	return "http://" + address + "/"
 }
 
-// mountable is something that mounts a web server. It returns the folder that shows its root, and who serves that.
+// mountable is something that mounts a web server. It returns the folder that shows its root.
 type mountable struct {
-	name       string
-	mount      func(t *testing.T, source string) (dir string, pids []string)
-	firstsOnly bool // it differs from another by first reads only
-	variant    bool // of another one: it is measured when it is named
-	copies     bool // it shows no web server, but what was copied into it
+	name   string
+	mount  func(t *testing.T, source string) (dir string)
+	copies bool // it shows no web server, but what was copied into it
 }
 
-// mounts are what can be compared here.
-func mounts(t *testing.T, program, source string) []mountable {
-	all := []mountable{
-		goosefs(program, "goosefs"),
-		goosefs(program, "without passthrough", "-Dgoosefs.fuse.passthrough.enabled=false"),
-		goosefs(program, "without open", "-Dgoosefs.fuse.no.open.enabled=true"),
-		goosefs(program, "without prefetch", "-Dgoosefs.fuse.prefetch.enabled=false"),
+// mounts are goosefs and the peers that are installed, or the one mount that the command line names, which may be a variant of goosefs.
+func (s settings) mounts(t *testing.T, source string) []mountable {
+	all := append([]mountable{goosefs(s.program, "goosefs")}, peers(t, source)...)
+	if s.only == "" {
+		return all
 	}
-	for i := range all {
-		all[i].variant = i > 0
-	}
-	all[3].firstsOnly = true
+	all = append(all,
+		goosefs(s.program, "without passthrough", "-Dgoosefs.fuse.passthrough.enabled=false"),
+		goosefs(s.program, "without open", "-Dgoosefs.fuse.no.open.enabled=true"),
+		goosefs(s.program, "without prefetch", "-Dgoosefs.fuse.prefetch.enabled=false"))
+	return slices.DeleteFunc(all, func(m mountable) bool { return m.name != s.only })
+}
+
+func peers(t *testing.T, source string) (all []mountable) {
 	if path, err := exec.LookPath("rclone"); err == nil {
-		all = append(all, mountable{name: "rclone", mount: func(t *testing.T, source string) (string, []string) {
+		all = append(all, mountable{name: "rclone", mount: func(t *testing.T, source string) string {
 			home := publicDir(t)
 			dir := filepath.Join(home, "mnt")
 			must(t, os.Mkdir(dir, 0o755))
 			t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
-			pid := serve(t, shows(dir), path, "mount", ":http:", dir, "--http-url", source, "--vfs-cache-mode", "full", "--read-only",
+			serve(t, shows(dir), path, "mount", ":http:", dir, "--http-url", source, "--vfs-cache-mode", "full", "--read-only",
 				"--cache-dir", filepath.Join(home, "cache"), "--config", filepath.Join(home, "none"))
-			return dir, []string{pid}
+			return dir
 		}})
 	} else {
 		t.Log("left out: rclone is not installed")
@@ -153,7 +154,7 @@ func mounts(t *testing.T, program, source string) []mountable {
 
 // juicefs keeps its objects in a folder, its names in a database on the same disk, and has a cache.
 func juicefs(program, source string) mountable {
-	return mountable{name: "JuiceFS", copies: true, mount: func(t *testing.T, _ string) (string, []string) {
+	return mountable{name: "JuiceFS", copies: true, mount: func(t *testing.T, _ string) string {
 		home := publicDir(t)
 		names, dir := "badger://"+filepath.Join(home, "names"), filepath.Join(home, "mnt")
 		must(t, os.Mkdir(dir, 0o755))
@@ -163,9 +164,9 @@ func juicefs(program, source string) mountable {
 			var root unix.Stat_t
 			return unix.Stat(dir, &root) == nil && root.Ino == 1
 		}
-		pid := serve(t, mounted, program, "mount", "--no-usage-report", "--cache-dir", filepath.Join(home, "cache"), names, dir)
+		serve(t, mounted, program, "mount", "--no-usage-report", "--cache-dir", filepath.Join(home, "cache"), names, dir)
 		command(t, "cp", "-r", filepath.Join(source, "bench"), dir)
-		return dir, withChildren(pid)
+		return dir
 	}}
 }
 
@@ -187,21 +188,9 @@ func withChildren(pid string) []string {
 	return pids
 }
 
-// mountPID has the pids of the pod that mounts.
-func mountPID(t *testing.T, run string) (pids []string) {
-	files, err := filepath.Glob(filepath.Join(run, "*-fuse-*.pid"))
-	must(t, err)
-	for _, file := range files {
-		pid, err := os.ReadFile(file)
-		must(t, err)
-		pids = append(pids, withChildren(strings.TrimSpace(string(pid)))...)
-	}
-	return pids
-}
-
 // goosefs is a cluster of `goosefs up`.
 func goosefs(program, name string, properties ...string) mountable {
-	return mountable{name: name, mount: func(t *testing.T, source string) (string, []string) {
+	return mountable{name: name, mount: func(t *testing.T, source string) string {
 		home := publicDir(t)
 		manifest := filepath.Join(home, "manifest.yaml")
 		must(t, os.WriteFile(manifest, fmt.Appendf(nil, `apiVersion: data.fluid.io/v1alpha1
@@ -224,6 +213,6 @@ spec:
 		dir := filepath.Join(home, "mnt", "speed")
 		serve(t, shows(dir), program, append([]string{"up", "-f", manifest, "--dir", filepath.Join(home, "goosefs"),
 			"--mount", filepath.Join(home, "mnt"), "--read", "0"}, properties...)...)
-		return dir, mountPID(t, filepath.Join(home, "goosefs", "run"))
+		return dir
 	}}
 }

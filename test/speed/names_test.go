@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// TestNames is the part of `make bench` about a directory with many names.
+// TestNames is the part of `make bench-long` about a directory with many names.
 func TestNames(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
@@ -52,5 +51,5 @@ func TestNames(t *testing.T) {
 		native := list(source)
 		ratios = append(ratios, list(dir)/native)
 	}
-	s.reached(t, "names of a directory of 100,000, all caches dropped", fmt.Sprintf("%.2f (%.2f – %.2f)", middle(ratios), slices.Min(ratios), slices.Max(ratios)))
+	s.reached(t, "names of a directory of 100,000, all caches dropped", spread(ratios...))
 }

@@ -1,7 +1,6 @@
 package speed
 
 import (
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -11,7 +10,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/pki"
-	"goosefs/roles/bench"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 )
@@ -22,9 +20,9 @@ func TestSecured(t *testing.T) {
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	size, files, runs := "512MiB", "2000", 9
+	size, files, runs := "512MiB", "2000", 5
 	if s.quick {
-		size, files, runs = "128MiB", "200", 3
+		size, files, runs = "32MiB", "100", 1
 	}
 	source, keys := publicDir(t), publicDir(t)
 	command(t, s.program, "bench", "files", "--lay", filepath.Join(source, "bench"), "--size", size, "--files", files)
@@ -38,39 +36,37 @@ func TestSecured(t *testing.T) {
 		command(t, s.program, append([]string{"fs", "load", "/"}, c.shared...)...)
 	}
 	secured.shared = append(secured.shared, folder("alice")) // for the mounts: servers check less of a superuser
-	onHost := func(host, operations, phases, duration string, runs int) *bench.FilesReport {
+	rates := table{{"", "unsecured", "secured", "ratio (min – max)"}}
+	onHost := func(where, host, operations, phases, duration string, runs int) {
 		a, _ := secured.mount(t, host)
 		b, _ := open.mount(t, host)
 		for _, dir := range []string{a, b} {
 			readTwice(t, dir)
 			cacheAll(t, dir)
 		}
-		var report bench.FilesReport
-		must(t, json.Unmarshal(command(t, s.program, "bench", "files", a, "--compare", b, "--data", "bench", "--json",
-			"--only", operations, "--phases", phases, "--runs", fmt.Sprint(runs), "--duration", duration), &report))
-		for _, l := range report.Lines {
-			t.Logf("on %s, %s: %.0f and %.0f %s", host, label(l), l.Folders[0].Rate.Median, l.Folders[1].Rate.Median, l.Unit)
+		for _, l := range s.compare(t, a, b, "--only", operations, "--phases", phases, "--runs", fmt.Sprint(runs), "--duration", duration).Lines {
+			rates = append(rates, []string{
+				fmt.Sprintf("%s: %s × %d, %s", where, l.Operation, l.Jobs, l.Unit),
+				whole(l.Folders[1].Rate.Median), whole(l.Folders[0].Rate.Median), spread(l.Ratio.Min, l.Ratio.Median, l.Ratio.Max),
+			})
 		}
-		return &report
 	}
-	local := onHost("owner", "sequential,files,stat", "warm", "100ms", 5*runs)
-	s.reached(t, "with TLS and permissions, times without: cached reads on the worker's host", "large "+parts(local, "sequential", "warm")+"; small "+parts(local, "files", "warm"))
-	remote := onHost("elsewhere", "sequential,files", "cold", "2s", runs) // all of the large file: a short run is mostly read-ahead that nobody takes
-	s.reached(t, "with TLS and permissions, times without: reads from another host", "large "+parts(remote, "sequential", "cold")+"; small "+parts(remote, "files", "cold"))
+	onHost("local", "owner", "sequential,files,stat", "warm", "100ms", 5*runs)
+	onHost("remote", "elsewhere", "sequential,files", "cold", "2s", runs) // all of the large file: a short run is mostly unused read-ahead
 
 	alice, err := pki.Open(filepath.Join(keys, "alice"), nil)
 	must(t, err)
 	names := smallFiles(t, filepath.Join(source, "bench"), 100)
 	a, b := secured.client(t, wire.NewTLS(wire.TCP{}, alice, true, nil)), open.client(t, wire.TCP{})
-	var calls []any
 	for _, callers := range []int{1, 8} {
-		var ratios []float64
-		for range 5 * runs {
-			ratios = append(ratios, statRate(t, a, names, callers)/statRate(t, b, names, callers))
+		var with, without, ratios []float64
+		for i := range 5 * runs {
+			with, without = append(with, statRate(t, a, names, callers)), append(without, statRate(t, b, names, callers))
+			ratios = append(ratios, with[i]/without[i])
 		}
-		calls = append(calls, middle(ratios))
+		rates = append(rates, []string{fmt.Sprintf("master: stat × %d, per second", callers), whole(middle(without)), whole(middle(with)), spread(ratios...)})
 	}
-	s.reached(t, "with TLS and permissions, times without: stat", "in a mount "+parts(local, "stat", "warm")+fmt.Sprintf("; at the master %.2f / %.2f", calls...))
+	s.report(t, "secured", captioned(fmt.Sprintf("medians of %d pairs, remote of %d; a file of %s, and %s small files", 5*runs, runs, size, files), rates))
 }
 
 func (c *cluster) client(t *testing.T, network wire.Network) *client.FS {

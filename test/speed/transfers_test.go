@@ -75,10 +75,10 @@ func TestTransfers(t *testing.T) {
 		minioRead(t, core, bucket, objectName, size, "") // the server has it in memory, for all alike
 		saved := rate(func() { minioRead(t, core, bucket, objectName, size, filepath.Join(home, "saved")) })
 		must(t, os.Remove(filepath.Join(home, "saved")))
-		read.curl, read.mount = append(read.curl, saved), append(read.mount, firstRead(os.O_RDONLY))
-		direct.curl, direct.mount = append(direct.curl, saved), append(direct.mount, firstRead(unix.O_DIRECT))
+		read.minio, read.mount = append(read.minio, saved), append(read.mount, firstRead(os.O_RDONLY))
+		direct.minio, direct.mount = append(direct.minio, saved), append(direct.mount, firstRead(unix.O_DIRECT))
 		idle, unmount := fusetest.MountIdleFile(t, size)
-		ceiling.curl, ceiling.mount = append(ceiling.curl, saved), append(ceiling.mount, rate(func() {
+		ceiling.minio, ceiling.mount = append(ceiling.minio, saved), append(ceiling.mount, rate(func() {
 			reader := exec.Command("dd", "if="+idle, "of=/dev/null", "bs=1M")
 			must(t, reader.Start())
 			minioRead(t, core, bucket, objectName, size, filepath.Join(home, "saved"))
@@ -88,7 +88,7 @@ func TestTransfers(t *testing.T) {
 		must(t, os.Remove(filepath.Join(home, "saved")))
 
 		key := fmt.Sprint("written-", round)
-		written.curl = append(written.curl, rate(func() { minioWrite(t, store.Owner, bucket, key, source) }))
+		written.minio = append(written.minio, rate(func() { minioWrite(t, store.Owner, bucket, key, source) }))
 		must(t, store.Owner.RemoveObject(t.Context(), bucket, key, minio.RemoveObjectOptions{}))
 		written.mount = append(written.mount, rate(func() { call("fs", "copyFromLocal", source, "/speed/"+key) }))
 		if o, err := store.Owner.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{}); err != nil || o.Size != size {
@@ -100,9 +100,21 @@ func TestTransfers(t *testing.T) {
 		what string
 		pair
 	}{{"first read, beside a download into a file", read}, {"the same with O_DIRECT", direct}, {"write, beside an upload in parts", written}} {
-		t.Logf("%s: minio-go %.0f MB/s, goosefs %.0f, %s", line.what, middle(line.curl), middle(line.mount), line.pair.part())
+		t.Logf("%s: minio-go %.0f MB/s, goosefs %.0f, %s", line.what, middle(line.minio), middle(line.mount), line.pair.part())
 	}
 	t.Logf("the download, while as many bytes are read from a mount that does no work: %.0f MB/s, %s", middle(ceiling.mount), ceiling.part())
+}
+
+// pair has the rates of one transfer, a value a round: through goosefs, and by minio-go just before.
+type pair struct{ mount, minio []float64 }
+
+// part is the ratio of the two.
+func (p pair) part() string {
+	var ratios []float64
+	for i := range p.mount {
+		ratios = append(ratios, p.mount[i]/p.minio[i])
+	}
+	return spread(ratios...)
 }
 
 const objectName = "read"

@@ -41,9 +41,9 @@ func TestWorkday(t *testing.T) {
 	if s.program == "" {
 		t.Skip("make bench runs it")
 	}
-	files, mib, rounds := 400, 512, 3
+	files, mib, rounds := 200, 512, 3
 	if s.quick {
-		files, mib, rounds = 100, 32, 1
+		files, mib, rounds = 20, 16, 1
 	}
 	places, names := workplaces(t, s.program)
 	all := chores(t, files, mib)
@@ -56,11 +56,7 @@ func TestWorkday(t *testing.T) {
 			}
 		}
 	}
-	text := workdayTable(all, places, efforts, names)
-	t.Log("\n" + text)
-	if s.docs != "" && s.only == "" {
-		must(t, publish(filepath.Join(s.docs, "performance.md"), "workday", text))
-	}
+	s.report(t, "workday", workdayTable(all, places, efforts, names))
 }
 
 // workplaces are goosefs and, if it is there, JuiceFS in two ways. names says where that keeps its names.
@@ -80,7 +76,7 @@ func workplaces(t *testing.T, program string) (places []workplace, names string)
 	for _, way := range []struct {
 		name, sync string
 		options    []string
-	}{{"JuiceFS", "always", nil}, {"JuiceFS, write-back", "everysec", []string{"--writeback"}}} {
+	}{{"JuiceFS", "always", nil}, {juicefsWriteBack, "everysec", []string{"--writeback"}}} {
 		database := redisOrSqlite(t, way.sync)
 		names, _, _ = strings.Cut(database, ":")
 		url, requests := distant()
@@ -103,7 +99,7 @@ func redisOrSqlite(t *testing.T, sync string) string {
 
 // measure does a chore in a directory, and waits until the bucket has all of it.
 func (p workplace) measure(t *testing.T, c chore, dir string, e *effort) {
-	const quiet = 2 * time.Second // JuiceFS does not tell when it has deleted its objects
+	const quiet = 700 * time.Millisecond // JuiceFS does not tell when it has deleted its objects
 	dir = filepath.Join(p.dir, dir)
 	must(t, os.MkdirAll(dir, 0o755))
 	if c.prepare != nil {
@@ -130,11 +126,11 @@ func chores(t *testing.T, files, mib int) []chore {
 			command(t, "git", "clone", "-q", "file://"+inputs+"/tree", dir+"/clone")
 		}},
 		{name: fmt.Sprintf("`rm -r` of %d files", files), do: func(t *testing.T, dir string) { command(t, "rm", "-r", dir+"/tree") }},
-		{name: fmt.Sprintf("write %d MiB, fsync, rename", mib), do: func(t *testing.T, dir string) {
-			must(t, (&writer{sync: true}).writeFile(dir+"/model.tmp", piece, mib))
+		{name: fmt.Sprintf("write %d MiB, fsync, rename", mib/2), do: func(t *testing.T, dir string) {
+			must(t, (&writer{sync: true}).writeFile(dir+"/model.tmp", piece, mib/2))
 			must(t, os.Rename(dir+"/model.tmp", dir+"/model"))
 		}},
-		{name: fmt.Sprintf("rename a file of %d MiB", mib), do: func(t *testing.T, dir string) { must(t, os.Rename(dir+"/model", dir+"/model.old")) }},
+		{name: fmt.Sprintf("rename a file of %d MiB", mib/2), do: func(t *testing.T, dir string) { must(t, os.Rename(dir+"/model", dir+"/model.old")) }},
 		{
 			name:    fmt.Sprintf("30 synced appends to a log of %d MiB", mib/4),
 			prepare: func(t *testing.T, dir string) { must(t, (&writer{sync: true}).writeFile(dir+"/log", piece, mib/4)) },
@@ -194,22 +190,15 @@ func sourceTree(t *testing.T, files int) string {
 
 // workdayTable is the result of [TestWorkday] in Markdown.
 func workdayTable(all []chore, places []workplace, efforts [][]effort, names string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s; medians of %d rounds, each mount in turn.", machine(), len(efforts[0][0].seconds))
+	how := fmt.Sprintf("medians of %d rounds", len(efforts[0][0].seconds))
 	if names != "" {
-		fmt.Fprintf(&b, " JuiceFS has its names in %s.", names)
+		how += "; JuiceFS has its metadata in " + names
 	}
-	fmt.Fprintf(&b, "%s\n\n| seconds (requests) |", load())
-	for _, p := range places {
-		fmt.Fprintf(&b, " %s |", p.name)
-	}
-	fmt.Fprintf(&b, "\n|---|%s\n", strings.Repeat("--:|", len(places)))
+	took := table{{"seconds (requests)"}}
 	for i, c := range all {
-		fmt.Fprintf(&b, "| %s |", c.name)
-		for _, e := range efforts[i] {
-			fmt.Fprintf(&b, " %.3f (%.0f) |", middle(e.seconds), middle(e.requests))
+		for j, e := range efforts[i] {
+			took.set(c.name, places[j].name, fmt.Sprintf("%.3f (%.0f)", middle(e.seconds), middle(e.requests)))
 		}
-		b.WriteString("\n")
 	}
-	return b.String()
+	return captioned(how, took)
 }

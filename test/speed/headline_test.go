@@ -1,0 +1,164 @@
+package speed
+
+import (
+	"encoding/xml"
+	"errors"
+	"flag"
+	"fmt"
+	"html"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// The columns that several tables share.
+const (
+	localDisk        = "local disk"
+	juicefsWriteBack = "JuiceFS, write-back"
+)
+
+// contenders are the columns of the headline, with their colours in the chart.
+var contenders = []struct{ name, colour string }{
+	{"goosefs", "#0969da"}, {"JuiceFS", "#bc4c00"}, {juicefsWriteBack, "#f0b37e"}, {"rclone", "#8250df"}, {localDisk, "#afb8c1"},
+}
+
+// headlines are the rows of the page's tables that the headline repeats. They are chosen here, and not by how a run turns out.
+var headlines = []struct{ title, section, row string }{
+	{"cached large file, sequential, from disk, MB/s", "cached", "read 1 MiB sequential × 1, cold"},
+	{"cached large file, sequential, from memory, MB/s", "cached", "read 1 MiB sequential × 1, warm"},
+	{"cached large file, 16 random readers, from disk, IOPS", "cached", "read 4 KiB random × 16, cold"},
+	{"cached small files, 8 readers, from disk, files/s", "cached", "read files of 100 KiB × 8, cold"},
+	{"cached small files, 8 readers, from memory, files/s", "cached", "read files of 100 KiB × 8, warm"},
+	{"first read of a large file, source 40 ms away, MB/s", "first", "large file, 40 ms away, MB/s"},
+	{"first epoch over small files, source 20 ms away, files/s", "epoch", "first epoch"},
+	{"untar a source tree, bucket 20 ms away, seconds", "workday", "untar"},
+	{"30 commits to SQLite, bucket 20 ms away, seconds", "workday", "30 commits to SQLite"},
+	{"small files until a local bucket has them, files/s", "writes", storedRow},
+}
+
+// headline picks its figures from the tables of the page.
+func headline(page string) (table, error) {
+	all := table{{""}}
+	for _, c := range contenders {
+		all[0] = append(all[0], c.name)
+	}
+	for _, h := range headlines {
+		_, text, _, err := section(page, h.section)
+		if err != nil {
+			return nil, err
+		}
+		from := parseTable(text)
+		i := slices.IndexFunc(from, func(row []string) bool { return strings.HasPrefix(row[0], h.row) })
+		if i < 0 {
+			return nil, fmt.Errorf("the table %q has no row %q", h.section, h.row)
+		}
+		for _, c := range contenders {
+			if j := slices.Index(from[0], c.name); j >= 0 {
+				figure, _, _ := strings.Cut(from[i][j], " ")
+				all.set(h.title, c.name, figure)
+			}
+		}
+	}
+	return all, nil
+}
+
+// chart draws the headline: a panel for each row, with bars in proportion to its figures.
+func chart(headline table) string {
+	const panel, names, longest, bar, title, gap = 450, 125, 240, 17, 22, 16
+	var body strings.Builder
+	top := gap
+	for rows := range slices.Chunk(headline[1:], 2) {
+		bottom := top
+		for i, row := range rows {
+			x, y, better := gap+i*panel, top+title, ""
+			if strings.HasSuffix(row[0], "seconds") {
+				better = " (less is better)"
+			}
+			fmt.Fprintf(&body, `<text x="%d" y="%d" font-weight="bold">%s</text>`+"\n", x, top+12, html.EscapeString(row[0]+better))
+			figures := make([]float64, len(contenders))
+			for j := range figures {
+				figures[j], _ = strconv.ParseFloat(strings.ReplaceAll(row[1+j], ",", ""), 64) // 0 if it was not measured
+			}
+			for j, c := range contenders {
+				if figures[j] == 0 {
+					continue
+				}
+				width := max(1, longest*figures[j]/slices.Max(figures))
+				fmt.Fprintf(&body, `<text x="%d" y="%d">%s</text><rect x="%d" y="%d" width="%.0f" height="%d" fill="%s"/><text x="%.0f" y="%d">%s</text>`+"\n",
+					x, y+11, c.name, x+names, y, width, bar-4, c.colour, float64(x+names+5)+width, y+11, row[1+j])
+				y += bar
+			}
+			bottom = max(bottom, y)
+		}
+		top = bottom + gap
+	}
+	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" font-family="Helvetica, Arial, sans-serif" font-size="12" fill="#1f2328">`+
+		"\n"+`<rect width="100%%" height="100%%" fill="#fff"/>`+"\n%[3]s</svg>\n", 2*panel+gap, top, body.String())
+}
+
+// publishHeadline writes what is derived from the tables of the page: its headline, its chart, and the figures of the README.
+func publishHeadline(docs string) error {
+	path := filepath.Join(docs, "performance.md")
+	page, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	figures, err := headline(string(page))
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return errors.Join(
+		publish(path, "headline", figures.String()),
+		publish(filepath.Join(docs, "..", "README.md"), "headline", figures.String()),
+		os.WriteFile(filepath.Join(docs, "performance.svg"), []byte(chart(figures)), 0o644))
+}
+
+var update = flag.Bool("update", false, "derive the headline, the chart and the README's figures from the tables of docs/performance.md again")
+
+// README, headline and chart must show the figures of the page's tables.
+func TestHeadlineIsCurrent(t *testing.T) {
+	if *update {
+		must(t, publishHeadline("../../docs"))
+	}
+	const remedy = "run go test ./test/speed -run TestHeadlineIsCurrent -update"
+	figures, err := headline(readText(t, "../../docs/performance.md"))
+	must(t, err)
+	for _, name := range []string{"README.md", "docs/performance.md"} {
+		_, text, _, err := section(readText(t, "../../"+name), "headline")
+		must(t, err)
+		if text != figures.String() {
+			t.Errorf("%s has\n%sbut the tables say\n%s%s", name, text, figures, remedy)
+		}
+	}
+	if readText(t, "../../docs/performance.svg") != chart(figures) {
+		t.Errorf("docs/performance.svg shows other figures: %s", remedy)
+	}
+}
+
+// A part's new figure reaches the headline, the chart and the README, also if no peer was measured.
+func TestReportUpdatesHeadline(t *testing.T) {
+	root := t.TempDir()
+	must(t, os.Mkdir(root+"/docs", 0o755))
+	for _, name := range []string{"/README.md", "/docs/performance.md"} {
+		must(t, os.WriteFile(root+name, []byte(readText(t, "../.."+name)), 0o644))
+	}
+	var epochs samples
+	epochs.add(epochRow, "goosefs", 7654321)
+	settings{docs: root + "/docs"}.report(t, "epoch", captioned("one round", epochs.medians()))
+
+	const row = "| first epoch over small files, source 20 ms away, files/s | 7,654,321 | – | – | – | – |\n"
+	for name, want := range map[string]string{"/README.md": row, "/docs/performance.md": row, "/docs/performance.svg": ">7,654,321<"} {
+		if text := readText(t, root+name); !strings.Contains(text, want) {
+			t.Errorf("%s lacks %q:\n%s", name, want, text)
+		}
+	}
+	must(t, xml.Unmarshal([]byte(readText(t, root+"/docs/performance.svg")), new(struct{})))
+
+	must(t, publish(root+"/docs/performance.md", "epoch", "nothing\n"))
+	if publishHeadline(root+"/docs") == nil {
+		t.Error("a headline was made of a table that lacks its row")
+	}
+}

@@ -30,7 +30,7 @@ const markdownHead = `# Properties
 
 ` + "`goosefs getConf`" + ` shows the values that a process would have, ` + "`goosefs getConf --source`" + ` where they come from.
 
-A value is taken from the last of these places that gives one; an empty value is none:
+Later places in this list override earlier ones. An empty value counts as not set.
 
 1. the default below;
 2. the properties file: the first that exists of ` + "`$GOOSEFS_CONFIG_FILE`, `$GOOSEFS_CONF_DIR/goosefs-site.properties`, `$GOOSEFS_HOME/conf/goosefs-site.properties`, `~/.goosefs/goosefs-site.properties`, `/etc/goosefs/goosefs-site.properties`" + `;
@@ -42,11 +42,11 @@ A value is taken from the last of these places that gives one; an empty value is
 
 Sizes count in 1024s: ` + "`64MB`, `2G` = `2GB` = `2Gi` = `2GiB`, `1.5G`" + `. Durations: ` + "`500ms`, `10s`, `30sec`, `5min`, `1h`, `2day`" + `; a bare number counts milliseconds. Ratios: ` + "`0.8` or `80%`" + `. Lists are separated by commas; lists of folders, sizes and addresses by semicolons and blanks, too.
 
-A running process reads the properties file again when it gets SIGHUP, as from ` + "`systemctl reload`" + `. It takes over the properties that are marked as reloadable, and logs which of the others changed and need a restart.
+A running process reads the properties file again when it gets SIGHUP, as from ` + "`systemctl reload`" + `. It applies the properties that are marked as reloadable, and logs which of the others changed and need a restart.
 
-A property of Alluxio counts as the one of GooseFS with the same ending: ` + "`alluxio.master.hostname` is `goosefs.master.hostname`" + `. Those that GooseFS does not have are named in a warning.
+Alluxio's names are accepted: ` + "`alluxio.master.hostname` is `goosefs.master.hostname`" + `. Those that GooseFS does not have are named in a warning.
 
-The properties file is UTF-8 or UTF-16. Another code page is named in one of its first two lines: ` + "`# coding: gbk`" + `. Comments may be in any.
+The properties file is UTF-8 or UTF-16. To use another encoding, name it in one of the first two lines: ` + "`# coding: gbk`" + `. Comments may be in any encoding.
 
 In names, {x} stands for a number and any other {word} for any text.
 `

@@ -4,7 +4,7 @@ package conf
 func commonProperties() []Property {
 	return []Property{
 		{Name: "goosefs.home", Env: "GOOSEFS_HOME", Default: "/opt/goosefs",
-			Meaning: "The installation folder. Other folders lie below it unless they are set."},
+			Meaning: "The installation folder. Other folders are below it unless they are set."},
 		{Name: "goosefs.work.dir", Default: "${goosefs.home}",
 			Meaning: "The folder for what processes write: journal, metastore, logs."},
 		{Name: "goosefs.conf.dir", Env: "GOOSEFS_CONF_DIR", Default: "${goosefs.home}/conf",

@@ -60,7 +60,7 @@ func ignoredOfServers() []ignoredGroup {
 		{"TINYLFU, which replaces LRFU, has no parameters.", []string{
 			"goosefs.worker.block.annotator.lrfu.step.factor", "goosefs.worker.block.annotator.lrfu.attenuation.factor",
 		}},
-		{"Not implemented yet: moving data between tiers.", []string{
+		{"Data does not move between tiers.", []string{
 			"goosefs.worker.management.tier.align.enabled", "goosefs.worker.management.tier.align.range",
 			"goosefs.worker.management.tier.promote.enabled", "goosefs.worker.management.tier.promote.quota.percent",
 			"goosefs.worker.management.{name}",
@@ -112,7 +112,7 @@ func ignoredOfClients() []ignoredGroup {
 			"goosefs.user.client.transparent_acceleration.enabled", "goosefs.user.client.transparent_acceleration.cosranger.enabled",
 			"goosefs.user.client.transparent_acceleration.{name}",
 		}},
-		{"Not implemented yet: metrics of clients.", []string{
+		{"Clients send no metrics of their own. A mount serves its metrics at goosefs.fuse.web.port.", []string{
 			"goosefs.user.metrics.collection.enabled", "goosefs.user.metrics.heartbeat.interval", "goosefs.user.app.id",
 			"goosefs.user.logging.threshold",
 		}},
@@ -124,7 +124,7 @@ func ignoredOfClients() []ignoredGroup {
 		{"Failed requests are logged. goosefs.logs.level=debug logs more.", []string{
 			"goosefs.fuse.debug.enabled", "goosefs.fuse.logging.threshold",
 		}},
-		{"Not implemented yet: translation of users between hosts.", []string{
+		{"Users are not translated between hosts.", []string{
 			"goosefs.fuse.user.group.translation.enabled",
 		}},
 		{"All date formats of HTTP are read.", []string{"goosefs.underfs.web.header.last.modified"}},

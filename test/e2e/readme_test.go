@@ -33,6 +33,7 @@ func TestREADME(t *testing.T) {
 		cmd.Dir, cmd.Env = home, environment()
 		return cmd
 	}
+	must(t, os.Symlink(bin, filepath.Join(home, "goosefs"))) // as make build leaves it
 	var up *process
 	did := map[string]bool{}
 	for _, block := range readmeBlocks(t, "## Run it on your hosts", "On several hosts") {
@@ -43,12 +44,6 @@ func TestREADME(t *testing.T) {
 		case isFile:
 			must(t, os.WriteFile(filepath.Join(home, name), []byte(block), 0o644))
 			did["write"] = true
-		case strings.HasPrefix(first, "go build"): // what it builds is there already
-			if first != "go build -o goosefs ." {
-				t.Errorf("the README builds by %q", first)
-			}
-			must(t, os.Symlink(bin, filepath.Join(home, "goosefs")))
-			did["build"] = true
 		case strings.HasPrefix(first, "./goosefs up"):
 			up = start(t, first, 60*time.Second, shell("exec "+strings.TrimSpace(block)))
 			up.await("It runs until Ctrl-C", 2*time.Minute)
@@ -63,7 +58,7 @@ func TestREADME(t *testing.T) {
 			did["look"] = true
 		}
 	}
-	for _, step := range []string{"build", "write", "up", "look"} {
+	for _, step := range []string{"write", "up", "look"} {
 		if !did[step] {
 			t.Errorf("the README has no step to %s", step)
 		}

@@ -119,6 +119,7 @@ func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) 
 		return at
 	}
 	image, options := filepath.Join(link("files", files), frozen.ImageFile), ""
+	served := "device=" + filepath.Join(dir, "files", frozen.Data) // by this process
 	info, statErr := m.tree.Stat(ctx, m.opts.Root+"/"+frozen.Data, client.StatOptions{})
 	if err = errors.Join(err, statErr); err != nil {
 		return false, err
@@ -132,7 +133,7 @@ func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) 
 			options = "device=" + link(frozen.Data, data)
 		} else {
 			m.log.Debug("cannot read the frozen state directly", "reason", why)
-			options = "device=" + filepath.Join(dir, "files", frozen.Data)
+			options = served
 		}
 	}
 	at := m.image
@@ -144,6 +145,9 @@ func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) 
 		return false, err
 	}
 	err = attachImage(image, at, options, direct)
+	if err == unix.EINVAL && direct && !replace { // the worker's file is on a stacked file system, such as overlayfs
+		direct, err = false, attachImage(image, at, served, false)
+	}
 	if err == nil && replace {
 		if err = slideBelow(at, m.image); err != nil {
 			unix.Unmount(at, unix.MNT_DETACH)
@@ -210,6 +214,9 @@ func (m *Mounted) improveImage(files *os.File) {
 		direct, err := m.replaceImage(files)
 		if err != nil {
 			m.log.Warn("the frozen state cannot be read directly", "at", m.image, "err", err)
+		}
+		if errors.Is(err, unix.EINVAL) { // the kernel will refuse the worker's file again
+			return
 		}
 		if direct {
 			m.log.Info("a worker of this host holds all of the frozen state: the kernel reads its disk", "at", m.image)

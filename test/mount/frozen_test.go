@@ -204,3 +204,28 @@ func TestDamagedFrozenState(t *testing.T) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 }
+
+// The kernel mounts no image over a file on overlayfs, where a container without a volume has its cache. The mount serves the bytes then.
+func TestFrozenFromStackedCache(t *testing.T) {
+	top, err := os.MkdirTemp("/dev/shm", "goosefs-overlay-")
+	program.Need(t, err)
+	t.Cleanup(func() { os.RemoveAll(top) })
+	for _, name := range []string{"lower", "upper", "work", "all"} {
+		if err := os.Mkdir(filepath.Join(top, name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	program.Need(t, unix.Mount("overlay", top+"/all", "overlay", 0, fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", top)))
+	t.Cleanup(func() { unix.Unmount(top+"/all", unix.MNT_DETACH) })
+	t.Setenv("TMPDIR", top+"/all")
+
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	data := randomBytes(7, 2<<20)
+	write(t, c, "file", data)
+	goosefs(t, c, "fs", "freeze", "/", "all")
+	goosefs(t, c, "fs", "load", frozen.Dir+"/all/"+frozen.Data)
+	dir, _ := showFrozen(t, c.Client(), "all")
+	if got, err := os.ReadFile(dir + "/file"); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("%d bytes, %v", len(got), err)
+	}
+}

@@ -67,7 +67,7 @@ func headline(page string) (table, error) {
 
 // chart draws the headline: a panel for each row, with bars in proportion to its figures.
 func chart(headline table) string {
-	const panel, names, longest, bar, title, gap = 450, 125, 240, 17, 22, 16
+	const panel, names, longest, bar, title, gap = 480, 125, 270, 17, 22, 16
 	var body strings.Builder
 	top := gap
 	for rows := range slices.Chunk(headline[1:], 2) {

@@ -197,7 +197,7 @@ func workdayTable(all []chore, places []workplace, efforts [][]effort, names str
 	took := table{{"seconds (requests)"}}
 	for i, c := range all {
 		for j, e := range efforts[i] {
-			took.set(c.name, places[j].name, fmt.Sprintf("%.3f (%.0f)", middle(e.seconds), middle(e.requests)))
+			took.set(c.name, places[j].name, fmt.Sprintf("%.3g (%.0f)", math.Round(1000*middle(e.seconds))/1000, middle(e.requests)))
 		}
 	}
 	return captioned(how, took)

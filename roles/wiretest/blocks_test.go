@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -226,6 +227,41 @@ func TestOpenLocalBlock(t *testing.T) {
 		t.Errorf("the holder's bytes are others: %v", err)
 	}
 	unlock()
+}
+
+// A client that takes any place in a file is lent a block within its file too, if that block is cached, and can tell that it has the same file.
+func TestOpenLocalBlockAtAnyPlace(t *testing.T) {
+	s := newStand(t, rolestest.Options{})
+	data := bytesOf(2*blockSize + 10)
+	s.put("f", data)
+	info := s.stat("/f")
+	ids := info.GetBlockIds()
+	_, err := s.read(0, info, 2, 0, 10, nil)
+	must(t, err)
+	s.awaitCached(0, map[int64]int64{ids[2]: 10})
+	lend := func(block int64) (*pb.OpenLocalBlockResponse, error) {
+		stream, err := s.blocks[0].OpenLocalBlock(t.Context())
+		must(t, err)
+		must(t, stream.Send(&pb.OpenLocalBlockRequest{BlockId: &block, AnyPlace: new(true)}))
+		return stream.Recv()
+	}
+	_, err = lend(ids[0])
+	want(t, "a block that is not cached", err, codes.NotFound, "")
+	_, err = lend(ids[2] + 1)
+	want(t, "a block behind the end", err, codes.NotFound, "")
+
+	reply, err := lend(ids[2])
+	must(t, err)
+	got, err := os.ReadFile(reply.GetPath())
+	must(t, err)
+	if reply.GetOffset() != 2*blockSize || reply.GetBlockSize() != 10 || string(got[2*blockSize:]) != string(data[2*blockSize:]) {
+		t.Errorf("lent %v", reply)
+	}
+	var stat syscall.Stat_t
+	must(t, syscall.Stat(reply.GetPath(), &stat))
+	if reply.GetDevice() != uint64(stat.Dev) || reply.GetInode() != stat.Ino || reply.GetChangeTimeMs() != stat.Ctim.Nano()/1e6 {
+		t.Errorf("lent %v, and the file has %+v", reply, stat)
+	}
 }
 
 // Each block that a client wrote is lent, be it within its file, not complete yet, or known again after a restart only from the

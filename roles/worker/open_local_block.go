@@ -8,11 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"goosefs/blockcache"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
@@ -21,7 +23,8 @@ import (
 // client ends the stream the bytes stay where they are: should the file be unlinked, whoever has mapped it keeps them.
 //
 // A block that a client wrote is a file of its own. What was fetched lies in one file for each file, so only its first block
-// begins one. Of others, and of what is not cached, the client is told at once that there is none, and it reads by a stream.
+// begins one. Of others, and of what is not cached, the client is told at once that there is none, and it reads by a stream. A client
+// that takes any place in a file gets those others too.
 func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLocalBlockRequest, pb.OpenLocalBlockResponse]) error {
 	req, err := stream.Recv()
 	if err == io.EOF {
@@ -30,7 +33,7 @@ func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLoc
 	if err != nil {
 		return err
 	}
-	f, length, err := s.openBlockFile(stream.Context(), req.GetBlockId())
+	f, off, length, err := s.openBlockFile(stream.Context(), req.GetBlockId(), req.GetAnyPlace())
 	if err != nil {
 		return err
 	}
@@ -39,7 +42,16 @@ func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLoc
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&pb.OpenLocalBlockResponse{Path: &path, BlockSize: proto.Int64(length)}); err != nil {
+	reply := &pb.OpenLocalBlockResponse{Path: &path, BlockSize: proto.Int64(length)}
+	if req.GetAnyPlace() {
+		var stat unix.Stat_t
+		if err := unix.Fstat(int(f.Fd()), &stat); err != nil {
+			return &fs.PathError{Op: "stat", Path: path, Err: err}
+		}
+		reply.Offset, reply.Device, reply.Inode = &off, new(uint64(stat.Dev)), &stat.Ino
+		reply.ChangeTimeMs = new(time.Unix(stat.Ctim.Unix()).UnixMilli())
+	}
+	if err := stream.Send(reply); err != nil {
 		return err
 	}
 	for { // its end is the end of the lock, be it in good order or not
@@ -49,44 +61,43 @@ func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLoc
 	}
 }
 
-// openBlockFile opens the file that starts with a block, once all length bytes of the block are cached and verified. The
+// openBlockFile opens the file that has a block at off, once all length bytes of the block are cached and verified. The
 // file is locked so that the cache does not punch holes into it. The caller closes it.
-func (w *Worker) openBlockFile(ctx context.Context, block int64) (f *os.File, length int64, err error) {
+func (w *Worker) openBlockFile(ctx context.Context, block int64, anyPlace bool) (f *os.File, off, length int64, err error) {
 	if block <= 0 {
-		return nil, 0, invalid(block)
+		return nil, 0, 0, invalid(block)
 	}
-	info, length, known := w.blockFile(block)
-	if !known {
-		return nil, 0, notLocal(block)
+	info, off, length := w.blockFile(block)
+	if length <= 0 || off > 0 && !anyPlace {
+		return nil, 0, 0, notLocal(block)
 	}
 	cached, err := w.cache.Acquire(info)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, 0, err
 	}
 	defer cached.Release()
-	if f, err = w.openVerified(ctx, &file{info: info, cached: cached}, length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
+	if f, err = w.openVerified(ctx, &file{info: info, cached: cached}, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
 		err = notLocal(block)
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, 0, err
 	}
 	w.counts.shortCircuits.Add(1)
-	return f, length, nil
+	return f, off, length, nil
 }
 
-// blockFile returns the cached file that starts with a block, and the length of the block.
-func (w *Worker) blockFile(block int64) (info blockcache.FileInfo, length int64, known bool) {
-	if isBlock(block) {
-		if info, known = w.cache.Info(block); known {
-			return info, info.Length, true
-		}
+// blockFile returns the cached file that has a block, and the range of the block in it. That is empty if there is no such file.
+func (w *Worker) blockFile(block int64) (info blockcache.FileInfo, off, length int64) {
+	if info, known := w.cache.Info(block); known && isBlock(block) {
+		return info, 0, info.Length
 	}
-	info, known = w.cache.Info(wire.FileID(block))
-	return info, min(info.BlockSize, info.Length), known && wire.BlockIndex(block) == 0 && info.Length > 0
+	info, _ = w.cache.Info(wire.FileID(block))
+	off = wire.BlockIndex(block) * info.BlockSize
+	return info, off, min(info.BlockSize, info.Length-off)
 }
 
-// openVerified opens the file that x is cached in, once its first n bytes are verified. The file is nil on error.
-func (w *Worker) openVerified(ctx context.Context, x *file, n int64) (f *os.File, err error) {
+// openVerified opens the file that x is cached in, once the bytes between two offsets are verified. The file is nil on error.
+func (w *Worker) openVerified(ctx context.Context, x *file, from, to int64) (f *os.File, err error) {
 	var lent blockcache.SharedID
 	defer func() {
 		if err != nil && f != nil {
@@ -94,17 +105,17 @@ func (w *Worker) openVerified(ctx context.Context, x *file, n int64) (f *os.File
 			f = nil
 		}
 	}()
-	for off := int64(0); off < n; {
-		ready, opened, now, err := x.cached.OpenSharedRange(off, n-off, lent)
+	for off := from; off < to; {
+		ready, opened, now, err := x.cached.OpenSharedRange(off, to-off, lent)
 		switch {
 		case err == blockcache.ErrUnverified && ctx.Err() == nil:
-			w.verify(x, off, n-off)
+			w.verify(x, off, to-off)
 			continue
 		case err != nil:
 			return f, err
 		case opened != nil && f != nil: // another file took its place: what was seen of the first is nothing to this one
 			f.Close()
-			f, lent, off = opened, now, 0
+			f, lent, off = opened, now, from
 			continue
 		case opened != nil:
 			f, lent = opened, now

@@ -69,7 +69,7 @@ func TestThoseWhoReadNoPacksGetAFile(t *testing.T) {
 			return f
 		},
 		func(block int64) io.Reader {
-			f, _, err := s.worker.openBlockFile(t.Context(), block)
+			f, _, _, err := s.worker.openBlockFile(t.Context(), block, false)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -927,10 +927,12 @@ func (x *SyncCacheResponse) GetResult() bool {
 }
 
 type OpenLocalBlockRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	BlockId       *int64                 `protobuf:"varint,1,opt,name=block_id,json=blockId" json:"block_id,omitempty"`
-	Capability    *Capability            `protobuf:"bytes,2,opt,name=capability" json:"capability,omitempty"`
-	BlockSize     *int64                 `protobuf:"varint,3,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	BlockId    *int64                 `protobuf:"varint,1,opt,name=block_id,json=blockId" json:"block_id,omitempty"`
+	Capability *Capability            `protobuf:"bytes,2,opt,name=capability" json:"capability,omitempty"`
+	BlockSize  *int64                 `protobuf:"varint,3,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	// Ours: the client takes a block that begins anywhere in a file, and is told the place.
+	AnyPlace      *bool `protobuf:"varint,1000,opt,name=any_place,json=anyPlace" json:"any_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -986,10 +988,23 @@ func (x *OpenLocalBlockRequest) GetBlockSize() int64 {
 	return 0
 }
 
+func (x *OpenLocalBlockRequest) GetAnyPlace() bool {
+	if x != nil && x.AnyPlace != nil {
+		return *x.AnyPlace
+	}
+	return false
+}
+
 type OpenLocalBlockResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          *string                `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
-	BlockSize     *int64                 `protobuf:"varint,2,opt,name=blockSize" json:"blockSize,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Path      *string                `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	BlockSize *int64                 `protobuf:"varint,2,opt,name=blockSize" json:"blockSize,omitempty"`
+	// Ours, for any_place: where the block begins, and the status of the file. A client that finds another status at the path, as in
+	// a container or after the worker's death, must not use what it has read.
+	Offset        *int64  `protobuf:"varint,1000,opt,name=offset" json:"offset,omitempty"`
+	Device        *uint64 `protobuf:"varint,1001,opt,name=device" json:"device,omitempty"`
+	Inode         *uint64 `protobuf:"varint,1002,opt,name=inode" json:"inode,omitempty"`
+	ChangeTimeMs  *int64  `protobuf:"varint,1003,opt,name=change_time_ms,json=changeTimeMs" json:"change_time_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1034,6 +1049,34 @@ func (x *OpenLocalBlockResponse) GetPath() string {
 func (x *OpenLocalBlockResponse) GetBlockSize() int64 {
 	if x != nil && x.BlockSize != nil {
 		return *x.BlockSize
+	}
+	return 0
+}
+
+func (x *OpenLocalBlockResponse) GetOffset() int64 {
+	if x != nil && x.Offset != nil {
+		return *x.Offset
+	}
+	return 0
+}
+
+func (x *OpenLocalBlockResponse) GetDevice() uint64 {
+	if x != nil && x.Device != nil {
+		return *x.Device
+	}
+	return 0
+}
+
+func (x *OpenLocalBlockResponse) GetInode() uint64 {
+	if x != nil && x.Inode != nil {
+		return *x.Inode
+	}
+	return 0
+}
+
+func (x *OpenLocalBlockResponse) GetChangeTimeMs() int64 {
+	if x != nil && x.ChangeTimeMs != nil {
+		return *x.ChangeTimeMs
 	}
 	return 0
 }
@@ -2068,17 +2111,22 @@ const file_grpc_block_worker_proto_rawDesc = "" +
 	"\x06length\x18\x05 \x01(\x03R\x06length\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x03R\x06offset\"+\n" +
 	"\x11SyncCacheResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\bR\x06result\"\xa4\x01\n" +
+	"\x06result\x18\x01 \x01(\bR\x06result\"\xc2\x01\n" +
 	"\x15OpenLocalBlockRequest\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12Q\n" +
 	"\n" +
 	"capability\x18\x02 \x01(\v21.com.qcloud.cos.goosefs.proto.security.CapabilityR\n" +
 	"capability\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x03 \x01(\x03R\tblockSize\"J\n" +
+	"block_size\x18\x03 \x01(\x03R\tblockSize\x12\x1c\n" +
+	"\tany_place\x18\xe8\a \x01(\bR\banyPlace\"\xba\x01\n" +
 	"\x16OpenLocalBlockResponse\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
-	"\tblockSize\x18\x02 \x01(\x03R\tblockSize\"\xb5\x02\n" +
+	"\tblockSize\x18\x02 \x01(\x03R\tblockSize\x12\x17\n" +
+	"\x06offset\x18\xe8\a \x01(\x03R\x06offset\x12\x17\n" +
+	"\x06device\x18\xe9\a \x01(\x04R\x06device\x12\x15\n" +
+	"\x05inode\x18\xea\a \x01(\x04R\x05inode\x12%\n" +
+	"\x0echange_time_ms\x18\xeb\a \x01(\x03R\fchangeTimeMs\"\xb5\x02\n" +
 	"\x17CreateLocalBlockRequest\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x12\n" +
 	"\x04tier\x18\x02 \x01(\x05R\x04tier\x12(\n" +

@@ -112,6 +112,7 @@ func ignoredOfClients() []ignoredGroup {
 			"goosefs.user.client.transparent_acceleration.enabled", "goosefs.user.client.transparent_acceleration.cosranger.enabled",
 			"goosefs.user.client.transparent_acceleration.{name}",
 		}},
+		{"Only the Hadoop file system reads it.", []string{"goosefs.user.client.namespace.refresh.interval"}},
 		{"Clients send no metrics of their own. A mount serves its metrics at goosefs.fuse.web.port.", []string{
 			"goosefs.user.metrics.collection.enabled", "goosefs.user.metrics.heartbeat.interval", "goosefs.user.app.id",
 			"goosefs.user.logging.threshold",

@@ -26,6 +26,7 @@ type cluster struct {
 	home    string // holds all the rest
 	ufs     string
 	ports   ports
+	more    []string // properties of all processes
 	masters []*process
 	workers []*process
 }
@@ -37,10 +38,10 @@ func masterHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 func workerHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 
 // start starts so many masters and workers, and returns when all serve.
-func start(t testing.TB, masters, workers int) *cluster {
+func start(t testing.TB, masters, workers int, properties ...string) *cluster {
 	t.Helper()
 	program(t)
-	c := &cluster{t: t, home: t.TempDir()}
+	c := &cluster{t: t, home: t.TempDir(), more: properties}
 	c.ufs = filepath.Join(c.home, "ufs")
 	must(t, os.Mkdir(c.ufs, 0o755))
 	c.ports = freePorts(t, max(masters, workers))
@@ -114,7 +115,7 @@ func (c *cluster) properties(own ...string) []string {
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", c.ports.worker),
 		fmt.Sprintf("goosefs.user.block.size.bytes.default=%d", blockSize),
 		"goosefs.master.mount.table.root.ufs=" + c.ufs,
-	}, own...)
+	}, slices.Concat(c.more, own)...)
 }
 
 func (c *cluster) startMaster(i int) {
@@ -123,14 +124,14 @@ func (c *cluster) startMaster(i int) {
 	c.masters[i] = c.run("master", i, "goosefs.work.dir="+dir, "goosefs.master.hostname="+masterHost(i))
 }
 
-func (c *cluster) startWorker(i int) {
+func (c *cluster) startWorker(i int, own ...string) {
 	c.t.Helper()
 	dir := filepath.Join(c.home, fmt.Sprintf("worker-%d", i))
 	tier := filepath.Join(dir, "tier")
 	must(c.t, os.MkdirAll(tier, 0o755))
 	level := "goosefs.worker.tieredstore.level0."
-	c.workers[i] = c.run("worker", i, "goosefs.work.dir="+dir, "goosefs.worker.hostname="+workerHost(i),
-		level+"alias=HDD", level+"dirs.path="+tier, level+"dirs.quota=2GB")
+	c.workers[i] = c.run("worker", i, append(own, "goosefs.work.dir="+dir, "goosefs.worker.hostname="+workerHost(i),
+		level+"alias=HDD", level+"dirs.path="+tier, level+"dirs.quota=2GB")...)
 }
 
 // run runs one process, which ends with the test.

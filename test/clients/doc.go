@@ -1,4 +1,6 @@
 // Package clients has GooseFS's own clients, unmodified, use a cluster of real processes: the Python package in python, the Rust
 // crate and Apache OpenDAL in rust. tools/clients installs them, with the versions that are written there; make test-clients does
 // both. Where the cluster is their programs read from variables (python/support.py).
+//
+// The tests whose names begin with TestHadoop are those of make test-hadoop. Their programs are in java, and use the jar of client/hadoop.
 package clients

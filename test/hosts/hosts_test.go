@@ -81,6 +81,7 @@ func TestHosts(t *testing.T) {
 	for host := range addresses {
 		s.run(host, "dpkg -i /in/goosefs.deb")
 	}
+	s.run("h1", "grep -q com/qcloud/cos/goosefs/hadoop/FileSystem.class /usr/share/java/goosefs-hadoop.jar")
 	s.run("m1", "cd /in; goosefs systemd render -f dataset.yaml -f runtime.yaml --masters m1,m2,m3 --workers m1,m2,m3 --mounts h1 --out cluster")
 	for _, host := range []string{"h1", "m2", "m3"} {
 		s.run(host, "echo "+s.run("m1", "tar cz -C /in cluster/"+host+" | base64 -w0")+" | base64 -d | tar xz -C /in")

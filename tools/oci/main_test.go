@@ -103,6 +103,9 @@ func TestImage(t *testing.T) {
 				t.Errorf("%s: no licence of %s", arch, name)
 			}
 		}
+		if !bytes.Contains(files["usr/share/java/goosefs-hadoop.jar"].data, []byte("com/qcloud/cos/goosefs/hadoop/FileSystem.class")) {
+			t.Errorf("%s: no Hadoop file system", arch)
+		}
 		if !bytes.Contains(files["etc/ssl/certs/ca-certificates.crt"].data, []byte("BEGIN CERTIFICATE")) {
 			t.Errorf("%s: no certificate authorities", arch)
 		}

@@ -1,0 +1,128 @@
+package com.qcloud.cos.goosefs.hadoop;
+
+import com.google.common.net.HostAndPort;
+import com.google.protobuf.ByteString;
+import com.qcloud.cos.goosefs.grpc.block.BlockWorkerOuterClass.*;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.WritePType;
+import io.grpc.Metadata;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Random;
+
+/** Brings one block of a spool to as many workers as its write type needs, each on another host. It is for one thread at a time. */
+final class BlockUpload {
+  final long id;
+  private final Client client;
+  private final Spool spool;
+  private final WritePType type;
+  private final long start;
+  private final long end;
+  /** The workers that have answered for all of it. */
+  private final List<HostAndPort> holders = new ArrayList<>();
+
+  BlockUpload(Client client, Spool spool, WritePType type, long id, long start, long end) {
+    this.client = client;
+    this.spool = spool;
+    this.type = type;
+    this.id = id;
+    this.start = start;
+    this.end = end;
+  }
+
+  /** Makes the copies that are missing. It waits for workers only while it has fewer than the least. */
+  void store() throws IOException {
+    boolean durable = type == WritePType.ASYNC_THROUGH;
+    int wanted = durable ? client.settings.durableCopies : 1;
+    int least = durable ? client.settings.durableCopiesMin : 1;
+    String why = "too few workers are registered";
+    for (Deadline deadline = null; ; deadline.pause()) {
+      boolean hope = false; // that another round ends otherwise
+      List<HostAndPort> ranked = new ArrayList<>(client.workers.live().keySet());
+      Collections.shuffle(ranked, new Random(Long.reverse(id) ^ id));
+      for (HostAndPort worker : client.workers.failedLast(ranked)) {
+        if (holders.size() >= wanted || holders.stream().anyMatch(h -> h.getHost().equals(worker.getHost()))) {
+          continue;
+        }
+        try {
+          writeTo(worker);
+          holders.add(worker);
+        } catch (CallException e) {
+          if (e.is("EACCES", "ENOKEY", "EINVAL", "ENOENT")) {
+            throw e;
+          }
+          client.workers.noteFailure(worker, e);
+          hope |= !e.is("ENOSPC");
+          why = worker + ": " + e.getMessage();
+        }
+      }
+      if (holders.size() >= least) {
+        return;
+      }
+      boolean first = deadline == null;
+      deadline = first ? new Deadline(client.settings.workerWaitMs) : deadline;
+      if (deadline.passed() || !first && !hope && ranked.size() >= least && holders.isEmpty()) {
+        String need = least == 1 ? "no worker takes a block" : "a block needs copies on " + least + " hosts (goosefs.user.file.replication.durable)";
+        throw new IOException(need + ": " + why);
+      }
+      client.workers.expire();
+    }
+  }
+
+  /** Writes again what workers have lost since they answered for it. The masters may not know yet that one has died. */
+  void restore() throws IOException {
+    int had = holders.size();
+    for (HostAndPort worker : new ArrayList<>(holders)) {
+      if (!isAt(worker)) {
+        holders.remove(worker);
+      }
+    }
+    if (holders.size() < had) {
+      store();
+    }
+  }
+
+  private boolean isAt(HostAndPort worker) throws IOException {
+    try {
+      CheckBlocksRequest request = CheckBlocksRequest.newBuilder().addBlockIds(id).build();
+      return client.workers.at(worker).ask(Methods.CHECK_BLOCKS, request, client.settings.silenceMs).getBlockCachedBytesOrDefault(id, 0) == end - start;
+    } catch (CallException e) {
+      client.workers.noteFailure(worker, e);
+      return false;
+    }
+  }
+
+  private void writeTo(HostAndPort worker) throws IOException {
+    for (Deadline pauses = new Deadline(0); ; pauses.pause()) {
+      try {
+        stream(client.workers.at(worker));
+        return;
+      } catch (CallException e) {
+        if (e.is("EEXIST") && isAt(worker)) {
+          return; // an earlier try, whose answer was lost
+        }
+        if (!e.is(CallException.LIMITED)) {
+          throw e;
+        }
+      }
+    }
+  }
+
+  private void stream(Server worker) throws IOException {
+    Metadata headers = new Metadata();
+    if (Namespace.isCacheOnly(type)) {
+      headers.put(Server.header("goosefs-cache-only"), "1"); // it may stay in memory
+    }
+    long patienceMs = Math.max(client.settings.silenceMs, client.settings.leaderWaitMs); // the worker asks the leader first, and syncs last
+    WriteRequestCommand.Builder command = WriteRequestCommand.newBuilder().setType(RequestType.GOOSEFS_BLOCK).setId(id).setSpaceToReserve(end - start);
+    try (Call<WriteRequest, WriteResponse> call = worker.call(Methods.WRITE_BLOCK, WriteRequest.newBuilder().setCommand(command).build(), headers)) {
+      for (long at = start; at < end; ) {
+        ByteString piece = spool.read(at, end);
+        call.send(WriteRequest.newBuilder().setChunk(Chunk.newBuilder().setData(piece)).build(), patienceMs);
+        at += piece.size();
+      }
+      call.finish().next(patienceMs); // the end of the call says that the block is committed
+    }
+  }
+}

@@ -1,0 +1,401 @@
+package com.qcloud.cos.goosefs.hadoop;
+
+import com.google.common.net.HostAndPort;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.SetAttributePOptions;
+import goosefs.cluster.v1.ClusterOuterClass.TierUsage;
+import goosefs.cluster.v1.ClusterOuterClass.WorkerStatus;
+import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
+import java.io.FileNotFoundException;
+import java.io.IOException;
+import java.net.URI;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.EnumSet;
+import java.util.List;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.BlockLocation;
+import org.apache.hadoop.fs.CommonPathCapabilities;
+import org.apache.hadoop.fs.CreateFlag;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.FSDataOutputStream;
+import org.apache.hadoop.fs.FileAlreadyExistsException;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FsStatus;
+import org.apache.hadoop.fs.LocatedFileStatus;
+import org.apache.hadoop.fs.Options;
+import org.apache.hadoop.fs.ParentNotDirectoryException;
+import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
+import org.apache.hadoop.fs.permission.FsPermission;
+import org.apache.hadoop.util.Progressable;
+
+/** A cluster's namespace under Hadoop's rules. Where those leave a choice, it does as HDFS does. Subclasses say where a path is. */
+public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem {
+  Client client;
+  private boolean sharesClient;
+  private URI uri;
+  private Path workingDirectory;
+
+  ClusterFileSystem() {}
+
+  /** For a file system that nobody will close. */
+  ClusterFileSystem sharingClient() {
+    sharesClient = true;
+    return this;
+  }
+
+  /** The masters that an address names, as host:port,host:port; null for those of the configuration. */
+  abstract String mastersOf(URI name);
+
+  /** The path in the namespace of a qualified path. */
+  abstract String locate(Path path, boolean toChange) throws IOException;
+
+  /** A step that may end in a refusal of the masters. */
+  private interface Step<T> {
+    T run(String at) throws IOException;
+  }
+
+  private <T> T read(Path path, Step<T> step) throws IOException {
+    statistics.incrementReadOps(1);
+    return run(makeQualified(path), false, step);
+  }
+
+  private <T> T change(Path path, Step<T> step) throws IOException {
+    statistics.incrementWriteOps(1);
+    return run(makeQualified(path), true, step);
+  }
+
+  private <T> T run(Path path, boolean toChange, Step<T> step) throws IOException {
+    try {
+      return step.run(locate(path, toChange));
+    } catch (CallException e) {
+      throw e.forHadoop(path);
+    }
+  }
+
+  @Override
+  public void initialize(URI name, Configuration conf) throws IOException {
+    super.initialize(name, conf);
+    setConf(conf);
+    uri = URI.create(name.getScheme() + "://" + (name.getRawAuthority() == null ? "/" : name.getRawAuthority()));
+    Settings settings = new Settings(conf, mastersOf(name));
+    client = sharesClient ? Client.shared(settings) : new Client(settings);
+    workingDirectory = new Path(uri.getScheme(), uri.getAuthority(), "/");
+    workingDirectory = getHomeDirectory();
+  }
+
+  @Override
+  public URI getUri() {
+    return uri;
+  }
+
+  /** There are no delegation tokens. */
+  @Override
+  public String getCanonicalServiceName() {
+    return null;
+  }
+
+  @Override
+  public Path getWorkingDirectory() {
+    return workingDirectory;
+  }
+
+  @Override
+  public void setWorkingDirectory(Path directory) {
+    workingDirectory = makeQualified(directory);
+  }
+
+  @Override
+  public FileStatus getFileStatus(Path path) throws IOException {
+    return read(path, at -> status(makeQualified(path), existing(path, at)));
+  }
+
+  /** The statuses have their blocks' locations, so that planning a query takes no call for each file. */
+  @Override
+  public FileStatus[] listStatus(Path path) throws IOException {
+    Path directory = makeQualified(path);
+    return read(path, at -> {
+      List<FileStatus> all = new ArrayList<>();
+      try {
+        for (FileInfo info : client.namespace.list(at)) {
+          all.add(status(info.getPath().equals(at) ? directory : new Path(directory, new Path(null, null, "./" + info.getName())), info));
+        }
+      } catch (CallException e) {
+        throw e.is("ENOTDIR") ? notFound(path) : e;
+      }
+      return all.toArray(new FileStatus[0]);
+    });
+  }
+
+  private FileInfo existing(Path path, String at) throws IOException {
+    FileInfo info = client.namespace.stat(at);
+    if (info == null) {
+      throw notFound(path);
+    }
+    return info;
+  }
+
+  private FileNotFoundException notFound(Path path) {
+    return new FileNotFoundException("No such file or directory: " + makeQualified(path));
+  }
+
+  private static LocatedFileStatus status(Path path, FileInfo info) {
+    Path target = info.getSymlink().isEmpty() ? null : new Path(null, null, info.getSymlink().startsWith("/") ? info.getSymlink() : "./" + info.getSymlink());
+    return new LocatedFileStatus(info.getLength(), info.getFolder(), info.getFolder() ? 0 : 1, info.getBlockSizeBytes(), info.getLastModificationTimeMs(),
+        info.getLastAccessTimeMs(), new FsPermission((short) (info.getMode() & 01777)), info.getOwner(), info.getGroup(), target, path,
+        FileStatus.NONE, info.getFolder() ? null : locations(info));
+  }
+
+  /** For each block the workers that hold it, or the one that will. */
+  private static BlockLocation[] locations(FileInfo info) {
+    List<BlockLocation> all = new ArrayList<>();
+    for (long at = 0; at < info.getLength(); ) {
+      Block block = new Block(info, at);
+      List<HostAndPort> workers = block.holders.isEmpty() ? block.sources : block.holders;
+      all.add(new BlockLocation(workers.stream().map(HostAndPort::toString).toArray(String[]::new),
+          workers.stream().map(HostAndPort::getHost).toArray(String[]::new), at, block.end - at));
+      at = block.end;
+    }
+    return all.toArray(new BlockLocation[0]);
+  }
+
+  @Override
+  public BlockLocation[] getFileBlockLocations(FileStatus file, long start, long length) throws IOException {
+    if (file == null) {
+      return null;
+    }
+    if (start < 0 || length < 0) {
+      throw new IllegalArgumentException("Invalid start or len parameter");
+    }
+    FileStatus located = file instanceof LocatedFileStatus ? file : getFileStatus(file.getPath());
+    BlockLocation[] all = ((LocatedFileStatus) located).getBlockLocations();
+    return all == null ? new BlockLocation[0]
+        : Arrays.stream(all).filter(b -> start < b.getOffset() + b.getLength() && b.getOffset() - start < length).toArray(BlockLocation[]::new);
+  }
+
+  @Override
+  public FSDataInputStream open(Path path, int bufferSize) throws IOException {
+    return read(path, at -> {
+      FileInfo info = existing(path, at);
+      if (info.getFolder()) {
+        throw new FileNotFoundException(makeQualified(path) + " is a directory");
+      }
+      if (!info.getSymlink().isEmpty()) {
+        throw new IOException(makeQualified(path) + " is a symbolic link to " + info.getSymlink() + ": open its target");
+      }
+      if (!info.getCompleted()) {
+        throw new IOException(makeQualified(path) + " is still being written");
+      }
+      return new FSDataInputStream(new FileInput(client, info, statistics));
+    });
+  }
+
+  /** The masters decide on the block size, and the write type on copies. */
+  @Override
+  public FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, int bufferSize, short replication, long blockSize,
+      Progressable progress) throws IOException {
+    return create(path, permission, overwrite, true);
+  }
+
+  @Override
+  public FSDataOutputStream create(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize, short replication, long blockSize,
+      Progressable progress, Options.ChecksumOpt checksum) throws IOException {
+    return create(path, permission, overwrites(flags), true);
+  }
+
+  @Override
+  public FSDataOutputStream createNonRecursive(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize, short replication,
+      long blockSize, Progressable progress) throws IOException {
+    return create(path, permission, overwrites(flags), false);
+  }
+
+  private static boolean overwrites(EnumSet<CreateFlag> flags) {
+    if (flags.contains(CreateFlag.APPEND)) {
+      throw noAppend();
+    }
+    return flags.contains(CreateFlag.OVERWRITE);
+  }
+
+  private FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, boolean makeParents) throws IOException {
+    return change(path, at -> {
+      FileInfo old = client.namespace.stat(at);
+      if (old != null && (old.getFolder() || !overwrite)) {
+        throw new FileAlreadyExistsException(makeQualified(path) + (old.getFolder() ? " is a directory" : " already exists"));
+      }
+      String above = at.substring(0, Math.max(1, at.lastIndexOf('/')));
+      FileInfo parent = client.namespace.stat(above);
+      if (parent == null && makeParents) {
+        client.namespace.mkdirs(above, mode(FsPermission.getDirDefault()) | 0300);
+        parent = client.namespace.stat(above);
+      }
+      if (parent == null) {
+        throw notFound(makeQualified(path).getParent());
+      }
+      if (!parent.getFolder()) {
+        throw new ParentNotDirectoryException(makeQualified(path).getParent() + " is not a directory");
+      }
+      PublishRequest.Builder publication = PublishRequest.newBuilder().setPath(at)
+          .setMode(mode(permission != null ? permission : FsPermission.getFileDefault()))
+          .setOver(overwrite ? PublishRequest.Over.ANY_FILE : PublishRequest.Over.NOTHING);
+      return new FSDataOutputStream(new FileOutput(client, publication, client.namespace.writeTypeIn(parent)), statistics);
+    });
+  }
+
+  private int mode(FsPermission permission) {
+    return permission.applyUMask(FsPermission.getUMask(getConf())).toShort() | (permission.getStickyBit() ? 01000 : 0);
+  }
+
+  @Override
+  public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) {
+    throw noAppend();
+  }
+
+  private static UnsupportedOperationException noAppend() {
+    return new UnsupportedOperationException("goosefs's Hadoop file system does not append: write the file anew, or use a mount");
+  }
+
+  @Override
+  public boolean mkdirs(Path path, FsPermission permission) throws IOException {
+    return change(path, at -> {
+      FileInfo known = client.namespace.stat(at); // most calls are for directories that exist, and need no entry in the journal
+      if (known == null) {
+        client.namespace.mkdirs(at, mode(permission != null ? permission : FsPermission.getDirDefault()));
+      } else if (!known.getFolder()) {
+        throw new FileAlreadyExistsException(makeQualified(path) + " is a file");
+      }
+      return true;
+    });
+  }
+
+  /** Moves into the target if that is a directory. False if the source or the new parent is missing, or the name is taken. */
+  @Override
+  public boolean rename(Path source, Path target) throws IOException {
+    return change(source, from -> {
+      String to = locate(makeQualified(target), true);
+      FileInfo there = client.namespace.stat(to);
+      if (there != null && there.getFolder()) {
+        to = (to.equals("/") ? "" : to) + from.substring(from.lastIndexOf('/'));
+      }
+      if (from.equals("/") || to.startsWith(from + "/")) {
+        return false;
+      }
+      if (from.equals(to)) {
+        return client.namespace.stat(from) != null;
+      }
+      try {
+        client.namespace.rename(from, to, false);
+        return true;
+      } catch (CallException e) {
+        if (e.is("ENOENT", "EEXIST", "ENOTDIR")) {
+          return false;
+        }
+        throw e;
+      }
+    });
+  }
+
+  /** The rename of FileContext: to just that name, in one step also if it replaces. */
+  @Override
+  @SuppressWarnings("deprecation")
+  protected void rename(Path source, Path target, Options.Rename... options) throws IOException {
+    change(source, from -> {
+      String to = locate(makeQualified(target), true);
+      if (from.equals(to)) {
+        existing(source, from);
+        throw new FileAlreadyExistsException("The source " + source + " and destination " + target + " are the same");
+      }
+      client.namespace.rename(from, to, Arrays.asList(options).contains(Options.Rename.OVERWRITE));
+      return null;
+    });
+  }
+
+  /** The root stays, with all that is in it. */
+  @Override
+  public boolean delete(Path path, boolean recursive) throws IOException {
+    return change(path, at -> {
+      if (makeQualified(path).isRoot()) {
+        if (!recursive && !client.namespace.list(at).isEmpty()) {
+          throw new PathIsNotEmptyDirectoryException(makeQualified(path).toString());
+        }
+        return false;
+      }
+      try {
+        client.namespace.remove(at, recursive);
+        return true;
+      } catch (CallException e) {
+        if (e.is("ENOENT", "ENOTDIR")) {
+          return false;
+        }
+        throw e;
+      }
+    });
+  }
+
+  @Override
+  public void setPermission(Path path, FsPermission permission) throws IOException {
+    setAttributes(path, SetAttributePOptions.newBuilder().setMode(Namespace.mode(permission.toShort())));
+  }
+
+  @Override
+  public void setOwner(Path path, String user, String group) throws IOException {
+    SetAttributePOptions.Builder options = SetAttributePOptions.newBuilder();
+    if (user != null) {
+      options.setOwner(user);
+    }
+    if (group != null) {
+      options.setGroup(group);
+    }
+    setAttributes(path, options);
+  }
+
+  @Override
+  public void setTimes(Path path, long modifiedMs, long accessedMs) throws IOException {
+    SetAttributePOptions.Builder options = SetAttributePOptions.newBuilder();
+    if (modifiedMs >= 0) {
+      options.setLastModificationTimeMs(modifiedMs);
+    }
+    if (accessedMs >= 0) {
+      options.setLastAccessTimeMs(accessedMs);
+    }
+    setAttributes(path, options);
+  }
+
+  private void setAttributes(Path path, SetAttributePOptions.Builder options) throws IOException {
+    change(path, at -> {
+      client.namespace.setAttributes(at, options);
+      return null;
+    });
+  }
+
+  /** Of the cache. */
+  @Override
+  public FsStatus getStatus(Path path) throws IOException {
+    long capacity = 0;
+    long used = 0;
+    for (WorkerStatus worker : client.workers.live().values()) {
+      for (TierUsage tier : worker.getTiersList()) {
+        capacity += tier.getQuota();
+        used += tier.getUsed();
+      }
+    }
+    return new FsStatus(capacity, used, Math.max(0, capacity - used));
+  }
+
+  @Override
+  public boolean hasPathCapability(Path path, String capability) throws IOException {
+    return super.hasPathCapability(path, capability)
+        || capability.equals(CommonPathCapabilities.FS_PERMISSIONS) || capability.equals(CommonPathCapabilities.ABORTABLE_STREAM);
+  }
+
+  @Override
+  public void close() throws IOException {
+    try {
+      super.close();
+    } finally {
+      if (client != null && !sharesClient) {
+        client.close();
+      }
+    }
+  }
+}

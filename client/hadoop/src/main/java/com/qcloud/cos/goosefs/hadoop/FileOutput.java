@@ -1,0 +1,230 @@
+package com.qcloud.cos.goosefs.hadoop;
+
+import com.google.common.base.Throwables;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.WritePType;
+import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.io.OutputStream;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.stream.Collectors;
+import org.apache.hadoop.fs.Abortable;
+import org.apache.hadoop.fs.FSExceptionMessages;
+import org.apache.hadoop.fs.StreamCapabilities;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Writes a file under a reserved id, and gives it its name when it is closed. Until then nobody sees it, and what has the name stays. After
+ * any failure nothing is published.
+ */
+final class FileOutput extends OutputStream implements Abortable, StreamCapabilities {
+  private static final Logger LOG = LoggerFactory.getLogger(FileOutput.class);
+  /** A file of up to this length goes to the masters with the call that publishes it. */
+  private static final int MAX_CONTENT = 64 << 10;
+
+  private final Client client;
+  private final PublishRequest.Builder publication;
+  private final WritePType type;
+  private final FileInfo reserved;
+  private final Spool spool;
+
+  // The monitor guards these.
+  private final List<BlockUpload> blocks = new ArrayList<>();
+  /** Of the last of the blocks. */
+  private Future<?> uploading = CompletableFuture.completedFuture(null);
+  private IOException failure;
+  private boolean closed;
+
+  /** The publication has the path, the mode, and what may be replaced. */
+  FileOutput(Client client, PublishRequest.Builder publication, WritePType type) throws IOException {
+    this.client = client;
+    this.publication = publication;
+    this.type = type;
+    reserved = client.namespace.reserve();
+    spool = new Spool(client.settings.spoolFolder);
+  }
+
+  @Override
+  public void write(int b) throws IOException {
+    write(new byte[] {(byte) b}, 0, 1);
+  }
+
+  @Override
+  public synchronized void write(byte[] bytes, int offset, int length) throws IOException {
+    if (offset < 0 || length < 0 || length > bytes.length - offset) {
+      throw new IndexOutOfBoundsException(length + " bytes at " + offset + " of " + bytes.length);
+    }
+    checkNotFailed();
+    if (closed) {
+      throw new IOException(publication.getPath() + ": " + FSExceptionMessages.STREAM_IS_CLOSED);
+    }
+    try {
+      spool.write(bytes, offset, length);
+      while (spool.length() - uploaded() >= reserved.getBlockSizeBytes()) {
+        awaitUpload();
+        BlockUpload block = nextBlock();
+        uploading = client.uploaders.submit(() -> {
+          block.store();
+          return null;
+        });
+      }
+    } catch (IOException | RuntimeException | Error e) {
+      throw fail(e);
+    }
+  }
+
+  /** The length of the blocks that were begun. */
+  private long uploaded() {
+    return blocks.size() * reserved.getBlockSizeBytes();
+  }
+
+  private BlockUpload nextBlock() {
+    long end = Math.min(spool.length(), uploaded() + reserved.getBlockSizeBytes());
+    BlockUpload block = new BlockUpload(client, spool, type, Block.id(reserved.getFileId(), blocks.size()), uploaded(), end);
+    blocks.add(block);
+    return block;
+  }
+
+  private void awaitUpload() throws IOException {
+    try {
+      uploading.get();
+    } catch (InterruptedException e) {
+      throw Deadline.interrupted();
+    } catch (ExecutionException e) {
+      Throwables.throwIfInstanceOf(e.getCause(), IOException.class);
+      throw new IOException(e.getCause());
+    }
+  }
+
+  /** Returns when the file has its name and is where its write type says. */
+  @Override
+  public synchronized void close() throws IOException {
+    checkNotFailed();
+    if (closed) {
+      return;
+    }
+    try {
+      long length = spool.length();
+      publication.setLength(length).setId(length == 0 ? 0 : reserved.getFileId());
+      if (!publishWithContent(length)) {
+        storeBlocks(length);
+        publish();
+      }
+    } catch (IOException | RuntimeException | Error e) {
+      throw fail(e);
+    }
+    release();
+  }
+
+  /** False if the bytes have to go to workers. */
+  private boolean publishWithContent(long length) throws IOException {
+    boolean needsCopies = type == WritePType.ASYNC_THROUGH && client.settings.durableCopiesMin > 1;
+    if (length == 0 || length > MAX_CONTENT || !blocks.isEmpty() || needsCopies || Namespace.isCacheOnly(type)) {
+      return false;
+    }
+    try {
+      client.namespace.publish(publication.clone().setContent(spool.read(0, length)));
+      return true;
+    } catch (CallException e) {
+      if (e.is("ENOTSUP")) {
+        return false;
+      }
+      throw e;
+    }
+  }
+
+  private void storeBlocks(long length) throws IOException {
+    awaitUpload();
+    int earlier = blocks.size();
+    if (length > uploaded()) {
+      nextBlock().store();
+    }
+    for (BlockUpload block : blocks.subList(0, earlier)) {
+      block.restore();
+    }
+  }
+
+  private void publish() throws IOException {
+    try {
+      client.namespace.publish(publication);
+    } catch (IOException | RuntimeException | Error e) {
+      boolean refused = e instanceof CallException && ((CallException) e).is("EEXIST", "EISDIR", "ENOENT", "ENOTDIR", "EACCES", "EROFS", "EDQUOT");
+      if (!refused) {
+        blocks.clear(); // the file may have its name, or get it yet: its blocks must stay
+      }
+      throw e;
+    }
+  }
+
+  /** Ends the stream without a file. */
+  @Override
+  public synchronized AbortableResult abort() {
+    boolean wasClosed = closed;
+    if (!wasClosed) {
+      discard();
+    }
+    return new AbortableResult() {
+      @Override
+      public boolean alreadyClosed() {
+        return wasClosed;
+      }
+
+      @Override
+      public IOException anyCleanupException() {
+        return null;
+      }
+    };
+  }
+
+  private IOException fail(Throwable cause) {
+    if (cause instanceof CallException) {
+      failure = ((CallException) cause).forHadoop(publication.getPath());
+    } else if (cause instanceof InterruptedIOException) {
+      failure = (IOException) cause;
+    } else {
+      failure = new IOException("cannot write " + publication.getPath() + ": " + cause.getMessage(), cause);
+    }
+    discard();
+    return failure;
+  }
+
+  /** The exception is a new one, since try-with-resources adds that of close to that of write. */
+  private void checkNotFailed() throws IOException {
+    if (failure != null) {
+      throw new IOException(failure.getMessage(), failure);
+    }
+  }
+
+  private void discard() {
+    uploading.cancel(true);
+    release();
+    try {
+      if (!blocks.isEmpty()) {
+        client.namespace.discard(blocks.stream().map(b -> b.id).collect(Collectors.toList()));
+      }
+    } catch (IOException e) {
+      LOG.debug("the blocks that were written for {} stay until their id expires", publication.getPath(), e);
+    }
+  }
+
+  private void release() {
+    closed = true;
+    try {
+      spool.close();
+    } catch (IOException e) {
+      LOG.debug("cannot close the temporary file of {}", publication.getPath(), e);
+    }
+  }
+
+  /** Neither hflush nor hsync: bytes count from close on. */
+  @Override
+  public boolean hasCapability(String capability) {
+    return ABORTABLE_STREAM.equalsIgnoreCase(capability);
+  }
+}

@@ -1,0 +1,145 @@
+package com.qcloud.cos.goosefs.hadoop;
+
+import com.google.protobuf.ByteString;
+import com.qcloud.cos.goosefs.grpc.Common.Bits;
+import com.qcloud.cos.goosefs.grpc.Common.PMode;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.*;
+import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
+import goosefs.cluster.v1.WritesOuterClass.ReserveRequest;
+import goosefs.cluster.v1.WritesOuterClass.ReservedIDs;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+
+/** What the leader is asked about paths. A refusal is a {@link CallException}. */
+final class Namespace {
+  /** How long reserved ids are handed out. The masters keep them for longer, for the files to be written. */
+  private static final long RESERVED_MS = 3_600_000;
+
+  private final Masters masters;
+  private final Settings settings;
+
+  // The monitor guards these.
+  private ReservedIDs reserved = ReservedIDs.getDefaultInstance();
+  private int used;
+  private Deadline reservedKept = new Deadline(0);
+
+  Namespace(Masters masters, Settings settings) {
+    this.masters = masters;
+    this.settings = settings;
+  }
+
+  /** Null if there is nothing at the path. */
+  FileInfo stat(String path) throws IOException {
+    return stat(path, freshness(settings.syncIntervalMs));
+  }
+
+  /** Has the masters compare the path with its under file system. */
+  void refresh(String path) throws IOException {
+    stat(path, freshness(0L));
+  }
+
+  private FileInfo stat(String path, FileSystemMasterCommonPOptions common) throws IOException {
+    try {
+      return masters.ask(Methods.GET_STATUS,
+          GetStatusPRequest.newBuilder().setPath(path).setOptions(GetStatusPOptions.newBuilder().setCommonOptions(common)).build()).getFileInfo();
+    } catch (CallException e) {
+      if (e.is("ENOENT", "ENOTDIR")) {
+        return null;
+      }
+      throw e;
+    }
+  }
+
+  /** The children of a directory at one instant. A file lists itself. */
+  List<FileInfo> list(String path) throws IOException {
+    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(freshness(settings.syncIntervalMs));
+    ListStatusPRequest request = ListStatusPRequest.newBuilder().setPath(path).setOptions(options).build();
+    List<FileInfo> all = new ArrayList<>();
+    for (ListStatusPResponse page : masters.askAll(Methods.LIST_STATUS, request, settings.leaderWaitMs)) {
+      all.addAll(page.getFileInfosList());
+    }
+    return all;
+  }
+
+  void mkdirs(String path, int mode) throws IOException {
+    WritePType type = isCacheOnly(settings.writeType) ? WritePType.MUST_CACHE : WritePType.CACHE_THROUGH; // a policy may still say not to wait
+    masters.ask(Methods.CREATE_DIRECTORY, CreateDirectoryPRequest.newBuilder().setPath(path).setOptions(CreateDirectoryPOptions.newBuilder()
+        .setRecursive(true).setAllowExists(true).setMode(mode(mode)).setWriteType(type).setCommonOptions(operation())).build());
+  }
+
+  void rename(String from, String to, boolean replace) throws IOException {
+    masters.ask(Methods.RENAME, RenamePRequest.newBuilder().setPath(from).setDstPath(to)
+        .setOptions(RenamePOptions.newBuilder().setReplace(replace).setCommonOptions(operation())).build());
+  }
+
+  void remove(String path, boolean recursive) throws IOException {
+    masters.ask(Methods.REMOVE, DeletePRequest.newBuilder().setPath(path)
+        .setOptions(DeletePOptions.newBuilder().setRecursive(recursive).setCommonOptions(operation())).build());
+  }
+
+  void setAttributes(String path, SetAttributePOptions.Builder options) throws IOException {
+    masters.ask(Methods.SET_ATTRIBUTE, SetAttributePRequest.newBuilder().setPath(path).setOptions(options.setCommonOptions(operation())).build());
+  }
+
+  /** By path. */
+  Map<String, MountPointInfo> mounts() throws IOException {
+    return masters.ask(Methods.GET_MOUNT_TABLE, GetMountTablePRequest.getDefaultInstance()).getMountPointsMap();
+  }
+
+  /** The id and the block size of a file that is about to be written. */
+  synchronized FileInfo reserve() throws IOException {
+    if (used == reserved.getIdsCount() || reservedKept.passed()) {
+      reserved = masters.ask(Methods.RESERVE, ReserveRequest.getDefaultInstance());
+      used = 0;
+      reservedKept = new Deadline(RESERVED_MS);
+    }
+    return FileInfo.newBuilder().setFileId(reserved.getIds(used++)).setBlockSizeBytes(reserved.getBlockSize()).build();
+  }
+
+  /** Gives a written file its name. If its write type says so, it returns when the under file system has the file. */
+  void publish(PublishRequest.Builder request) throws IOException {
+    UUID id = UUID.randomUUID();
+    request.setOperation(ByteString.copyFrom(ByteBuffer.allocate(16).putLong(id.getMostSignificantBits()).putLong(id.getLeastSignificantBits()).array()));
+    masters.ask(request.getContent().isEmpty() ? Methods.PUBLISH : Methods.PUBLISH_CONTENT, request.setWriteType(settings.writeType.getNumber()).build());
+  }
+
+  /** Has the workers drop blocks of a file that will not be published. It does not wait for a leader. */
+  void discard(Iterable<Long> blocks) throws IOException {
+    masters.askAll(Methods.REMOVE_BLOCKS, RemoveBlocksPRequest.newBuilder().addAllBlockIds(blocks).build(), 0);
+  }
+
+  /** That of new files in a directory. */
+  WritePType writeTypeIn(FileInfo directory) {
+    String policy = directory.getXattrOrDefault("innerWriteType", ByteString.EMPTY).toStringUtf8();
+    for (WritePType type : WritePType.values()) {
+      if (type.name().equals(policy)) {
+        return type;
+      }
+    }
+    return settings.writeType;
+  }
+
+  static boolean isCacheOnly(WritePType type) {
+    return type == WritePType.MUST_CACHE || type == WritePType.TRY_CACHE || type == WritePType.NONE;
+  }
+
+  static PMode mode(int bits) {
+    return PMode.newBuilder().setOwnerBits(Bits.forNumber((bits >> 6 & 7) + 1)).setGroupBits(Bits.forNumber((bits >> 3 & 7) + 1))
+        .setOtherBits(Bits.forNumber((bits & 7) + 1)).setSpecialBits(bits >> 9 & 7).build();
+  }
+
+  private static FileSystemMasterCommonPOptions freshness(Long maxAgeMs) {
+    FileSystemMasterCommonPOptions.Builder options = FileSystemMasterCommonPOptions.newBuilder();
+    return (maxAgeMs == null ? options : options.setSyncIntervalMs(maxAgeMs)).build();
+  }
+
+  private static FileSystemMasterCommonPOptions operation() {
+    UUID id = UUID.randomUUID();
+    return FileSystemMasterCommonPOptions.newBuilder()
+        .setOperationId(FsOpPId.newBuilder().setMostSignificantBits(id.getMostSignificantBits()).setLeastSignificantBits(id.getLeastSignificantBits())).build();
+  }
+}

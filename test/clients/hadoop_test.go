@@ -1,0 +1,280 @@
+package clients
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"goosefs/client"
+	"goosefs/test/engines"
+	goosefs "goosefs/test/program"
+	"goosefs/ufs/cosn/costest"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+)
+
+// Hadoop's contract tests: by gfs:// over a folder, with reads from the worker's disk, and by cosn:// over a bucket, with streams.
+func TestHadoopContract(t *testing.T) {
+	t.Run("gfs", func(t *testing.T) {
+		c := start(t, 1, 1)
+		c.junit(t, "Contract", "-Dtest.uri=gfs://"+c.addresses(c.ports.master))
+	})
+	t.Run("cosn", func(t *testing.T) {
+		c := start(t, 1, 1)
+		bucket := c.createNamespace("cos", "")
+		c.junit(t, "Contract", "-Dtest.uri=cosn://"+bucket.Bucket, "-Dgoosefs.master.rpc.addresses="+c.addresses(c.ports.master),
+			"-Dgoosefs.user.short.circuit.enabled=false")
+	})
+}
+
+// What the contract does not ask for: java/hadoop/Streams.java, Names.java and Faults.java.
+func TestHadoopFileSystem(t *testing.T) {
+	c := start(t, 3, 3)
+	bucket := c.createNamespace("cos", "/below")
+	bucket.Put("below/object", []byte("from the bucket"))
+	c.junit(t, "Behavior", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket, "-Dtest.mount="+c.mountPoint())
+	if got, _ := bucket.Get("below/dir/renamed"); string(got) != "by cosn" {
+		t.Errorf("the bucket has %q of what was written by cosn://", got)
+	}
+}
+
+// Certificates and permissions: java/hadoop/Secured.java.
+func TestHadoopSecured(t *testing.T) {
+	keys := t.TempDir()
+	tls := func(own string, args ...string) {
+		args = append(append([]string{"tls"}, args...), "-Dgoosefs.security.tls.folder="+filepath.Join(keys, own))
+		if out, err := exec.Command(program(t), args...).CombinedOutput(); err != nil {
+			t.Fatalf("goosefs %v: %v\n%s", args, err, out)
+		}
+	}
+	tls("master", "init")
+	tls("stranger", "init")
+	for _, user := range []string{"alice", "bob", "eve"} {
+		tls("master", "issue", "--out", filepath.Join(keys, user), user)
+	}
+	tls("master", "issue", "--role", "worker", "--out", filepath.Join(keys, "worker"), "w")
+	c := start(t, 1, 0, "goosefs.security.tls.mode=REQUIRED", "goosefs.security.tls.folder="+filepath.Join(keys, "master"),
+		"goosefs.security.authorization.permission.enabled=true", "goosefs.security.authentication.kernel.enabled=false")
+	c.workers = make([]*process, 1)
+	c.startWorker(0, "goosefs.security.tls.folder="+filepath.Join(keys, "worker"))
+	c.awaitReport("report summary", "Live Workers: 1", 1)
+	c.goosefs("fs", "chmod", "777", "/")
+	plain := start(t, 1, 0)
+	c.junit(t, "Secured", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.keys="+keys,
+		"-Dtest.plain=gfs://"+plain.addresses(plain.ports.master), fmt.Sprint("-Dtest.worker=", workerHost(0), ":", c.ports.worker))
+}
+
+// Spark writes, overwrites and queries tables while leaders and workers are killed (java/spark/Tables.java): in a folder by CACHE_THROUGH,
+// and in a bucket by ASYNC_THROUGH. Afterwards each store has just what the namespace has.
+func TestHadoopSpark(t *testing.T) {
+	c := start(t, 3, 3)
+	bucket := c.createNamespace("cos", "", "--wPolicy", "5")
+	one := fmt.Sprintf("gfs://%s:%d", masterHost(c.leader()), c.ports.master) // it is the first to die
+	c.java(t, engines.Spark, "Tables", "-Dgoosefs.user.file.replication.durable=2",
+		"Tables", one+"/folder/table", one+"/cos/table", "cosn://"+bucket.Bucket+"/table", c.addresses(c.ports.master))
+	c.checkStores(t, bucket)
+}
+
+var kills = flag.Int("kills", 3, "how many leaders TestHadoopCommits kills")
+
+// Jobs commit as Hadoop's committers do, much faster than Spark, while leaders are killed: java/hadoop/Commits.java.
+func TestHadoopCommits(t *testing.T) {
+	c := start(t, 3, 2)
+	bucket := c.createNamespace("cos", "")
+	c.junit(t, "Commits", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), fmt.Sprint("-Dtest.kills=", *kills))
+	c.checkStores(t, bucket)
+}
+
+// checkStores wants write-back to drain, and then the folder and the bucket to have the committed tables of the namespace, and no more.
+func (c *cluster) checkStores(t *testing.T, bucket *costest.Server) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	files, err := client.New(client.Config{Masters: strings.Split(c.addresses(c.ports.master), ","), Network: wire.TCP{}, Login: auth.Self()})
+	must(t, err)
+	defer files.Close()
+	flushed := files.Flush(ctx, "/", func(client.Backlog) {})
+	if backlog, err := files.Backlog(t.Context(), "/", 20); flushed != nil || err != nil || len(backlog.Changes) > 0 {
+		t.Fatalf("write-back does not drain: %v, %v\n%+v", flushed, err, backlog)
+	}
+
+	mount := c.mountPoint()
+	sameTree(t, "the folder", treeOf(t, filepath.Join(c.ufs, "folder")), treeOf(t, filepath.Join(mount, "folder")))
+	objects := make(map[string][]byte)
+	for _, e := range bucket.Entries() {
+		objects[e.Key], _ = bucket.Get(e.Key)
+		for dir := path.Dir(strings.TrimSuffix(e.Key, "/")); dir != "."; dir = path.Dir(dir) {
+			objects[dir+"/"] = nil
+		}
+	}
+	sameTree(t, "the bucket", objects, treeOf(t, filepath.Join(mount, "cos")))
+}
+
+// treeOf has the bytes of the files below a folder, and the directories with a slash at the end.
+func treeOf(t *testing.T, root string) map[string][]byte {
+	t.Helper()
+	tree := make(map[string][]byte)
+	must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == ".":
+		case d.IsDir():
+			tree[name+"/"] = nil
+		default:
+			tree[name], err = os.ReadFile(filepath.Join(root, name))
+		}
+		return err
+	}))
+	return tree
+}
+
+func sameTree(t *testing.T, store string, stored, shown map[string][]byte) {
+	t.Helper()
+	names := slices.Sorted(maps.Keys(stored))
+	for _, name := range names {
+		if data, ok := shown[name]; !ok || !bytes.Equal(data, stored[name]) {
+			t.Errorf("%s has %s with %d bytes; in the namespace: %t, %d bytes", store, name, len(stored[name]), ok, len(data))
+		}
+	}
+	for name := range shown {
+		if _, ok := stored[name]; !ok {
+			t.Errorf("%s lacks %s", store, name)
+		}
+	}
+	if all := strings.Join(names, " "); !strings.Contains(all, "/_SUCCESS") || strings.Contains(all, "_temporary") {
+		t.Errorf("%s has no committed table: %v", store, names)
+	}
+}
+
+// createNamespace starts a COS server, and mounts a folder of its bucket.
+func (c *cluster) createNamespace(name, folder string, options ...string) *costest.Server {
+	c.t.Helper()
+	s := costest.Start(c.t)
+	if folder != "" {
+		s.Put(folder[1:]+"/", nil)
+	}
+	out := c.goosefs(append([]string{"ns", "create", name, "cosn://" + s.Bucket + folder + "/",
+		"--secret", "fs.cosn.userinfo.secretId=" + s.ID, "--secret", "fs.cosn.userinfo.secretKey=" + s.Secret,
+		"--attribute", "fs.cosn.bucket.endpoint_suffix=" + s.Suffix, "--attribute", "fs.cosn.useHttps=false"}, options...)...)
+	if !strings.Contains(c.goosefs("ns", "ls"), s.Bucket) {
+		c.t.Fatalf("no namespace: %s", out)
+	}
+	return s
+}
+
+// mountPoint mounts the cluster until the test ends.
+func (c *cluster) mountPoint() string {
+	c.t.Helper()
+	dir := filepath.Join(c.home, "mount")
+	must(c.t, os.Mkdir(dir, 0o755))
+	_, err := os.Stat("/dev/fuse")
+	need(c.t, err)
+	args := []string{"fuse", "-o", "rw"}
+	for _, p := range c.properties("goosefs.work.dir=" + dir + "-work") {
+		args = append(args, "-D"+p)
+	}
+	cmd := exec.Command(program(c.t), append(args, dir)...)
+	cmd.Env = environment()
+	p := startProcess(c.t, "mount", cmd)
+	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		if mounts, _ := os.ReadFile("/proc/self/mounts"); bytes.Contains(mounts, []byte(dir+" ")) {
+			return dir
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("no mount:\n%s", p.out)
+		}
+	}
+}
+
+// junit runs a class of java/hadoop.
+func (c *cluster) junit(t *testing.T, class string, options ...string) {
+	t.Helper()
+	t.Log(c.java(t, engines.Hadoop, class, append(options, "-Dtest.folder="+c.ufs, "Harness", class)...))
+}
+
+// java runs a program, does what it asks for (java/Cluster.java), and returns what else it prints.
+func (c *cluster) java(t *testing.T, engine engines.Engine, class string, args ...string) string {
+	t.Helper()
+	cmd := engine.Command(t, class, append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g"}, args...)...)
+	var log goosefs.Output
+	cmd.Stderr, cmd.SysProcAttr = &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	answers, err := cmd.StdinPipe()
+	must(t, err)
+	stdout, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	defer cmd.Process.Kill()
+	defer time.AfterFunc(8*time.Minute, func() { cmd.Process.Kill() }).Stop()
+	var printed strings.Builder
+	for lines := bufio.NewScanner(stdout); lines.Scan(); {
+		if request, ok := strings.CutPrefix(lines.Text(), "ASK "); ok {
+			_, err := io.WriteString(answers, strings.ReplaceAll(c.obey(strings.Fields(request)), "\n", " ")+"\n")
+			must(t, err)
+		} else {
+			fmt.Fprintln(&printed, lines.Text())
+		}
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%s: %v\n%s\n%s", class, err, &printed, log.Tail(150))
+	}
+	return printed.String()
+}
+
+// obey carries out a request of a Java program.
+func (c *cluster) obey(request []string) (answer string) {
+	c.t.Helper()
+	switch verb, args := request[0], request[1:]; verb {
+	case "goosefs":
+		return c.goosefs(args...)
+	case "leader":
+		return fmt.Sprint(masterHost(c.leader()), ":", c.ports.master)
+	case "kill":
+		c.kill(c.named(args[0]), nil)
+	case "pause":
+		must(c.t, c.named(args[0]).cmd.Process.Signal(syscall.SIGSTOP))
+	case "heal":
+		c.heal()
+	default:
+		c.t.Fatalf("unknown request %q", request)
+	}
+	return ""
+}
+
+// named is the leader, or the worker of a host.
+func (c *cluster) named(name string) *process {
+	for i, p := range c.workers {
+		if name == workerHost(i) {
+			return p
+		}
+	}
+	return c.masters[c.leader()]
+}
+
+// heal starts what was killed and continues what was paused. It returns when all serve.
+func (c *cluster) heal() {
+	c.t.Helper()
+	revive := func(all []*process, start func(int)) {
+		for i, p := range all {
+			if p.cmd.Process.Signal(syscall.SIGCONT) != nil {
+				start(i)
+			}
+		}
+	}
+	revive(c.masters, c.startMaster)
+	revive(c.workers, func(i int) { c.startWorker(i) })
+	c.awaitReport("journal quorum info -domain MASTER", "AVAILABLE", len(c.masters))
+	c.awaitReport("report summary", fmt.Sprint("Live Workers: ", len(c.workers)), 1)
+}

@@ -1,0 +1,8 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- As GooseFS's users have it. -->
+<configuration>
+  <property><name>fs.gfs.impl</name><value>com.qcloud.cos.goosefs.hadoop.FileSystem</value></property>
+  <property><name>fs.AbstractFileSystem.gfs.impl</name><value>com.qcloud.cos.goosefs.hadoop.GooseFileSystem</value></property>
+  <property><name>fs.cosn.impl</name><value>com.qcloud.cos.goosefs.hadoop.CosNFileSystem</value></property>
+  <property><name>fs.AbstractFileSystem.cosn.impl</name><value>com.qcloud.cos.goosefs.hadoop.CosN</value></property>
+</configuration>

@@ -1,0 +1,7 @@
+import org.junit.runner.RunWith;
+import org.junit.runners.Suite;
+
+/** The tests that share a cluster of three masters and three workers. */
+@RunWith(Suite.class)
+@Suite.SuiteClasses({Streams.class, Names.class, Faults.class})
+public class Behavior {}

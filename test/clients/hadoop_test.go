@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path"
@@ -35,7 +36,8 @@ func TestHadoopContract(t *testing.T) {
 	})
 	t.Run("cosn", func(t *testing.T) {
 		c := start(t, 1, 1)
-		bucket := c.createNamespace("cos", "")
+		bucket := costest.Start(t)
+		c.createNamespace(bucket, "")
 		c.junit(t, "Contract", "-Dtest.uri=cosn://"+bucket.Bucket, "-Dgoosefs.master.rpc.addresses="+c.addresses(c.ports.master),
 			"-Dgoosefs.user.short.circuit.enabled=false")
 	})
@@ -44,8 +46,9 @@ func TestHadoopContract(t *testing.T) {
 // What the contract does not ask for: java/hadoop/Streams.java, Names.java and Faults.java.
 func TestHadoopFileSystem(t *testing.T) {
 	c := start(t, 3, 3)
-	bucket := c.createNamespace("cos", "/below")
+	bucket := costest.Start(t)
 	bucket.Put("below/object", []byte("from the bucket"))
+	c.createNamespace(bucket, "/below")
 	c.junit(t, "Behavior", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket, "-Dtest.mount="+c.mountPoint())
 	if got, _ := bucket.Get("below/dir/renamed"); string(got) != "by cosn" {
 		t.Errorf("the bucket has %q of what was written by cosn://", got)
@@ -82,7 +85,8 @@ func TestHadoopSecured(t *testing.T) {
 // and in a bucket by ASYNC_THROUGH. Afterwards each store has just what the namespace has.
 func TestHadoopSpark(t *testing.T) {
 	c := start(t, 3, 3)
-	bucket := c.createNamespace("cos", "", "--wPolicy", "5")
+	bucket := costest.Start(t)
+	c.createNamespace(bucket, "", "--wPolicy", "5")
 	one := fmt.Sprintf("gfs://%s:%d", masterHost(c.leader()), c.ports.master) // it is the first to die
 	c.java(t, engines.Spark, "Tables", "-Dgoosefs.user.file.replication.durable=2",
 		"Tables", one+"/folder/table", one+"/cos/table", "cosn://"+bucket.Bucket+"/table", c.addresses(c.ports.master))
@@ -94,7 +98,12 @@ var kills = flag.Int("kills", 3, "how many leaders TestHadoopCommits kills")
 // Jobs commit as Hadoop's committers do, much faster than Spark, while leaders are killed: java/hadoop/Commits.java.
 func TestHadoopCommits(t *testing.T) {
 	c := start(t, 3, 2)
-	bucket := c.createNamespace("cos", "")
+	bucket := costest.Start(t)
+	bucket.Fault = func(http.ResponseWriter, *http.Request) bool {
+		time.Sleep(20 * time.Millisecond) // so that leaders die amid their requests
+		return false
+	}
+	c.createNamespace(bucket, "")
 	c.junit(t, "Commits", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), fmt.Sprint("-Dtest.kills=", *kills))
 	c.checkStores(t, bucket)
 }
@@ -159,20 +168,15 @@ func sameTree(t *testing.T, store string, stored, shown map[string][]byte) {
 	}
 }
 
-// createNamespace starts a COS server, and mounts a folder of its bucket.
-func (c *cluster) createNamespace(name, folder string, options ...string) *costest.Server {
+// createNamespace mounts a folder of a bucket at /cos.
+func (c *cluster) createNamespace(s *costest.Server, folder string, options ...string) {
 	c.t.Helper()
-	s := costest.Start(c.t)
-	if folder != "" {
-		s.Put(folder[1:]+"/", nil)
-	}
-	out := c.goosefs(append([]string{"ns", "create", name, "cosn://" + s.Bucket + folder + "/",
+	out := c.goosefs(append([]string{"ns", "create", "cos", "cosn://" + s.Bucket + folder + "/",
 		"--secret", "fs.cosn.userinfo.secretId=" + s.ID, "--secret", "fs.cosn.userinfo.secretKey=" + s.Secret,
 		"--attribute", "fs.cosn.bucket.endpoint_suffix=" + s.Suffix, "--attribute", "fs.cosn.useHttps=false"}, options...)...)
 	if !strings.Contains(c.goosefs("ns", "ls"), s.Bucket) {
 		c.t.Fatalf("no namespace: %s", out)
 	}
-	return s
 }
 
 // mountPoint mounts the cluster until the test ends.

@@ -33,6 +33,8 @@ public class Commits extends Harness {
           for (int job = 0; !enough; job++) {
             table.run(job);
           }
+          Cluster.ask("goosefs fs flush " + table.root);
+          table.check(connect("goosefs.user.file.metadata.sync.interval=0")); // which sees the store
           return null;
         }));
       }
@@ -51,7 +53,7 @@ public class Commits extends Harness {
   private static final class Table {
     private final FileSystem driver;
     private final FileSystem executor;
-    private final Path root;
+    final Path root;
     private final Random random;
     /** The length of each file that the table has to have, which also says its bytes. */
     private final Map<String, Integer> model = new TreeMap<>();
@@ -103,7 +105,7 @@ public class Commits extends Harness {
       }
       model.putAll(written);
       model.put("_SUCCESS", 0);
-      check();
+      check(executor);
     }
 
     /** So that write-back has begun with some of the changes, and not with others. */
@@ -122,11 +124,11 @@ public class Commits extends Harness {
       }
     }
 
-    private void check() throws IOException {
+    void check(FileSystem fs) throws IOException {
       Map<String, Integer> found = new TreeMap<>();
-      for (RemoteIterator<LocatedFileStatus> files = executor.listFiles(root, true); files.hasNext(); ) {
+      for (RemoteIterator<LocatedFileStatus> files = fs.listFiles(root, true); files.hasNext(); ) {
         Path file = files.next().getPath();
-        byte[] data = read(executor, file);
+        byte[] data = read(fs, file);
         assertArrayEquals(file.toString(), bytes(data.length), data);
         found.put(file.toUri().getPath().substring(root.toString().length() + 1), data.length);
       }

@@ -6,9 +6,9 @@ import java.io.IOException;
 import java.io.OutputStream;
 import java.net.URI;
 import java.nio.file.Paths;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
+import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FileSystem;
@@ -30,7 +30,7 @@ public abstract class Harness {
   static final String STREAMED = "goosefs.user.short.circuit.enabled=false";
 
   @Rule public final TestName name = new TestName();
-  private final List<FileSystem> opened = new ArrayList<>();
+  private final List<FileSystem> opened = new CopyOnWriteArrayList<>();
 
   /** Prints what failed, and what was skipped for a capability that the contract does not declare. */
   public static void main(String[] args) throws ClassNotFoundException {

@@ -17,6 +17,8 @@ import (
 // A worker keeps small files in packs. When it answers that a file is in one, the client borrows the pack and its index, and from
 // then on finds that worker's small files by itself. Each read is verified, so nothing has to be invalidated. Once a second the
 // client tells the worker which files were read, and so hears that the pack is still that of its cluster.
+//
+// Packs are read through the page cache: O_DIRECT saves a tenth of a cold read at most, and slows down the first epoch.
 
 const (
 	packReportEvery = time.Second

@@ -42,8 +42,9 @@ func (s *site) operates(t *testing.T) {
 	s.run("m1", "goosefs fsadmin journal quorum elect -address m1:9202")
 	s.run("m1", "goosefs fsadmin journal quorum remove -domain MASTER -address m3:9202")
 	s.run("m3", "systemctl stop goosefs-master; goosefs fsadmin journal rejoin; systemctl start --no-block goosefs-master")
-	s.eventually("m3 answers", func() bool {
-		return strings.Contains(s.try("m1", "goosefs fsadmin journal quorum add -domain MASTER -address m3:9202"), "Added")
+	s.eventually("m3 is a member", func() bool { // it may have joined by itself
+		out := s.try("m1", "goosefs fsadmin journal quorum add -domain MASTER -address m3:9202")
+		return strings.Contains(out, "Added") || strings.Contains(out, "is already a member")
 	})
 	well("m3 came back")
 	s.run("m2", "systemctl stop goosefs-master; rm -r /var/lib/goosefs/journal /var/lib/goosefs/metastore; systemctl start goosefs-master")

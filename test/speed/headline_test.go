@@ -52,8 +52,8 @@ func headline(page string) (table, error) {
 		}
 		from := parseTable(text)
 		i := slices.IndexFunc(from, func(row []string) bool { return strings.HasPrefix(row[0], h.row) })
-		if i < 0 {
-			return nil, fmt.Errorf("the table %q has no row %q", h.section, h.row)
+		if i < 0 || !slices.Contains(from[0], "goosefs") {
+			return nil, fmt.Errorf("the table %q has no figure of goosefs for %q", h.section, h.row)
 		}
 		for _, c := range contenders {
 			if j := slices.Index(from[0], c.name); j >= 0 {
@@ -157,8 +157,10 @@ func TestReportUpdatesHeadline(t *testing.T) {
 	}
 	must(t, xml.Unmarshal([]byte(readText(t, root+"/docs/performance.svg")), new(struct{})))
 
-	must(t, publish(root+"/docs/performance.md", "epoch", "nothing\n"))
-	if publishHeadline(root+"/docs") == nil {
-		t.Error("a headline was made of a table that lacks its row")
+	page := readText(t, root+"/docs/performance.md")
+	for _, half := range []table{nil, {{"", "rclone"}, {epochRow, "1"}}} {
+		if publishPart(root+"/docs", "epoch", half.String()) == nil || readText(t, root+"/docs/performance.md") != page {
+			t.Errorf("the page took a table without goosefs's figure:\n%s", half)
+		}
 	}
 }

@@ -15,9 +15,28 @@ func (s settings) report(t *testing.T, name, text string) {
 	t.Helper()
 	t.Log("\n" + text)
 	if s.docs != "" && s.only == "" {
-		must(t, publish(filepath.Join(s.docs, "performance.md"), name, text))
-		must(t, publishHeadline(s.docs))
+		must(t, publishPart(s.docs, name, text))
 	}
+}
+
+// publishPart keeps the old table if the new one lacks a figure of the headline, as after a failure halfway.
+func publishPart(docs, name, text string) error {
+	path := filepath.Join(docs, "performance.md")
+	page, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	before, _, after, err := section(string(page), name)
+	if err == nil {
+		_, err = headline(before + text + after)
+	}
+	if err != nil {
+		return fmt.Errorf("%s is not changed: %w", path, err)
+	}
+	if err := publish(path, name, text); err != nil {
+		return err
+	}
+	return publishHeadline(docs)
 }
 
 // reached does the same with one figure of `make bench-long`, which has a row of that name.

@@ -16,8 +16,8 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode"},
-	"roles/master":                    {"roles/usage", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits"},
+	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console"},
+	"roles/master":                    {"roles/usage", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/sessions":  {"metastore", "wire"},
@@ -39,6 +39,8 @@ var mayImport = map[string][]string{
 	"internal/extent":                 {},
 	"internal/pki":                    {},
 	"internal/limits":                 {"wire"},
+	"internal/console":                {"client", "shell", "conf", "secrets", "internal/visitors"},
+	"internal/visitors":               {"wire"},
 	"internal/pack":                   {},
 	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen"},
 	"shell":                           {"client", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki"},

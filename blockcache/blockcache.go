@@ -92,7 +92,8 @@ type TierUsage struct {
 	Alias       string
 	Dirs        []DirUsage
 	Quota, Used int64
-	Evictable   int64 // of Used: what gives way to new data
+	Evictable   int64   // of Used: what gives way to new data
+	High, Low   float64 // as in [Tier]
 }
 
 // DirUsage is a directory's use. Used counts allocated bytes, indexes,

@@ -14,7 +14,7 @@ func (c *Cache) StoreID() int64 { return c.storeID }
 func (c *Cache) Usage() []TierUsage {
 	all := make([]TierUsage, 0, len(c.tiers))
 	for _, t := range c.tiers {
-		u := TierUsage{Alias: t.alias}
+		u := TierUsage{Alias: t.alias, High: t.high, Low: t.low}
 		for _, d := range t.dirs {
 			du, folders := d.usage()
 			u.Dirs = append(u.Dirs, du)

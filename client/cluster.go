@@ -87,6 +87,7 @@ func askStatus(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
 		Started: millis(s.GetStartTimeMs()), Now: millis(s.GetNowMs()), Term: s.GetTerm(), Applied: s.GetApplied(),
 		SafeMode: s.GetSafeMode(), Files: s.GetFiles(), Dirs: s.GetDirectories(), WebPort: int(s.GetWebPort()),
 		ID: s.GetClusterId(), Problems: s.GetProblems(), Full: s.GetJournalFull(), Recovered: epochTime(s.GetEpoch()),
+		Release: s.GetRelease(), Console: s.GetConsole(),
 	}
 	for _, m := range s.GetMasters() {
 		c.Masters = append(c.Masters, Master{Address: m.GetAddress(), JournalAddress: m.GetJournalAddress(), Available: m.GetAvailable(), Leader: m.GetLeader(), Learner: m.GetLearner()})
@@ -116,7 +117,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			Since: millis(max(w.GetStartTimeMs(), w.GetCounters().GetSinceMs())),
 		}
 		for _, t := range w.GetTiers() {
-			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed()})
+			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed(), High: t.GetHigh(), Low: t.GetLow()})
 		}
 		workers = append(workers, worker)
 	}

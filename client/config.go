@@ -26,6 +26,8 @@ type Config struct {
 	Login   auth.Login // what masters and workers are told of who calls; nothing by default
 	Worker  bool       // this is a worker's own client: servers do not count its calls against the limits of its user's programs
 
+	Visitor *auth.Identity // in whose place a master's console calls, see [auth.ForVisitor]; nil by default
+
 	ConnectTimeout time.Duration // the longest attempt to reach a process; the network's own by default
 	RetryFor       time.Duration // how long a call waits for a leader; 2 minutes by default
 	RefusedFor     time.Duration // how long while nobody listens at any master's address; RetryFor by default
@@ -70,6 +72,9 @@ const (
 func (c Config) dial(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if c.Worker {
 		options = append(options, limits.AsWorker())
+	}
+	if c.Visitor != nil {
+		options = append(options, auth.ForVisitor(*c.Visitor)...)
 	}
 	return c.Login.Dial(c.Network, addr, options...)
 }

@@ -32,6 +32,8 @@ type FS struct {
 		id string // empty: not asked yet
 	}
 
+	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
+
 	listings   atomic.Int64 // under way
 	watches    atomic.Int64 // the same
 	localReads atomic.Int64 // bytes that are not reported yet

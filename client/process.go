@@ -48,7 +48,7 @@ func callProcess[T any](ctx context.Context, f *FS, op, addr string, call func(c
 	ctx, cancel := context.WithTimeout(ctx, processWithin)
 	defer cancel()
 	var none T
-	conn, err := f.cfg.Login.Dial(f.cfg.Network, addr) // those to masters would refuse a worker's certificate
+	conn, err := f.cfg.dial(addr) // those to masters would refuse a worker's certificate
 	if err != nil {
 		return none, wire.FromStatus(op, addr, err)
 	}

@@ -106,6 +106,9 @@ func (c *sessionStream) begin() {
 	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
 	c.current = c
 	c.mu.Unlock()
+	if m := c.fs.mount.Load(); m != nil {
+		r.Host, r.Point, r.Release = m.Host, m.Point, m.Release
+	}
 	_ = c.stream.Send(r) // Recv has the reason
 }
 

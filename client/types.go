@@ -121,7 +121,8 @@ type Tier struct {
 	Alias       string // MEM, SSD, HDD
 	Quota, Used int64  // bytes
 	Failed      []string
-	Evictable   int64 // of Used: what gives way to new data
+	Evictable   int64   // of Used: what gives way to new data
+	High, Low   float64 // watermarks, as shares of Quota; 0 if the worker is too old to tell
 }
 
 // Cluster is what one master says about all of them.
@@ -144,6 +145,9 @@ type Cluster struct {
 	Full     bool     // the journal's disk of the answering master
 
 	Recovered time.Time // when the cluster was last recovered from one master; zero: never
+
+	Release string // of the answering master's program; empty if that is too old to tell
+	Console string // the URL of its console; empty: it serves none
 }
 
 // Master is a member of the quorum.

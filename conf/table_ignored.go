@@ -81,8 +81,8 @@ func ignoredOfServers() []ignoredGroup {
 			"goosefs.job.master.embedded.journal.port", "goosefs.job.worker.rpc.port", "goosefs.job.worker.data.port",
 			"goosefs.job.worker.web.port", "goosefs.job.{name}", "gosefs.job.worker.threadpool.size",
 		}},
-		{"Not implemented yet: web pages and the REST proxy.", []string{
-			"goosefs.web.ui.enabled", "goosefs.proxy.web.port", "goosefs.web.{name}", "goosefs.proxy.{name}",
+		{"The console has no such setting, and there is no REST proxy.", []string{
+			"goosefs.proxy.web.port", "goosefs.web.{name}", "goosefs.proxy.{name}",
 		}},
 	}
 }

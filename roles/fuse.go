@@ -75,6 +75,7 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []
 	}
 	return e.run(ctx, conf.RoleFuse, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		return withClient(ctx, cfg, log, func(fs *client.FS) (service, error) {
+			fs.Introduce(mountpoint, e.build())
 			m, err := mount(ctx, fs, mountpoint, state, mountOptions(cfg, log, root, raw))
 			if err != nil {
 				return service{}, err

@@ -282,6 +282,7 @@ func (e Env) serveHeld(ctx context.Context, point, root string, raw []string) er
 				o.Backing = &csi.Backing{Socket: driver, Name: os.Getenv(heldName)}
 				o.WriterGroups = func() []uint32 { return csi.WriterGroups(point) }
 			}
+			fs.Introduce(point, e.build())
 			m, err := fuse.Serve(ctx, fuse.FromClient(fs), connection, o)
 			if err != nil {
 				return service{}, err

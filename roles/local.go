@@ -142,6 +142,9 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 			ready: func() {
 				fmt.Fprintf(stdout, "goosefs serves %s, its master on %s; / is %s\nIt runs until Ctrl-C; state and cache are kept in %s\n",
 					counted(len(c.workers), "worker"), cfg.MasterAddresses()[0], cfg.String(rootProperty), cfg.String("goosefs.work.dir"))
+				if url := c.master.Visitors().URL(); url != "" {
+					fmt.Fprintln(stdout, "Its console is at", url)
+				}
 			},
 			ended: c.master.Failed(),
 			err:   func() error { return errors.Join(c.master.Err(), c.stop()) },
@@ -152,6 +155,7 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 			does:   duty{alive: c.master.Alive},
 			reload: c.master.Reload, // workers have nothing to take over: the command sets their quotas
 			pages:  c.pages(),
+			master: c.master,
 		}, nil
 	})
 }

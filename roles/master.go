@@ -61,6 +61,7 @@ func (e Env) runMasterOnce(ctx context.Context, restore string) error {
 			ready:  e.logReady(log, "master", "name", o.Name, "masters", len(o.Masters), "journal", o.JournalDir, "metastore", o.MetaDir, "root", o.RootUFS),
 			does:   duty{"a leading master", m.AwaitService, m.Alive},
 			pages:  web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics},
+			master: m,
 			reload: m.Reload,
 			ended:  m.Failed(),
 			err: func() error {

@@ -177,7 +177,7 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		case <-ended:
 			return service{}, cmp.Or(err, errors.New("stopped before the mount was ready"))
 		}
-		return service{ready: func() {}, ended: ended, err: wait, stop: wait, does: duty{alive: c.master.Alive}, pages: c.pages()}, nil
+		return service{ready: func() {}, ended: ended, err: wait, stop: wait, does: duty{alive: c.master.Alive}, pages: c.pages(), master: c.master}, nil
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"goosefs/conf"
 	"goosefs/roles/inspect"
 	"goosefs/roles/journald"
+	"goosefs/roles/master"
 	"goosefs/roles/web"
 
 	"github.com/urfave/cli/v2"
@@ -24,6 +25,8 @@ type service struct {
 	ready func()      // reports that it has started; not called if the process was told to stop before
 	does  duty        // what a service manager is told
 	pages web.Service // what its web pages tell; they ask does.alive whether it lives
+	// master has its console served at the web port; nil: the service has no master.
+	master *master.Master
 	// reload takes over what changed in the configuration, or nothing with an error; nil: only the level of the log can change.
 	reload func(*conf.Conf) error
 	ended  <-chan struct{} // closed when the service ends by itself; nil if it never does
@@ -85,6 +88,9 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 			s, err := start(ctx, cfg, log)
 			if err == nil {
 				reloader.serve(s.reload)
+				if s.master != nil && pages != nil {
+					s.pages.Console = e.console(ctx, s.master, cfg, log)
+				}
 			}
 			return s, err
 		})

@@ -16,6 +16,8 @@ type administration interface {
 	SetLogLevel(ctx context.Context, addr, level string) (was string, err error)
 	HotFiles(ctx context.Context, addr string) (map[int64]int64, error)
 	FilePath(ctx context.Context, id int64) (string, error)
+	ConsoleLink(ctx context.Context, master string) (client.ConsoleLink, error)
+	MountSessions(ctx context.Context) (sessions []client.MountSession, older int64, err error)
 	ClearMetrics(ctx context.Context) error
 	ClearWorkerMetrics(ctx context.Context, addr string) error
 

@@ -93,8 +93,13 @@ func (s *session) findingLine(category, line string) {
 		s.printf("%s\n", oneLine(line))
 		return
 	}
+	f := findingOf(category, line)
+	s.finding(category, "", f.Problem, f.Remedy, false)
+}
+
+func findingOf(category, line string) Finding {
 	problem, remedy, _ := strings.Cut(line, ". ")
-	s.finding(category, "", problem, remedy, false)
+	return Finding{Category: category, Problem: problem, Remedy: remedy}
 }
 
 // allWell says that a check found nothing. As JSON that is no object.

@@ -51,7 +51,7 @@ func explainVerb() verb {
 				if err != nil {
 					return err
 				}
-				var x explanation
+				var x Explanation
 				if info.Dir {
 					x, err = s.explainTree(ctx, c, v, info, o)
 				} else {
@@ -116,8 +116,8 @@ const (
 	wayNowhere = "not at all"
 )
 
-// explanation is what there is to say of a file, or of all files below a directory.
-type explanation struct {
+// Explanation is what there is to say of a file, or of all files below a directory.
+type Explanation struct {
 	Path    string           `json:"path"`
 	Files   int64            `json:"files,omitempty"` // of a directory
 	ID      int64            `json:"id,omitempty"`    // of this version
@@ -145,8 +145,8 @@ type why struct {
 }
 
 // explain decides what to say of a file.
-func explain(v view, i client.Info) explanation {
-	x := explanation{Path: i.Path, ID: i.ID, Version: versionOf(i), Source: secrets.MaskURI(i.UFSPath), Length: i.Length, Ways: map[string]int64{}}
+func explain(v view, i client.Info) Explanation {
+	x := Explanation{Path: i.Path, ID: i.ID, Version: versionOf(i), Source: secrets.MaskURI(i.UFSPath), Length: i.Length, Ways: map[string]int64{}}
 	if i.Symlink != "" {
 		x.Why = append(x.Why, why{"This is a link to " + i.Symlink + ".", "goosefs fs explain " + i.Symlink})
 		return x
@@ -197,7 +197,7 @@ func versionOf(i client.Info) string {
 	return strings.TrimSpace(version)
 }
 
-func (v view) reasons(i client.Info, x explanation) (list []why) {
+func (v view) reasons(i client.Info, x Explanation) (list []why) {
 	add := func(reason, remedy string) { list = append(list, why{reason, remedy}) }
 	if i.Length > 0 && v.workers == 0 {
 		add("No worker is running, so nothing can be read.", "Start one: goosefs worker.")
@@ -236,8 +236,8 @@ func (v view) reasons(i client.Info, x explanation) (list []why) {
 }
 
 // explainTree tells of all files below a directory together.
-func (s *session) explainTree(ctx context.Context, c cluster, v view, dir client.Info, o client.StatOptions) (explanation, error) {
-	x := explanation{Path: dir.Path, Source: secrets.MaskURI(dir.UFSPath), Ways: map[string]int64{}}
+func (s *session) explainTree(ctx context.Context, c cluster, v view, dir client.Info, o client.StatOptions) (Explanation, error) {
+	x := Explanation{Path: dir.Path, Source: secrets.MaskURI(dir.UFSPath), Ways: map[string]int64{}}
 	v.directly, v.direct = false, nil // each file would have to be asked for
 	err := visit(ctx, c, dir.Path, o, func(i client.Info) {
 		if i.Dir || i.Symlink != "" {
@@ -253,7 +253,7 @@ func (s *session) explainTree(ctx context.Context, c cluster, v view, dir client
 	return x, err
 }
 
-func (s *session) printExplanation(x explanation) error {
+func (s *session) printExplanation(x Explanation) error {
 	if x.ID == 0 {
 		s.printf("%s: %s in %d files\n", s.name(x.Path), humanSize(x.Length), x.Files)
 	} else {

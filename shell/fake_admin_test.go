@@ -84,6 +84,21 @@ func (f *fakeCluster) Process(_ context.Context, addr string) (client.Process, e
 	return p, nil
 }
 
+func (f *fakeCluster) ConsoleLink(_ context.Context, master string) (client.ConsoleLink, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	url := "http://" + hostOf(cmp.Or(master, f.mu.state.Leader)) + ":26001/login#TICKET"
+	return client.ConsoleLink{URL: url, User: "hadoop", Valid: 2 * time.Minute}, f.mu.fails["console "+master]
+}
+
+func (f *fakeCluster) MountSessions(context.Context) ([]client.MountSession, int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return []client.MountSession{
+		{Host: "10.0.0.7", Connected: true}, {Host: "gpu-1", Point: "/mnt/a\nb", Release: "0.5.0", OpenFiles: 1200},
+	}, 1, f.mu.fails["sessions /"]
+}
+
 func (f *fakeCluster) SetLogLevel(_ context.Context, addr, level string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

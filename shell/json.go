@@ -9,7 +9,7 @@ import (
 // jsonFlag is of commands that report something.
 func jsonFlag() cli.Flag { return toggle("json", "print JSON, one object a line") }
 
-func (s *session) wantsJSON() bool { return s.flags.Bool("json") }
+func (s *session) wantsJSON() bool { return s.flags == nil || s.flags.Bool("json") }
 
 // json prints one object, on a line of its own.
 func (s *session) json(v any) error {

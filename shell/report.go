@@ -10,10 +10,11 @@ import (
 
 func reportVerb() verb {
 	return verb{
-		name: "report", args: "[summary|capacity|ufs|metrics|jobservice|lost] [-live|-lost|-workers <worker names>] [--json]",
-		summary: "print the state of the cluster: a summary, workers, mounts and their pending changes, metrics, jobs, or lost files",
+		name: "report", args: "[summary|capacity|ufs|metrics|jobservice|lost|clients] [-live|-lost|-workers <worker names>] [--json]",
+		summary: "print the state of the cluster: a summary, workers, mounts and their pending changes, metrics, jobs, lost files, or clients",
 		about: "The default is summary. The flags select the workers of capacity; the default is all. " +
 			"lost lists files that were only cached, on a worker that is gone. If the worker returns, the files are readable again. " +
+			"clients lists the FUSE mounts that are connected, and their releases. " +
 			"The command fails if there is no leading master.",
 		examples: []string{"goosefs fsadmin report", "goosefs fsadmin report capacity -live", "goosefs fsadmin report metrics"},
 		flags: func() []cli.Flag {
@@ -32,6 +33,7 @@ func reportVerb() verb {
 func runReport(ctx context.Context, s *session) error {
 	kinds := map[string]func(context.Context, *session, cluster) error{
 		"summary": reportSummary, "capacity": reportCapacity, "ufs": reportUFS, "metrics": reportMetrics, "jobservice": reportJobs, "lost": reportLost,
+		"clients": reportClients,
 	}
 	kind := s.arg(0)
 	if kind == "" {

@@ -14,7 +14,7 @@ import (
 
 // session is one run of one command. It belongs to one goroutine.
 type session struct {
-	flags    *cli.Context // flags and arguments of this command alone
+	flags    *cli.Context // flags and arguments of this command alone; nil in [Diagnose], which takes JSON
 	out      *bufio.Writer
 	errOut   io.Writer
 	toPerson bool // a terminal reads standard output

@@ -29,7 +29,7 @@ func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clu
 		Files: stats.Files, Directories: stats.Dirs, WebPort: int32(s.options.WebPort), SafeMode: leader == "" || leader == s.self.Address && notReady != nil,
 	}
 	reply.ClusterId, reply.Problems, reply.JournalFull = clusterName(s.identity.ClusterID), s.problems(), st.Full || s.store.Full()
-	reply.Epoch = s.identity.Recovery.Epoch
+	reply.Epoch, reply.Release, reply.Console = s.identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
 	for _, member := range s.inConfigOrder(st.Members) {
 		addr := s.clientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{

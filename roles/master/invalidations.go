@@ -51,6 +51,12 @@ func (h *invalidations) dropLocked(l *subscriber) {
 	}
 }
 
+func (h *invalidations) count() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.mu.subscribers)
+}
+
 func (h *invalidations) publish(paths []string) { h.publishExcept("", paths) }
 
 // publishExcept leaves out a client that knows of the change.

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/limits"
+	"goosefs/internal/visitors"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/inspect"
@@ -85,6 +86,7 @@ type Master struct {
 	quotas        quotas
 	reservations  reservations
 	checker       *access.Checker
+	visitors      *visitors.Desk
 
 	mu struct {
 		sync.Mutex
@@ -115,6 +117,7 @@ func Start(o Options) (*Master, error) {
 	m.keys, m.audit = m.sources.keys, openAudit(o)
 	m.conf.Store(o.Conf)
 	m.limiter = limits.New(o.Limits, o.Log)
+	m.visitors = visitors.NewDesk(m.gateOptions(), o.Permissions, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.metadata = &metadataSync{Master: m, flights: newFlights()}
 	m.journal = &journalService{Master: m}
@@ -197,6 +200,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterWritebackServer(services, &writebackService{master: m, header: logLeader{m}.Header})
 	clusterpb.RegisterFilesServer(services, &filesService{m: m})
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})
+	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
 	m.serveCertificates(server)
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"strings"
 )
 
 // The last byte of the pods' addresses within the cluster's /24.
@@ -94,6 +95,16 @@ func listenable(addr string) error {
 		return err
 	}
 	return l.Close()
+}
+
+// consoles are the URLs of the masters' consoles.
+func (p Plan) consoles() (urls []string) {
+	for _, pod := range p.of(RoleMaster) {
+		if port := pod.Properties["goosefs.master.web.port"]; port != "0" && !strings.EqualFold(pod.Properties["goosefs.web.ui.enabled"], "false") {
+			urls = append(urls, "http://"+net.JoinHostPort(pod.Address, port)+"/")
+		}
+	}
+	return urls
 }
 
 // endpoints lists every host:port that the pods listen on.

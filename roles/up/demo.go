@@ -217,6 +217,9 @@ func (u *session) suggest() {
 		path = u.plan.Dataset[0].AlluxioPath()
 	}
 	pod := u.plan.Pods[0].Name
+	if consoles := u.plan.consoles(); len(consoles) > 0 {
+		u.say("\nEach master serves the console:\n  %s", strings.Join(consoles, "\n  "))
+	}
 	u.say("\nIt runs until Ctrl-C. In another terminal, try\n"+
 		"  ls -lR %s\n"+
 		"  GOOSEFS_CONF_DIR=%s %s fs ls -R %s\n"+

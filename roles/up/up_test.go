@@ -80,6 +80,9 @@ func TestCtrlCStopsEverything(t *testing.T) {
 	if code := p.wait(); code != 0 {
 		t.Errorf("exit code %d\n%s", code, p.out)
 	}
+	if !regexp.MustCompile(`serves the console:\n  http://127[.0-9]+:26001/\n`).MatchString(p.out.String()) {
+		t.Errorf("no address of the console:\n%s", p.out)
+	}
 	if !strings.HasSuffix(p.out.String(), "stopped; state and cache are kept in "+dir+"\n") {
 		t.Errorf("the last words:\n%s", p.out)
 	}

@@ -23,7 +23,7 @@ func (s *Server) pages() http.Handler {
 	mux.Handle("GET /metrics/prometheus/", numbers)
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) { answer(w, s.healthy(r.Context())) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { answer(w, s.ready(r.Context())) })
-	mux.HandleFunc("GET /{$}", s.front)
+	mux.HandleFunc("/", s.others)
 	if s.options.Profiles {
 		Profiles(mux)
 	}
@@ -85,11 +85,11 @@ func (s *Server) ready(ctx context.Context) error {
 }
 
 // front is the page that links the others.
-func (s *Server) front(w http.ResponseWriter, r *http.Request) {
+func (s *Server) front(w http.ResponseWriter, r *http.Request, note string) {
 	facts := struct {
 		Options
-		Leader, State string
-	}{Options: s.options, State: "ready"}
+		Leader, State, Note string
+	}{Options: s.options, Note: note, State: "ready"}
 	if err := s.ready(r.Context()); err != nil {
 		facts.State = "not ready: " + err.Error()
 	}
@@ -111,7 +111,8 @@ const frontPage = `<!DOCTYPE html>
 <title>goosefs {{.Role}}</title>
 <h1>goosefs {{.Role}}</h1>
 <p>{{.State}}</p>
-<ul>
+{{with .Note}}<p>{{.}}</p>
+{{end}}<ul>
 <li>version: {{.Version}}, release {{.Release}}</li>
 <li>leading master: {{or .Leader "unknown"}}</li>
 </ul>

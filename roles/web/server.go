@@ -1,4 +1,5 @@
-// Package web serves the pages of a process: metrics, whether it lives and does its job, and a page that links them.
+// Package web serves the pages of a process: metrics, whether it lives and does its job, and a page that links them or, on a master,
+// the console.
 package web
 
 import (
@@ -15,10 +16,11 @@ import (
 
 // Options are what is known of a process before its service has started.
 type Options struct {
-	Role     string // master, worker or mount
-	Version  string // of GooseFS, as clients see it
-	Release  string // of this program
-	Profiles bool   // whether the profiles of the Go runtime are served, too
+	Role     string   // master, worker or mount
+	Version  string   // of GooseFS, as clients see it
+	Release  string   // of this program
+	Hosts    []string // the names that the console answers to, besides localhost and IP addresses
+	Profiles bool     // whether the profiles of the Go runtime are served, too
 	Log      *slog.Logger
 }
 
@@ -28,6 +30,7 @@ type Service struct {
 	Ready   func(context.Context) error  // why the service does not do its job
 	Leader  func(context.Context) string // the address of the leading master
 	Metrics func(*metrics.Page)          // tells what the service counts
+	Console http.Handler                 // gets the front page, and all paths that have no page here
 }
 
 // Server serves the pages. A nil Server serves none.

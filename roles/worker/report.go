@@ -233,7 +233,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, Retained: w.retained.report(),
 	}
 	for _, t := range w.cache.Usage() {
-		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable}
+		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable, High: t.High, Low: t.Low}
 		for _, d := range t.Dirs {
 			if d.Failed != nil {
 				usage.Failed = append(usage.Failed, d.Path)

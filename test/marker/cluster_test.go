@@ -9,7 +9,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +22,8 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/client"
+	"goosefs/conf"
+	"goosefs/internal/console"
 	"goosefs/internal/pki"
 	"goosefs/roles/master"
 	"goosefs/roles/master/journaldump"
@@ -53,7 +57,13 @@ func TestSecretIsNowhere(t *testing.T) {
 			if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
 				t.Errorf("the secret is in %v, want %v", marker.Find(t, secret, c.dir), want)
 			}
-			for folder, text := range map[string]string{"logs": "level=DEBUG", "audit": "cmd=mount", "pages": "# TYPE", "answers": "cannot mount", "dumps": "/bucket", "cache": "new data"} {
+			for _, login := range c.logins {
+				// Without TLS, a ticket travels in clear to the command that asked for it.
+				if found := slices.DeleteFunc(marker.Find(t, login, c.dir), func(path string) bool { return want != nil && strings.Contains(path, "packets") }); len(found) > 0 {
+					t.Errorf("a login to the console is in %v", found)
+				}
+			}
+			for folder, text := range map[string]string{"logs": "level=DEBUG", "audit": "cmd=mount", "pages": "# TYPE", "console": "/web/g", "answers": "cannot mount", "dumps": "/bucket", "cache": "new data"} {
 				if len(marker.Find(t, text, filepath.Join(c.dir, folder))) == 0 {
 					t.Errorf("nothing in %s has %q: the run proves too little", folder, text)
 				}
@@ -73,6 +83,8 @@ type cluster struct {
 	masters   []*master.Master
 	worker    *worker.Worker
 	fs        *client.FS
+	conf      *conf.Conf // that the masters show
+	logins    []string   // tickets and cookies of the console
 }
 
 func start(t *testing.T, secured bool) *cluster {
@@ -83,6 +95,11 @@ func start(t *testing.T, secured bool) *cluster {
 		c.key = filepath.Join(t.TempDir(), "key")
 		c.must(errors.Join(err, secrets.CreateKeyFile(c.key)))
 	}
+	var err error
+	c.conf, _, err = conf.Load(conf.Input{EtcDir: t.TempDir(), Env: func(string) string { return "" }, Args: []string{
+		"fs.s3a.secret.key=" + secret, "goosefs.master.mount.table.root.ufs=https://ann:" + secret + "@root.invalid/",
+	}})
+	c.must(err)
 	var addresses []string
 	for i := range 3 {
 		c.members = append(c.members, master.Member{Address: fmt.Sprintf("m%d:9200", i), Journal: fmt.Sprintf("m%d:9202", i)})
@@ -94,12 +111,11 @@ func start(t *testing.T, secured bool) *cluster {
 		m, err := master.Start(master.Options{
 			Name: name, Masters: c.members, JournalDir: c.path("journal", name), MetaDir: c.path("metastore", name), KeyFile: c.key, AuditFile: c.path("audit", name),
 			SyncInterval: -1, Election: time.Second, Heartbeat: 20 * time.Millisecond, JournalBallast: 4096,
-			Auth: auth.Options{Scheme: auth.SIMPLE}, Network: c.network(name, pki.Master), Log: c.logger(name),
+			Auth: auth.Options{Scheme: auth.SIMPLE}, Network: c.network(name, pki.Master), Log: c.logger(name), Conf: c.conf,
 		})
 		c.must(err)
 		c.masters = append(c.masters, m)
 	}
-	var err error
 	c.must(os.MkdirAll(c.path("cache", "w"), 0o755))
 	c.worker, err = worker.Start(worker.Options{
 		Host: "w", Port: 9203, Masters: addresses, Report: 20 * time.Millisecond, Login: auth.Self(), Network: c.network("w", pki.Worker), Log: c.logger("w"),
@@ -266,11 +282,17 @@ func (c *cluster) work() {
 	c.must(f.Flush(ctx, "/", nil))
 	closed.Store(true)
 	fails(read("/web/g"))
+	job, err := f.StartLoad(ctx, "/web", client.LoadOptions{})
+	for ; err == nil && !job.Ended(); time.Sleep(10 * time.Millisecond) {
+		job, err = f.Job(ctx, job.ID)
+	}
+	c.must(hear(job, err))
 	c.must(hear(f.Mounts(ctx)))
 	c.must(hear(f.Backup(ctx, c.path("backups", ""))))
 	for i, m := range c.masters {
 		c.must(hear(f.ClusterOf(ctx, c.members[i].Address)))
 		c.fetchPages(web.Service{Ready: m.Ready, Leader: m.Leader, Metrics: m.Metrics})
+		c.fetchConsole(m, c.members[i].Address)
 	}
 	c.fetchPages(web.Service{Metrics: c.worker.Metrics})
 	c.must(hear(journaldump.Write(c.path("journal", "m0"), c.path("dumps", ""), 0, 0)))
@@ -287,5 +309,35 @@ func (c *cluster) fetchPages(s web.Service) {
 		c.must(err)
 		_, err = io.Copy(c.create("pages", "all"), answer.Body)
 		c.must(errors.Join(err, answer.Body.Close()))
+	}
+}
+
+// fetchConsole logs in to a master's console as a superuser, and reads each page.
+func (c *cluster) fetchConsole(m *master.Master, address string) {
+	ctx, end := context.WithCancel(c.t.Context())
+	defer end()
+	masters, network, login := m.Reach()
+	pages, err := console.Start(ctx, console.Options{
+		Client: client.Config{Masters: masters, Network: network, Login: login}, Visitors: m.Visitors(), Ready: m.Ready, Conf: c.conf, Log: c.logger("web"),
+	})
+	c.must(err)
+	server := httptest.NewServer(pages)
+	defer server.Close()
+	m.Visitors().Open(server.URL + "/")
+	link, err := c.fs.ConsoleLink(ctx, address)
+	c.must(err)
+	browser := server.Client()
+	browser.Jar, _ = cookiejar.New(nil)
+	keep := func(answer *http.Response, err error) *http.Response {
+		c.must(err)
+		_, err = io.Copy(c.create("console", "all"), answer.Body)
+		c.must(errors.Join(err, answer.Body.Close()))
+		return answer
+	}
+	home := keep(browser.PostForm(server.URL+"/login", url.Values{"link": {link.URL}})).Request.URL
+	_, ticket, _ := strings.Cut(link.URL, "#")
+	c.logins = append(c.logins, ticket, browser.Jar.Cookies(home)[0].Value)
+	for _, page := range []string{"workers", "files", "files?path=/web", "files?path=/web/g", "files?path=/web/none", "files?path=/bucket/later", "sources", "jobs", "configuration"} {
+		keep(browser.Get(server.URL + "/" + page))
 	}
 }

@@ -14,6 +14,10 @@
 // A session is only a claim. The proof comes with the connection: a certificate, or the owner of the other socket if that is on
 // this host (origin.go). identify.go decides from both who makes a call, and whether the caller is limited.
 //
+// # Visitors
+//
+// A master calls in the place of a visitor of its console, with the visitor's rights (visitor.go).
+//
 // # Without a session
 //
 // Official clients look for the leader and list the workers on channels that never authenticate, so masters answer these

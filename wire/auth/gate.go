@@ -139,6 +139,9 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 		}
 		return ctx, err
 	case known, g.options.Scheme == NOSASL, g.open[method], g.lost[method] && channel != "":
+		if id, err = g.options.visitorOf(ctx, id); err != nil {
+			return ctx, err
+		}
 		if id.User == "" {
 			return ctx, nil
 		}

@@ -1182,6 +1182,8 @@ type TierUsage struct {
 	Used          int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`           // bytes
 	Failed        []string               `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`        // directories out of service
 	Evictable     int64                  `protobuf:"varint,5,opt,name=evictable,proto3" json:"evictable,omitempty"` // bytes of used that give way to new data
+	High          float64                `protobuf:"fixed64,6,opt,name=high,proto3" json:"high,omitempty"`          // watermarks, as shares of the quota; 0: the worker is too old to tell
+	Low           float64                `protobuf:"fixed64,7,opt,name=low,proto3" json:"low,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1247,6 +1249,20 @@ func (x *TierUsage) GetFailed() []string {
 func (x *TierUsage) GetEvictable() int64 {
 	if x != nil {
 		return x.Evictable
+	}
+	return 0
+}
+
+func (x *TierUsage) GetHigh() float64 {
+	if x != nil {
+		return x.High
+	}
+	return 0
+}
+
+func (x *TierUsage) GetLow() float64 {
+	if x != nil {
+		return x.Low
 	}
 	return 0
 }
@@ -3975,6 +3991,8 @@ type ClusterStatus struct {
 	Problems      []string               `protobuf:"bytes,15,rep,name=problems,proto3" json:"problems,omitempty"`                           // of masters, each a line for a person
 	JournalFull   bool                   `protobuf:"varint,16,opt,name=journal_full,json=journalFull,proto3" json:"journal_full,omitempty"` // the answering master's disk
 	Epoch         uint64                 `protobuf:"varint,17,opt,name=epoch,proto3" json:"epoch,omitempty"`                                // see Recovery
+	Release       string                 `protobuf:"bytes,18,opt,name=release,proto3" json:"release,omitempty"`                             // of the answering master's program
+	Console       string                 `protobuf:"bytes,19,opt,name=console,proto3" json:"console,omitempty"`                             // the URL of its console; empty: it serves none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4126,6 +4144,20 @@ func (x *ClusterStatus) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *ClusterStatus) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *ClusterStatus) GetConsole() string {
+	if x != nil {
+		return x.Console
+	}
+	return ""
 }
 
 type Master struct {
@@ -6109,13 +6141,15 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"\x81\x01\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\xa7\x01\n" +
 	"\tTierUsage\x12\x14\n" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x14\n" +
 	"\x05quota\x18\x02 \x01(\x03R\x05quota\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x03R\x04used\x12\x16\n" +
 	"\x06failed\x18\x04 \x03(\tR\x06failed\x12\x1c\n" +
-	"\tevictable\x18\x05 \x01(\x03R\tevictable\"f\n" +
+	"\tevictable\x18\x05 \x01(\x03R\tevictable\x12\x12\n" +
+	"\x04high\x18\x06 \x01(\x01R\x04high\x12\x10\n" +
+	"\x03low\x18\a \x01(\x01R\x03low\"f\n" +
 	"\vBlockChange\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
@@ -6350,7 +6384,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05stuck\x18\x03 \x01(\bR\x05stuck\x12\x14\n" +
 	"\x05errno\x18\x04 \x01(\x05R\x05errno\"\x0f\n" +
-	"\rStatusRequest\"\x8c\x04\n" +
+	"\rStatusRequest\"\xc0\x04\n" +
 	"\rClusterStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x124\n" +
 	"\amasters\x18\x02 \x03(\v2\x1a.goosefs.cluster.v1.MasterR\amasters\x12\x18\n" +
@@ -6371,7 +6405,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"cluster_id\x18\x0e \x01(\tR\tclusterId\x12\x1a\n" +
 	"\bproblems\x18\x0f \x03(\tR\bproblems\x12!\n" +
 	"\fjournal_full\x18\x10 \x01(\bR\vjournalFull\x12\x14\n" +
-	"\x05epoch\x18\x11 \x01(\x04R\x05epoch\"\xab\x01\n" +
+	"\x05epoch\x18\x11 \x01(\x04R\x05epoch\x12\x18\n" +
+	"\arelease\x18\x12 \x01(\tR\arelease\x12\x18\n" +
+	"\aconsole\x18\x13 \x01(\tR\aconsole\"\xab\x01\n" +
 	"\x06Master\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12'\n" +
 	"\x0fjournal_address\x18\x02 \x01(\tR\x0ejournalAddress\x12\x1c\n" +

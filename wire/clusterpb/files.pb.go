@@ -29,7 +29,10 @@ type SessionReport struct {
 	Renewal       uint64                 `protobuf:"varint,3,opt,name=renewal,proto3" json:"renewal,omitempty"`           // not 0: it asks for a lease; rises
 	Opened        []int64                `protobuf:"varint,4,rep,packed,name=opened,proto3" json:"opened,omitempty"`      // numbers of files
 	Closed        []int64                `protobuf:"varint,5,rep,packed,name=closed,proto3" json:"closed,omitempty"`
-	End           bool                   `protobuf:"varint,6,opt,name=end,proto3" json:"end,omitempty"` // the mount is gone
+	End           bool                   `protobuf:"varint,6,opt,name=end,proto3" json:"end,omitempty"`  // the mount is gone
+	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
+	Point         string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
+	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,6 +107,27 @@ func (x *SessionReport) GetEnd() bool {
 		return x.End
 	}
 	return false
+}
+
+func (x *SessionReport) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SessionReport) GetPoint() string {
+	if x != nil {
+		return x.Point
+	}
+	return ""
+}
+
+func (x *SessionReport) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
 }
 
 type SessionNotice struct {
@@ -932,14 +956,17 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\xa9\x01\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\xed\x01\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
 	"\arenewal\x18\x03 \x01(\x04R\arenewal\x12\x16\n" +
 	"\x06opened\x18\x04 \x03(\x03R\x06opened\x12\x16\n" +
 	"\x06closed\x18\x05 \x03(\x03R\x06closed\x12\x10\n" +
-	"\x03end\x18\x06 \x01(\bR\x03end\"\xbe\x01\n" +
+	"\x03end\x18\x06 \x01(\bR\x03end\x12\x12\n" +
+	"\x04host\x18\a \x01(\tR\x04host\x12\x14\n" +
+	"\x05point\x18\b \x01(\tR\x05point\x12\x18\n" +
+	"\arelease\x18\t \x01(\tR\arelease\"\xbe\x01\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +

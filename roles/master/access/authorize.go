@@ -10,6 +10,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/wire"
 	"goosefs/wire/auth"
+	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -130,7 +131,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 // readsOnly says whether a call only reads the path that it names.
 func readsOnly(req any) bool {
 	switch req.(type) {
-	case *pb.GetStatusPRequest, *pb.ListStatusPRequest, *pb.CheckAccessPRequest, *pb.GetLinkTargetPRequest:
+	case *pb.GetStatusPRequest, *pb.ListStatusPRequest, *pb.CheckAccessPRequest, *pb.GetLinkTargetPRequest, *clusterpb.ListPageRequest:
 		return true
 	}
 	return false

@@ -17,6 +17,8 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return one("stat", r.GetPath(), toStat)
 	case *pb.ListStatusPRequest:
 		return one("list", r.GetPath(), toRead)
+	case *clusterpb.ListPageRequest:
+		return one("list", r.GetPath(), toRead)
 	case *pb.CheckAccessPRequest:
 		return []requirement{{op: "access", path: r.GetPath(), action: toAccess, rights: rightsOf(r.GetOptions().GetBits())}}, true
 	case *pb.GetLinkTargetPRequest:
@@ -163,6 +165,7 @@ func open(method string) bool {
 		clusterpb.Cluster_Status_FullMethodName,
 		clusterpb.Cluster_ListWorkers_FullMethodName,
 		clusterpb.Cluster_Sources_FullMethodName,
+		clusterpb.Console_Login_FullMethodName,    // the link gives the caller's own rights
 		clusterpb.Process_Describe_FullMethodName, // without secrets
 		clusterpb.Process_HotFiles_FullMethodName,
 		clusterpb.Paths_ListSettings_FullMethodName,

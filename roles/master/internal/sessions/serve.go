@@ -24,7 +24,7 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	id, c := first.GetSession(), &stream{wake: make(chan struct{}, 1), end: end}
-	s := t.connect(id, client, c, first.GetOpened())
+	s := t.connect(id, client, aboutOf(ctx, first), c, first.GetOpened())
 	defer t.disconnect(s, c)
 	t.record(ctx) // before the first lease
 	renewals := make(chan uint64, 1)
@@ -57,7 +57,7 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 }
 
 // connect gives a session a stream, in place of the one that it has. The mount has forgotten all.
-func (t *Table) connect(id uint64, client string, c *stream, open []int64) *session {
+func (t *Table) connect(id uint64, client string, a about, c *stream, open []int64) *session {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.sessions[id]
@@ -68,7 +68,7 @@ func (t *Table) connect(id uint64, client string, c *stream, open []int64) *sess
 	if s.stream != nil {
 		s.stream.end()
 	}
-	s.client, s.stream, s.open = client, c, make(map[int64]bool, len(open))
+	s.client, s.about, s.stream, s.open = client, a, c, make(map[int64]bool, len(open))
 	for _, number := range open {
 		s.open[number] = true
 	}

@@ -55,6 +55,7 @@ type Table struct {
 // session is one mount. Table.mu guards it.
 type session struct {
 	client string
+	about  about
 	stream *stream        // nil: it is not connected
 	leased time.Time      // until when it may believe what it remembers
 	ends   time.Time      // unless it is heard of again

@@ -1,0 +1,62 @@
+package master
+
+import (
+	"context"
+
+	"goosefs/internal/pki"
+	"goosefs/internal/visitors"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+	"goosefs/wire/clusterpb"
+)
+
+// Visitors knows who visits this master's console.
+func (m *Master) Visitors() *visitors.Desk { return m.visitors }
+
+// Reach is how this master's console calls the cluster. The master's own address is the first.
+func (m *Master) Reach() (masters []string, network wire.Network, login auth.Login) {
+	masters = []string{m.self.Address}
+	for _, member := range m.options.Masters {
+		if member != m.self {
+			masters = append(masters, member.Address)
+		}
+	}
+	return masters, m.options.Network, auth.Login{Scheme: m.options.Auth.Scheme, User: m.options.User}
+}
+
+// consoleService has the calls that the console needs beyond those of commands.
+type consoleService struct {
+	clusterpb.UnimplementedConsoleServer
+	pager    pager
+	visitors *visitors.Desk
+	leads    func() (*term, error)
+	watchers *invalidations
+}
+
+func (m *Master) newConsoleService() *consoleService {
+	return &consoleService{
+		pager:    pager{master: m, metadata: m.metadata, store: m.store, checker: m.checker, registry: m.registry, stripe: m.options.StripeSize},
+		visitors: m.visitors, leads: m.leads, watchers: m.invalidations,
+	}
+}
+
+// Login gives a link that opens this master's console with the caller's rights.
+func (s *consoleService) Login(ctx context.Context, _ *clusterpb.ConsoleLoginRequest) (*clusterpb.ConsoleLink, error) {
+	id, _ := auth.Of(ctx)
+	url, err := s.visitors.Link(id, pki.PeerOf(ctx).Certificate)
+	return &clusterpb.ConsoleLink{Url: url, User: id.User, ValidMs: visitors.LinkLife.Milliseconds()}, err
+}
+
+// ListPage lists a part of a directory.
+func (s *consoleService) ListPage(ctx context.Context, req *clusterpb.ListPageRequest) (*clusterpb.ListedPage, error) {
+	return s.pager.page(ctx, req)
+}
+
+// ListSessions lists the mounts that are connected.
+func (s *consoleService) ListSessions(context.Context, *clusterpb.ListSessionsRequest) (*clusterpb.SessionList, error) {
+	t, err := s.leads()
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.SessionList{Sessions: t.keeper.Table.List(), Older: int64(s.watchers.count())}, nil
+}

@@ -1,0 +1,42 @@
+package web
+
+import (
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+const unknownHost = "The console does not answer to this host name. Open it by the master's IP address, or add the name to goosefs.master.web.hosts."
+
+// others serves the console. Without one, and under a name that it does not answer to, there is only the front page.
+func (s *Server) others(w http.ResponseWriter, r *http.Request) {
+	note := ""
+	if service := s.service.Load(); service != nil && service.Console != nil {
+		if isOwnHost(r.Host, s.options.Hosts) {
+			service.Console.ServeHTTP(w, r)
+			return
+		}
+		note = unknownHost
+	}
+	switch {
+	case r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
+		s.front(w, r, note)
+	case note != "":
+		http.Error(w, note, http.StatusMisdirectedRequest)
+	default:
+		http.NotFound(w, r)
+	}
+}
+
+// isOwnHost says whether the Host header of a request names this server. A foreign site can make its own name lead here, and its
+// scripts could then read the pages.
+func isOwnHost(header string, names []string) bool {
+	host, _, err := net.SplitHostPort(header)
+	if err != nil {
+		host = strings.Trim(header, "[]")
+	}
+	host = strings.TrimSuffix(host, ".")
+	same := func(name string) bool { return name != "" && strings.EqualFold(strings.TrimSuffix(name, "."), host) }
+	return net.ParseIP(host) != nil || same("localhost") || slices.ContainsFunc(names, same)
+}

@@ -1,0 +1,36 @@
+package shell
+
+import (
+	"cmp"
+	"context"
+
+	"goosefs/client"
+)
+
+func reportClients(ctx context.Context, s *session, c cluster) error {
+	sessions, older, err := c.MountSessions(ctx)
+	if err != nil {
+		return err
+	}
+	if s.wantsJSON() {
+		return objects(s, sessions, func(m client.MountSession) map[string]any {
+			return map[string]any{"host": m.Host, "mountPoint": m.Point, "release": m.Release, "connected": m.Connected, "openFiles": m.OpenFiles}
+		})
+	}
+	s.printf("FUSE mounts: %d\n", int64(len(sessions))+older)
+	rows := [][]string{{"Host", "Mount point", "Release", "Open files", "State"}}
+	for _, m := range sessions {
+		state := "connected"
+		if !m.Connected {
+			state = "away"
+		}
+		rows = append(rows, []string{shown(m.Host), shown(cmp.Or(m.Point, "-")), shown(cmp.Or(m.Release, "older")), commas(m.OpenFiles), state})
+	}
+	if len(sessions) > 0 {
+		s.printColumns(rows, make([]int, len(rows[0])))
+	}
+	if older > 0 {
+		s.printf("%d of them are of an older release, which tells nothing of itself.\n", older)
+	}
+	return nil
+}

@@ -20,7 +20,7 @@ func (e Env) readJournalCommand() *cli.Command {
 			"Examples:\n  goosefs readJournal\n  goosefs readJournal -start 1000 -outputDir /tmp",
 		Flags: []cli.Flag{
 			&cli.Uint64Flag{Name: "start", Usage: "the first index"},
-			&cli.Uint64Flag{Name: "end", Usage: "the index behind the last; 0 for none"},
+			&cli.Uint64Flag{Name: "end", Usage: "the index after the last entry; 0 for no limit"},
 			&cli.StringFlag{Name: "inputDir", Usage: "the journal; goosefs.master.journal.folder by default"},
 			&cli.StringFlag{Name: "outputDir", Usage: "where to write", Value: "."},
 			&cli.StringFlag{Name: "master", Usage: "has no effect: there is one kind of journal"},

@@ -17,7 +17,7 @@ func resolveVerb() verb {
 	return verb{
 		name: "resolve", args: "[--keep goosefs|store] [--json] [<path>]",
 		summary: "list the parked changes at and below a path, or decide them",
-		about: "A change is parked when another writer has changed the same name in the under file system, when that refuses it for good, " +
+		about: "A change is parked when another writer has changed the same name in the under file system, when the under file system keeps refusing it, " +
 			"when its bytes are lost, or when it comes from a backup. Both sides stay as they are until --keep decides. " +
 			"--keep goosefs carries the changes out, also over what the under file system has now. --keep store drops them. " +
 			"To keep both versions of a file, copy it to another name with goosefs fs cp, and then use --keep store.",

@@ -39,13 +39,13 @@ func Options() options.Table {
 		{Name: provider, Accepts: keys.Accepts(provider, classes()), Meaning: "Hadoop's classes that say where the secret is looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},
 		{Name: region, Aliases: []string{"fs.cosn.userinfo.region"}, Meaning: "region of the bucket, such as ap-guangzhou"},
 		{Name: suffix, Aliases: []string{"fs.cosn.userinfo.endpoint_suffix", "fs.cos.endpoint"}, Default: "cos.REGION.myqcloud.com", Meaning: "what follows the bucket in the host's name"},
-		{Name: appid, Meaning: "put behind the bucket's name, where that lacks it"},
+		{Name: appid, Meaning: "appended to the bucket's name if that lacks it"},
 		{Name: https, Default: "true", Meaning: "https"},
 		{Name: encryption, Meaning: "SSE-COS for new files; without it the bucket decides"},
 		{Name: storageClass, Meaning: "storage class of new files"},
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
-		{Name: uploads, Default: "4", Meaning: "parts of one file that go up at once"},
-		{Name: cleanAge, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
+		{Name: uploads, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
+		{Name: cleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", connections), foreign(), refused())
 }
 
@@ -62,8 +62,8 @@ func refused() options.Table {
 // foreign are options that manifests for Hadoop often have.
 func foreign() (all options.Table) {
 	for _, o := range [][2]string{
-		{"fs.cosn.impl", "a class of Java"},
-		{"fs.AbstractFileSystem.cosn.impl", "a class of Java"},
+		{"fs.cosn.impl", "a Java class"},
+		{"fs.AbstractFileSystem.cosn.impl", "a Java class"},
 		{"fs.cosn.tmp.dir", "parts wait in memory"},
 		{"fs.cosn.upload.buffer", "parts wait in memory"},
 		{"fs.cosn.upload.buffer.size", "parts wait in memory"},

@@ -29,7 +29,7 @@ func ParseURI(uri string) (shown, bucket, prefix string, err error) {
 	}
 	if at >= 0 {
 		bucket, prefix, _ = strings.Cut(rest[at+1:], "/")
-		err = errors.New("keys do not belong into the URI, which everybody sees: give them as options")
+		err = errors.New("keys must not be in the URI, which every user can see: give them as options")
 	}
 	if decoded, bad := url.PathUnescape(prefix); bad == nil {
 		prefix = decoded

@@ -12,7 +12,7 @@ func (t Table) Markdown() string {
 		name := "`" + strings.Join(o.names(), "`<br>`") + "`"
 		switch {
 		case o.prefixes != nil:
-			fmt.Fprintf(&rest, "\nAny other option that begins with `%s` is refused if it is about security, and else named in the log.\n", strings.Join(o.prefixes, "`, `"))
+			fmt.Fprintf(&rest, "\nAny other option that begins with `%s` is refused if it concerns security. Otherwise it is ignored and logged.\n", strings.Join(o.prefixes, "`, `"))
 			continue
 		case o.Refused:
 			fmt.Fprintf(&refused, "| %s | %s | %s |\n", name, strings.Join(o.Harmless, ", "), o.Meaning)
@@ -29,7 +29,7 @@ func (t Table) Markdown() string {
 	}
 	text := "| option | default | meaning |\n|---|---|---|\n" + used.String()
 	if unused.Len() > 0 {
-		text += "\nAccepted, and without a meaning here:\n\n| option | why |\n|---|---|\n" + unused.String()
+		text += "\nAccepted without effect:\n\n| option | why |\n|---|---|\n" + unused.String()
 	}
 	if refused.Len() > 0 {
 		text += "\nRefused:\n\n| option | unless it is | why |\n|---|---|---|\n" + refused.String()

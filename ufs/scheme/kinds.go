@@ -43,7 +43,7 @@ func Kinds() []Kind {
 func webTable() options.Table {
 	return slices.Concat(options.Table{
 		{Name: webTimeout, Aliases: []string{webTimeoutAsIs}, Default: "60s", Meaning: "How long a call may take."},
-		{Name: webLastModified, Default: "that of HTTP", Meaning: "The date format of the header Last-Modified, as a pattern of Java."},
+		{Name: webLastModified, Default: "that of HTTP", Meaning: "The date format of the header Last-Modified, as a Java pattern."},
 		{Name: webParentNames, Default: "Parent Directory,..,../", Meaning: "The texts of links to the parent folder."},
 		{Name: webTitles, Default: "Index of,Directory listing for", Meaning: "How the titles of index pages begin."},
 		{Name: web.MirrorsOption, Meaning: "Hosts that files may be redirected to, such as mirror.example.org, *.example.org or *."},

@@ -32,7 +32,7 @@ func Options() options.Table {
 	return slices.Concat(options.Table{
 		{Name: endpoint, Default: "$OSS_ENDPOINT, or the region's", Meaning: "host[:port] or URL of the store, without the bucket, such as oss-cn-hangzhou-internal.aliyuncs.com"},
 		{Name: region, Default: "the endpoint's, or $OSS_REGION", Meaning: "region of the bucket, such as cn-hangzhou"},
-		{Name: secure, Default: "true", Meaning: "https; a URL as endpoint says it itself"},
+		{Name: secure, Default: "true", Meaning: "use https; an endpoint that is a URL sets this itself"},
 		{Name: keyID, Secret: true, Default: "$OSS_ACCESS_KEY_ID or $ALIBABA_CLOUD_ACCESS_KEY_ID", Meaning: "access key; without one, requests are not signed"},
 		{Name: keySecret, Secret: true, Default: "$OSS_ACCESS_KEY_SECRET or $ALIBABA_CLOUD_ACCESS_KEY_SECRET", Meaning: "its secret"},
 		{Name: token, Secret: true, Default: "$OSS_SESSION_TOKEN or $ALIBABA_CLOUD_SECURITY_TOKEN", Meaning: "token of temporary keys"},

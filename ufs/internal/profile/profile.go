@@ -21,8 +21,8 @@ type Names struct{ PartSize, Uploads, CleanAge, Connections string }
 func (n Names) Options() options.Table {
 	return append(options.Table{
 		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
-		{Name: n.Uploads, Default: "4", Meaning: "parts of one file that go up at once"},
-		{Name: n.CleanAge, Default: "0", Meaning: "uploads below the mount that were begun longer ago and never completed are given up, also those of other programs; 0: never"},
+		{Name: n.Uploads, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
+		{Name: n.CleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", n.Connections)...)
 }
 

@@ -50,6 +50,7 @@ type Conn struct{ Local, Remote *net.TCPAddr }
 type Desk struct {
 	gate        auth.Options
 	permissions bool
+	closed      bool      // to browsers without a login
 	tls         *wire.TLS // nil: there are no certificates
 
 	mu struct {
@@ -73,9 +74,15 @@ type place struct {
 	user string // as the kernel names it, on this host
 }
 
+// Rules say what a master checks beyond its gate.
+type Rules struct {
+	Permissions bool // owner, group and mode are obeyed
+	Login       bool // the console needs a login even if the master checks no access
+}
+
 // NewDesk makes the desk of a master with these options of its gate.
-func NewDesk(gate auth.Options, permissions bool, network wire.Network) *Desk {
-	d := &Desk{gate: gate, permissions: permissions}
+func NewDesk(gate auth.Options, rules Rules, network wire.Network) *Desk {
+	d := &Desk{gate: gate, permissions: rules.Permissions, closed: rules.Login || rules.Permissions || gate.Secured}
 	d.tls, _ = network.(*wire.TLS)
 	d.mu.grants = make(map[[sha256.Size]byte]grant)
 	return d
@@ -183,7 +190,7 @@ func (d *Desk) Admit(session string, conn Conn) (Visitor, error) {
 	v := Visitor{Identity: id}
 	if v.LoggedIn = found && g.browser != nil && *g.browser == from && d.valid(g); v.LoggedIn {
 		v.Identity = g.id
-	} else if d.permissions || d.gate.Secured {
+	} else if d.closed {
 		return Visitor{}, ErrNoLogin
 	}
 	supers := auth.Superusers{User: d.gate.Superuser, Group: d.gate.Supergroup, Groups: d.gate.Groups}

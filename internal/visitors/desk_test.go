@@ -22,7 +22,7 @@ func from(ip string) Conn {
 
 func open(gate auth.Options, permissions bool, network wire.Network) *Desk {
 	gate.Superuser = "admin"
-	d := NewDesk(gate, permissions, network)
+	d := NewDesk(gate, Rules{Permissions: permissions}, network)
 	d.Open("http://m1:9201/")
 	return d
 }
@@ -65,6 +65,20 @@ func TestLifeOfALogin(t *testing.T) {
 			t.Errorf("an old session: %v", err)
 		}
 	})
+}
+
+// A firewall may admit more hosts to the web port than to the port for calls.
+func TestLoginWithoutAccessChecks(t *testing.T) {
+	d, here := NewDesk(auth.Options{NoKernel: true}, Rules{Login: true}, nil), from("10.0.0.2")
+	d.Open("http://m1:9201/")
+	if _, err := d.Admit("", here); err != ErrNoLogin {
+		t.Errorf("without a login: %v", err)
+	}
+	link, err := d.Link(auth.Identity{User: "bob"}, nil)
+	session, err := d.Login(ticketOf(t, link, err), here)
+	if v, refused := d.Admit(session, here); err != nil || refused != nil || !v.SeesAll {
+		t.Errorf("%+v, %v, %v", v, err, refused)
+	}
 }
 
 func TestWhoGetsIn(t *testing.T) {
@@ -120,7 +134,7 @@ func TestRevocationEndsALogin(t *testing.T) {
 }
 
 func TestLimitsOfLinks(t *testing.T) {
-	d := NewDesk(auth.Options{NoKernel: true}, true, nil)
+	d := NewDesk(auth.Options{NoKernel: true}, Rules{Permissions: true}, nil)
 	if _, err := d.Link(auth.Identity{}, nil); !errors.Is(err, syscall.ENOENT) {
 		t.Errorf("without a console: %v", err)
 	}

@@ -55,6 +55,9 @@ func (c Cluster) site(p ports) (map[string]string, error) {
 	if c.Isolated && !c.Writable() {
 		site["goosefs.master.readonly"] = "true"
 	}
+	if c.Isolated && c.TLS != TLSRequired { // the policy admits every pod to the web port
+		site["goosefs.web.ui.login.required"] = "true"
+	}
 	maps.Copy(site, c.Runtime.Properties)
 	if c.NeedsKey() {
 		site[keyProperty] = keyFolder + "/" + keyFile

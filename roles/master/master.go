@@ -117,7 +117,7 @@ func Start(o Options) (*Master, error) {
 	m.keys, m.audit = m.sources.keys, openAudit(o)
 	m.conf.Store(o.Conf)
 	m.limiter = limits.New(o.Limits, o.Log)
-	m.visitors = visitors.NewDesk(m.gateOptions(), o.Permissions, o.Network)
+	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: o.Permissions, Login: o.ConsoleLogin}, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.metadata = &metadataSync{Master: m, flights: newFlights()}
 	m.journal = &journalService{Master: m}

@@ -243,6 +243,8 @@ func (s *scene) same(out string) string {
 		{`backup-20[\d-]+`, "backup-DATE-N"},
 		{`\b\d\d-\d\d-20\d\d \d\d:\d\d:\d\d:\d{3}`, "DATE AND TIME          "},
 		{`\b20\d\d-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?`, "DATE"},
+		{`\bGFS[A-Z2-7]{17}\b`, "GFSxxxxxxxxxxxxxxxxx"},
+		{`(SECRET_ACCESS_KEY=).*`, "$1…"},
 		{`time: \d+ms`, "time: Tms"},
 		{`(?m)(Uptime: ).*`, "$1…"},
 		{`\b(job|job stat|pid|PID:|process) \d+`, "$1 N"},

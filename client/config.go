@@ -50,6 +50,8 @@ type Config struct {
 	// those of directories and namespaces; 0 leaves it to them.
 	Writes WriteType
 
+	ResendBytes int64 // up to this length a [Writer] keeps a file in memory, to write it again if a worker dies; 4 MiB by default
+
 	DurableCopies int // workers, on hosts of their own, that hold each block of an [AsyncThrough] file before it is complete; 1 by default
 	// DurableCopiesMin is how many of them have to do while no more workers can be reached; all by default.
 	DurableCopiesMin int

@@ -17,15 +17,16 @@ import (
 type FS struct {
 	cfg      Config
 	id       string // by which the masters tell this client from others
+	parent   *FS    // see [FS.For]; nil: none
 	masters  *masters
 	workers  *workers
 	stats    *statBatcher
 	sockets  *sockets
-	packs    packs
+	packs    *packs
 	reserved reserved
 	leases   nameLeases
 	claims   claims
-	ahead    sharedAhead
+	ahead    *sharedAhead
 
 	cluster struct {
 		sync.Mutex
@@ -53,13 +54,26 @@ func New(cfg Config) (*FS, error) {
 	if len(cfg.Masters) == 0 {
 		return nil, fmt.Errorf("no master address is configured: set goosefs.master.rpc.addresses, such as m1:9200,m2:9200,m3:9200")
 	}
-	cfg = cfg.WithDefaults()
-	f := &FS{cfg: cfg, id: rand.Text(), masters: newMasters(cfg)}
-	f.workers = newWorkers(cfg, f)
-	f.stats, f.sockets = &statBatcher{fs: f}, newSockets()
-	f.ahead.most = (cfg.ReadAheadTotal + pageSize - 1) / pageSize
-	f.ctx, f.cancel = context.WithCancel(context.Background())
+	f := newFS(cfg.WithDefaults())
+	f.sockets, f.packs, f.ahead = newSockets(), &packs{}, &sharedAhead{most: (cfg.ReadAheadTotal + pageSize - 1) / pageSize}
 	return f, nil
+}
+
+func newFS(cfg Config) *FS {
+	f := &FS{cfg: cfg, id: rand.Text(), masters: newMasters(cfg)}
+	f.workers, f.stats = newWorkers(cfg, f), &statBatcher{fs: f}
+	f.ctx, f.cancel = context.WithCancel(context.Background())
+	return f
+}
+
+// For makes a client whose calls are made for a user, see [auth.Login.For]. It shares the memory for reading ahead, and what workers on this
+// host lend, so it must read only files that its own Stat has described. It is closed before this one.
+func (f *FS) For(user string) *FS {
+	cfg := f.cfg
+	cfg.Login.For = user
+	other := newFS(cfg)
+	other.sockets, other.packs, other.ahead, other.parent = f.sockets, f.packs, f.ahead, f
+	return other
 }
 
 // Close drops all connections. Open files, and calls under way, fail from then on with EBADF.
@@ -70,7 +84,9 @@ func (f *FS) Close() error {
 	f.mu.Unlock()
 	f.cancel()
 	f.workers.close()
-	f.sockets.close()
+	if f.parent == nil {
+		f.sockets.close()
+	}
 	f.masters.close()
 	f.wg.Wait()
 	return nil

@@ -19,7 +19,7 @@ func infoOf(p *pb.FileInfo) Info {
 		UFSPath: p.GetUfsPath(), Fingerprint: p.GetUfsFingerprint(), Xattr: p.GetXattr(),
 		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
 		Number: p.GetFileNumber(), Revision: p.GetRevision(), Patched: p.GetPatched(), Links: int(p.GetLinks()), ReadOnly: p.GetReadOnly(),
-		capability: p.GetCapability(),
+		Description: p.GetDescription(), capability: p.GetCapability(),
 	}
 	i.Modified, i.Accessed = i.Modified.Add(time.Duration(p.GetModificationNanos())), i.Accessed.Add(time.Duration(p.GetAccessNanos()))
 	if ms := p.GetChangeTimeMs(); ms != 0 {

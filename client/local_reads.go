@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -19,7 +20,7 @@ const (
 )
 
 // CountLocalRead counts bytes that were read through a descriptor of [File.Direct]. [File.ReadAt] counts its own.
-func (f *FS) CountLocalRead(bytes int64) { f.localReads.Add(bytes) }
+func (f *FS) CountLocalRead(bytes int64) { cmp.Or(f.parent, f).localReads.Add(bytes) }
 
 // ReportLocalReads reports until ctx ends, and then a last time.
 func (f *FS) ReportLocalReads(ctx context.Context) {

@@ -156,6 +156,9 @@ func (x *File) readLayout(ctx context.Context, l *layout, p []byte, off int64) (
 		f, err := x.openPart(l, piece.GetSource())
 		if err == nil {
 			n, err = f.ReadAt(ctx, p, piece.GetAt()+within)
+			if f.info.Length > pageSize && piece.GetAt()+within+int64(n) == f.info.Length {
+				f.dropPages() // a file may have thousands of such parts, which all stay open
+			}
 		}
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF

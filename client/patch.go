@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -60,7 +59,7 @@ type Patched struct {
 func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	req := &clusterpb.PatchRequest{
 		Number: p.Number, Bytes: p.Bytes.message(), Base: p.Base, Cut: p.Cut, WasEmpty: p.WasEmpty, Least: p.Least, Writes: extent.Spans(p.Writes).Bounds(),
-		Exact: p.Exact, Same: p.Same, Open: p.Open, Unasked: p.Unasked, Quiet: f.watches.Load() == 1, Operation: []byte(rand.Text()[:16]),
+		Exact: p.Exact, Same: p.Same, Open: p.Open, Unasked: p.Unasked, Quiet: f.watches.Load() == 1, Operation: operationID(),
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)
@@ -93,7 +92,7 @@ func (f *FS) noteContentRefused(err error) error {
 // Link gives a file another name, at which the under file system gets a copy of its bytes. ESTALE says that the file is not at the
 // revision of which the copy was made. Other errors are those of [FS.Patch].
 func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, otherwise WriteType) (Info, error) {
-	req := &clusterpb.LinkRequest{Number: file.FileNumber(), Revision: file.Revision, Path: path, Bytes: copied.message(), Operation: []byte(rand.Text()[:16])}
+	req := &clusterpb.LinkRequest{Number: file.FileNumber(), Revision: file.Revision, Path: path, Bytes: copied.message(), Operation: operationID()}
 	ctx, done := f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	defer done()
 	reply, err := callLeader(ctx, f, "link", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FoundFile, error) {

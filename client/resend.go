@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -23,7 +24,7 @@ func (w *Writer) ResendFrom(file io.ReaderAt) { w.source = file }
 func (w *Writer) keep(p []byte) {
 	switch {
 	case w.source != nil:
-	case w.length+int64(len(p)) > resendMost:
+	case w.length+int64(len(p)) > cmp.Or(w.fs.cfg.ResendBytes, resendMost):
 		w.start = nil
 	case int64(len(w.start)) == w.length:
 		w.start = append(w.start, p...)

@@ -88,7 +88,7 @@ func (s *sharedAhead) removeLocked(x *File) {
 
 // shareAhead sets how much the file may fetch ahead.
 func (x *File) shareAhead() {
-	s := &x.fs.ahead
+	s := x.fs.ahead
 	if s.most == 0 {
 		return
 	}

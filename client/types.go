@@ -41,6 +41,8 @@ type Info struct {
 	Gone     bool  // it has no name any more, see [FS.Find]
 	ReadOnly bool  // it is in a read-only mount
 
+	Description []byte `json:"-"` // see [Info.Object]
+
 	capability *pb.Capability // for workers, which then need not ask the masters whether this user may read it; mostly nil
 }
 

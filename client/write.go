@@ -21,18 +21,19 @@ type Writer struct {
 	ctx  context.Context // of the streams
 	end  context.CancelFunc
 
-	length  int64
-	start   []byte      // of the file, all of it while it is short, see resend.go
-	source  io.ReaderAt // has all that was written; may be nil
-	block   copies      // of the block that is being written; nil between two
-	file    *outStream  // of the whole file, to the under file system
-	blocks  []writtenBlock
-	lent    lentBlocks
-	full    []Location // workers that had no room
-	nocache bool       // the cache took no more; the file goes on without it
-	err     error      // of the first failure
-	closed  bool
-	fills   bool // a file of somebody else
+	length   int64
+	expected int64       // its length; 0: not known
+	start    []byte      // of the file, all of it while it is short, see resend.go
+	source   io.ReaderAt // has all that was written; may be nil
+	block    copies      // of the block that is being written; nil between two
+	file     *outStream  // of the whole file, to the under file system
+	blocks   []writtenBlock
+	lent     lentBlocks
+	full     []Location // workers that had no room
+	nocache  bool       // the cache took no more; the file goes on without it
+	err      error      // of the first failure
+	closed   bool
+	fills    bool // a file of somebody else
 }
 
 // CreateFile makes a new file at path, which must not exist, for writing.

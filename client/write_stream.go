@@ -67,10 +67,21 @@ func (w *Writer) openCopies(block int64, n int, have []Location) (copies, error)
 	return w.open(block, n, have, w.blockCommand(block))
 }
 
+// Expect says how long the file will be, so that workers keep no more room for it.
+func (w *Writer) Expect(length int64) { w.expected = length }
+
+// blockRoom is how many bytes a block may get.
+func (w *Writer) blockRoom(block int64) int64 {
+	if left := w.expected - wire.BlockIndex(block)*w.info.BlockSize; left > 0 {
+		return min(left, w.info.BlockSize)
+	}
+	return w.info.BlockSize
+}
+
 func (w *Writer) blockCommand(block int64) *pb.WriteRequestCommand {
 	return &pb.WriteRequestCommand{
 		Type: pb.RequestType_GOOSEFS_BLOCK.Enum(), Id: &block, Offset: proto.Int64(0),
-		SpaceToReserve: &w.info.BlockSize, AsyncWrite: proto.Bool(w.kind == AsyncThrough),
+		SpaceToReserve: new(w.blockRoom(block)), AsyncWrite: proto.Bool(w.kind == AsyncThrough),
 	}
 }
 

@@ -37,6 +37,7 @@ type Role string
 const (
 	RoleMaster Role = "master" // GOOSEFS_MASTER_JAVA_OPTS
 	RoleWorker Role = "worker" // GOOSEFS_WORKER_JAVA_OPTS
+	RoleProxy  Role = "proxy"  // GOOSEFS_PROXY_JAVA_OPTS
 	RoleFuse   Role = "fuse"   // GOOSEFS_CLIENT_JAVA_OPTS, GOOSEFS_FUSE_JAVA_OPTS
 	RoleUser   Role = "user"   // GOOSEFS_CLIENT_JAVA_OPTS, GOOSEFS_USER_JAVA_OPTS
 )

@@ -143,6 +143,7 @@ func groups() []group {
 		{"Workers", workerProperties()},
 		{"Clients", userProperties()},
 		{"The mount", fuseProperties()},
+		{"The S3 proxy", proxyProperties()},
 		{"Security", securityProperties()},
 		{"Limits", limitProperties()},
 		{"Under file systems", ufsProperties()},

@@ -81,9 +81,8 @@ func ignoredOfServers() []ignoredGroup {
 			"goosefs.job.master.embedded.journal.port", "goosefs.job.worker.rpc.port", "goosefs.job.worker.data.port",
 			"goosefs.job.worker.web.port", "goosefs.job.{name}", "gosefs.job.worker.threadpool.size",
 		}},
-		{"The console has no such setting, and there is no REST proxy.", []string{
-			"goosefs.proxy.web.port", "goosefs.web.{name}", "goosefs.proxy.{name}",
-		}},
+		{"The console has no such setting.", []string{"goosefs.web.{name}"}},
+		{"The proxy serves only S3, and has the properties above.", []string{"goosefs.proxy.{name}"}},
 	}
 }
 

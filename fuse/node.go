@@ -31,7 +31,7 @@ func (n node) path() string { return n.m.nodes.path(n.m.opts.Root, n.id) }
 // learn takes note of what was found, by a question asked at the moment asked; the answer came at learned.
 func (n node) learn(info client.Info, asked moment, learned time.Time) {
 	info.UFSPath, info.Fingerprint, info.Persistence, info.Xattr = "", "", "", nil // asked for anew when wanted
-	info.ACL, info.DefaultACL = nil, nil
+	info.ACL, info.DefaultACL, info.Description = nil, nil, nil
 	n.m.answers.add(n.id, &answer{info, asked, learned})
 }
 

@@ -39,6 +39,7 @@ func (s *Store) Check() error {
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
 	c.log(log, f)
 	c.numbers()
+	c.each(accessKeys, func(_ string, raw []byte) { unmarshal(raw, new(metapb.AccessKeyRecord)) })
 	c.lists()
 	c.contents()
 	c.counters(f.state)

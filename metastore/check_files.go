@@ -59,7 +59,28 @@ func (c *checker) lists() {
 			}
 		}
 	})
+	c.multiparts(known, used)
 	if count != len(c.patched) || len(used) != len(known) {
 		c.bad("%d lists, %d are needed; %d sources, %d are used", count, len(c.patched), len(known), len(used))
 	}
+}
+
+// multiparts checks that each part belongs to an upload, and is a source of that, which it marks as used.
+func (c *checker) multiparts(known map[int64]*metapb.SourceRecord, used map[int64]bool) {
+	open := map[int64]bool{}
+	c.each(multiparts, func(key string, _ []byte) {
+		_, id := splitMultipartKey(key)
+		open[id], c.maxID = true, max(c.maxID, id)
+	})
+	c.each(uploaded, func(key string, raw []byte) {
+		upload, _ := splitNumber(key)
+		p := decodePart(raw)
+		s := known[p.ID]
+		if !open[int64(upload)] || p.Length > 0 && (s.GetNumber() != int64(upload) || s.Length != p.Length) {
+			c.bad("upload %d is open: %t, and has the part %+v with the source %v", upload, open[int64(upload)], p, s)
+		}
+		if p.Length > 0 {
+			used[p.ID] = true
+		}
+	})
 }

@@ -60,7 +60,7 @@ type Result struct {
 	Changed int64
 	// Job is the id of the one that was started.
 	Job int64
-	// Reserved is the first of the ids that were reserved.
+	// Reserved is the first of the ids that were reserved, or that of a multipart upload.
 	Reserved int64
 	// Held is the record that holds the command back, see [Header.Wait].
 	Held uint64
@@ -98,10 +98,14 @@ func (h Header) head() Header { return h }
 //	8  the write-back log
 //	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
 //	10 sealed secrets, ReplaceSecrets
-const Format = 10
+//	11 PutObject, multipart uploads, access keys
+const Format = 11
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsObjects(c) {
+		return ObjectsFormat
+	}
 	if needsSealed(c) {
 		return SealedFormat
 	}
@@ -149,6 +153,16 @@ func FormatOf(c any) int {
 		return 2
 	}
 	return 1
+}
+
+func needsObjects(c any) bool {
+	switch c := c.(type) {
+	case PutObject, StartMultipart, AddPart, AbortMultipart, AddAccessKey, RemoveAccessKey:
+		return true
+	case ReplaceSecrets:
+		return len(c.Keys) > 0
+	}
+	return false
 }
 
 func needsFiles(c any) bool {
@@ -289,6 +303,18 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.SetSessions
 	case *metapb.Command_ReplaceSecrets:
 		return b.ReplaceSecrets
+	case *metapb.Command_PutObject:
+		return b.PutObject
+	case *metapb.Command_StartMultipart:
+		return b.StartMultipart
+	case *metapb.Command_AddPart:
+		return b.AddPart
+	case *metapb.Command_AbortMultipart:
+		return b.AbortMultipart
+	case *metapb.Command_AddAccessKey:
+		return b.AddAccessKey
+	case *metapb.Command_RemoveAccessKey:
+		return b.RemoveAccessKey
 	}
 	return nil
 }
@@ -353,6 +379,18 @@ func commandOf(h Header, body proto.Message) command {
 		return SetSessions{Header: h, IDs: b.Ids}
 	case *metapb.ReplaceSecrets:
 		return replaceSecretsOf(h, b)
+	case *metapb.PutObject:
+		return putObjectOf(h, b)
+	case *metapb.StartMultipart:
+		return StartMultipart{Header: h, Path: b.Path, Description: b.Description}
+	case *metapb.AddPart:
+		return AddPart{Header: h, Path: b.Path, Upload: b.Upload, Part: uploadedPartOf(b.Part)}
+	case *metapb.AbortMultipart:
+		return AbortMultipart{Header: h, Path: b.Path, Upload: b.Upload, IfTouched: b.IfTouched}
+	case *metapb.AddAccessKey:
+		return AddAccessKey{Header: h, Key: accessKeyOf(b.Key)}
+	case *metapb.RemoveAccessKey:
+		return RemoveAccessKey{Header: h, ID: b.Id}
 	}
 	panic("metastore: a body without command: " + string(body.ProtoReflect().Descriptor().Name()))
 }

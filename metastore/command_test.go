@@ -43,7 +43,13 @@ func everyCommand() []command {
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
 		SetSessions{h, []uint64{1 << 63, 2}},
-		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, true},
+		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, []AccessKey{{"id", "u", "s", 4}}, true},
+		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}},
+		StartMultipart{h, "/b/f", []byte("d")},
+		AddPart{h, "/b/f", 9, UploadedPart{1, 2, 3, 4, 5, []byte("d")}},
+		AbortMultipart{h, "/b/f", 9, 8},
+		AddAccessKey{h, AccessKey{"id", "u", "s", 4}},
+		RemoveAccessKey{h, "id"},
 	}
 }
 
@@ -66,7 +72,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 29 {
+	if len(seen) != 35 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

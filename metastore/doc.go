@@ -93,9 +93,14 @@
 // A mount directly below / is what users call a namespace, however it was made. There
 // is one table of mounts, so the two views cannot disagree.
 //
+// # Objects
+//
+// The S3 proxy writes by [PutObject], which makes the parents, checks the conditions and replaces the name in one command. The parts of a
+// [Multipart] upload have no names. They are sources, as those of a patched version are, and completing the upload makes a list of them.
+//
 // # Secrets
 //
-// The secrets of mounts may be sealed by the leader: see [ReplaceSecrets]. [Store.Rewrite] removes their earlier forms from free pages.
+// The secrets of mounts and of each [AccessKey] may be sealed by the leader: see [ReplaceSecrets]. [Store.Rewrite] removes their earlier forms from free pages.
 //
 // # The database
 //

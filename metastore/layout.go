@@ -23,13 +23,17 @@ const (
 	numbers  space = 'n' // number of a file (8) + parent id (8) + name → 1: the entries whose Number is set
 	lists    space = 'x' // number of a file (8) + id of a patched version (8) → ListRecord
 	sources  space = 's' // id (8) → SourceRecord
+
+	multiparts space = 'u' // path + 0 + id (8) → MultipartRecord
+	uploaded   space = 'q' // id of a multipart upload (8) + number (4) → PartRecord
+	accessKeys space = 'k' // id → AccessKeyRecord
 )
 
 func spaces() []space {
-	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources}
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys}
 }
 
-const spaceCount = 11
+const spaceCount = 14
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -56,6 +60,12 @@ func (s space) index() int {
 		return 9
 	case sources:
 		return 10
+	case multiparts:
+		return 11
+	case uploaded:
+		return 12
+	case accessKeys:
+		return 13
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -85,6 +95,12 @@ func (s space) bucket() []byte {
 		return []byte("lists")
 	case sources:
 		return []byte("sources")
+	case multiparts:
+		return []byte("multiparts")
+	case uploaded:
+		return []byte("uploaded")
+	case accessKeys:
+		return []byte("access keys")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -147,6 +163,21 @@ func nameKey(n *Inode) string {
 func listKey(number, id int64) string { return numberKey(lists, uint64(number), idKey(id)[1:]) }
 
 func sourceKey(id int64) string { return numberKey(sources, uint64(id), "") }
+
+func multipartKey(path string, id int64) string {
+	return string(rune(multiparts)) + path + "\x00" + idKey(id)[1:]
+}
+
+func splitMultipartKey(key string) (path string, id int64) {
+	n, _ := splitNumber(key[len(key)-9:])
+	return key[1 : len(key)-9], int64(n)
+}
+
+func partKey(upload int64, number int32) string {
+	return numberKey(uploaded, uint64(upload), string(binary.BigEndian.AppendUint32(nil, uint32(number))))
+}
+
+func accessKeyKey(id string) string { return string(rune(accessKeys)) + id }
 
 // signBit puts times before 1970 before the others.
 const signBit = 1 << 63

@@ -122,6 +122,8 @@ func changedPaths(c command) (paths []string, trees bool) {
 		return []string{c.Path}, true
 	case PublishFile:
 		return []string{c.Path}, true
+	case PutObject:
+		return []string{c.Path}, true
 	case Link:
 		return []string{c.Path}, true
 	case CompleteFile:

@@ -13,12 +13,13 @@ import (
 // log. To the store they are texts like others, so members need no key to apply the log.
 const SealedFormat = 10
 
-// ReplaceSecrets gives mounts their secrets in another form: sealed, sealed with another key, or given again. It is refused with ESTALE
-// if any mount has changed since [Store.SecretsState] returned Seen.
+// ReplaceSecrets gives mounts and access keys their secrets in another form: sealed, sealed with another key, or given again. It is refused with ESTALE
+// if any of them has changed since [Store.SecretsState] returned Seen.
 type ReplaceSecrets struct {
 	Header
 	Seen   uint64
-	Mounts []Mount // Path, UFS, Options and Secrets count. UFS may differ only in its password
+	Mounts []Mount     // Path, UFS, Options and Secrets count. UFS may differ only in its password
+	Keys   []AccessKey // ID and Secret count
 	// Purge says that earlier forms of all secrets must leave the disks. See [SecretsState].
 	Purge bool
 }
@@ -33,6 +34,9 @@ func (c ReplaceSecrets) fill(m *metapb.Command) {
 	for _, mount := range c.Mounts {
 		body.Mounts = append(body.Mounts, &metapb.MountSecrets{Path: mount.Path, Ufs: mount.UFS, Options: optionPairs(mount.Options), Secrets: mount.Secrets})
 	}
+	for _, k := range c.Keys {
+		body.Keys = append(body.Keys, k.record())
+	}
 	m.Body = &metapb.Command_ReplaceSecrets{ReplaceSecrets: body}
 }
 
@@ -40,6 +44,9 @@ func replaceSecretsOf(h Header, m *metapb.ReplaceSecrets) ReplaceSecrets {
 	c := ReplaceSecrets{Header: h, Seen: m.Seen, Purge: m.Purge}
 	for _, mount := range m.Mounts {
 		c.Mounts = append(c.Mounts, Mount{Path: mount.Path, UFS: mount.Ufs, Options: optionsOf(mount.Options), Secrets: mount.Secrets})
+	}
+	for _, k := range m.Keys {
+		c.Keys = append(c.Keys, accessKeyOf(k))
 	}
 	return c
 }
@@ -59,9 +66,15 @@ func (c ReplaceSecrets) apply(t *tree) (*Result, error) {
 		m.UFS, m.Options, m.Secrets = given.UFS, given.Options, secretsAmong(given.Options, slices.Concat(m.Secrets, given.Secrets))
 		t.setMount(m)
 	}
+	for _, given := range c.Keys {
+		if k, known := t.accessKey(given.ID); known {
+			k.Secret = given.Secret
+			t.setAccessKey(k)
+		}
+	}
 	if c.Purge {
 		st.secrets.Sealed = true
-		if st.nextMount > 1 { // else there has never been a secret
+		if st.nextMount > 1 || len(c.Keys) > 0 { // else there has never been a secret
 			t.forgetSecretsOfOps()
 			st.secrets.Purges++
 		}
@@ -83,7 +96,7 @@ func (t *tree) forgetSecretsOfOps() {
 
 // SecretsState says how far the secrets of a namespace are sealed.
 type SecretsState struct {
-	MountChanges uint64 // counts them, from [SealedFormat] on
+	MountChanges uint64 // counts them, and those of access keys, from [SealedFormat] on
 	Sealed       bool   // a ReplaceSecrets with Purge was applied
 	// Purges counts the commands after which each member has to rewrite its log and its database, see [Store.Rewrite].
 	Purges uint64

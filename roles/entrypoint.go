@@ -20,7 +20,7 @@ func (e Env) entryPointCommand() *cli.Command {
 		Name:      "entrypoint",
 		Hidden:    true,
 		Usage:     "run the process of a container, as the script entrypoint.sh of GooseFS's image does",
-		UsageText: "goosefs entrypoint master|worker|job-master|job-worker|fuse [--no-format] [--fuse-opts=OPTIONS] [MOUNTPOINT [PATH]]",
+		UsageText: "goosefs entrypoint master|worker|proxy|job-master|job-worker|fuse [--no-format] [--fuse-opts=OPTIONS] [MOUNTPOINT [PATH]]",
 		Description: "master-only and worker-only are the same as master and worker. Nothing but empty folders is formatted, with or without\n" +
 			"--no-format. A new cluster starts from the backup that the variable JOURNAL_BACKUP names. MOUNT_POINT is the default of\n" +
 			"MOUNTPOINT. job-master and job-worker only keep their containers running: masters and workers run the jobs.\n\n" +
@@ -80,7 +80,7 @@ func processOf(args []string, mountOptions string, env func(string) string) ([]s
 		}
 		return append([]string{"fuse"}, more...), nil
 	case "proxy":
-		return nil, fmt.Errorf("there is no REST proxy; set spec.apiGateway.enabled of the GooseFSRuntime to false")
+		return []string{"proxy"}, nil
 	}
 	return nil, fmt.Errorf("unknown service %q", service)
 }

@@ -14,6 +14,7 @@ import (
 	"goosefs/conf"
 	"goosefs/roles/certs"
 	"goosefs/roles/master"
+	"goosefs/roles/proxy"
 	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
@@ -31,7 +32,7 @@ type Env struct {
 
 // Commands returns the commands that run or prepare processes.
 func (e Env) Commands() []*cli.Command {
-	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
+	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.proxyCommand(), proxy.KeyCommand(e.Open), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
 		e.formatCommandOfBoth(), e.formatMastersCommand(), e.formatWorkersCommand(), e.readJournalCommand(), e.entryPointCommand()}
 }
 

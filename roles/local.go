@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,9 +19,11 @@ import (
 	"goosefs/internal/pki"
 	"goosefs/roles/master"
 	"goosefs/roles/metrics"
+	"goosefs/roles/proxy"
 	"goosefs/roles/web"
 	"goosefs/roles/worker"
 	"goosefs/secrets"
+	"goosefs/wire/auth"
 
 	"github.com/urfave/cli/v2"
 )
@@ -38,7 +41,7 @@ func (e Env) localCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "local",
 		Usage:     "run a master and a worker on 127.0.0.1, on the ports that examples of GooseFS clients use (9200 and 9203)",
-		UsageText: "goosefs local [--dir DIR] [--workers N] [-Dkey=value]... [FOLDER]",
+		UsageText: "goosefs local [--dir DIR] [--workers N] [--proxy] [-Dkey=value]... [FOLDER]",
 		Description: "FOLDER is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
 			"FOLDER, and belongs to one FOLDER. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
 			"does; it reads all other properties from the usual places.\n" +
@@ -51,12 +54,14 @@ func (e Env) localCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Value: localDir, Usage: "the folder for state and cache"},
 			&cli.IntFlag{Name: "workers", Value: 1, Usage: fmt.Sprintf("the number of workers, at most %d", localWorkers)},
+			&cli.BoolFlag{Name: "proxy", Usage: "serve S3 too, on 127.0.0.1:9211", DisableDefaultText: true},
 		},
 		Action: func(c *cli.Context) error {
 			l, err := newLocal(c.String("dir"), c.Args().Slice(), c.Int("workers"), e.Properties)
 			if err != nil {
 				return cli.Exit("local: "+err.Error(), 2)
 			}
+			l.proxy = c.Bool("proxy")
 			return exit(e.runLocal(c.Context, l, c.App.Writer, c.App.ErrWriter))
 		},
 	}
@@ -67,6 +72,7 @@ type local struct {
 	dir, root string
 	master    []string // -Dkey=value
 	workers   [][]string
+	proxy     bool                  // it has the master's properties
 	adjust    func(*master.Options) // sets what properties cannot say; may be nil
 }
 
@@ -92,6 +98,7 @@ func newLocal(dir string, folders []string, workers int, typed []string) (local,
 	common := []string{
 		"goosefs.work.dir=" + l.dir,
 		"goosefs.master.hostname=127.0.0.1",
+		"goosefs.proxy.web.bind.host=127.0.0.1",
 		"goosefs.master.rpc.addresses=${goosefs.master.hostname}:${goosefs.master.rpc.port}",
 		"goosefs.master.embedded.journal.addresses=${goosefs.master.hostname}:${goosefs.master.embedded.journal.port}",
 		rootProperty + "=" + l.root,
@@ -145,10 +152,14 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 				if url := c.master.Visitors().URL(); url != "" {
 					fmt.Fprintln(stdout, "Its console is at", url)
 				}
+				if c.proxy != nil {
+					fmt.Fprintf(stdout, "S3 is served on %s; goosefs accesskey issue %s makes a key\n", c.proxyAt, auth.ProcessUser())
+				}
 			},
 			ended: c.master.Failed(),
 			err:   func() error { return errors.Join(c.master.Err(), c.stop()) },
 			stop: func() error {
+				c.stopProxy() // it would add to what is pending
 				drainLocal(cfg, stderr)
 				return c.stop()
 			},
@@ -164,6 +175,8 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 type localCluster struct {
 	master  *master.Master
 	workers []*worker.Worker
+	proxy   *proxy.Proxy // may be nil
+	proxyAt net.Addr
 	log     *slog.Logger
 }
 
@@ -173,13 +186,24 @@ func (e Env) startLocal(ctx context.Context, l local, cfg *conf.Conf, log *slog.
 	if c.master, err = e.localMaster(ctx, cfg, l.adjust, log); err != nil {
 		return c, err
 	}
-	if c.workers, err = e.localWorkers(ctx, l.workers, log); err != nil {
+	if c.workers, err = e.localWorkers(ctx, l.workers, log); err == nil && l.proxy {
+		c.proxy, c.proxyAt, err = startProxy(ctx, cfg, log)
+	}
+	if err != nil {
 		return c, errors.Join(err, c.stop())
 	}
 	return c, nil
 }
 
+// stopProxy may be called twice.
+func (c localCluster) stopProxy() {
+	if c.proxy != nil {
+		c.proxy.Close()
+	}
+}
+
 func (c localCluster) stop() error {
+	c.stopProxy()
 	for _, w := range slices.Backward(c.workers) {
 		if err := w.Close(); err != nil {
 			c.log.Error("cannot stop a worker cleanly", "err", err)
@@ -191,6 +215,9 @@ func (c localCluster) stop() error {
 func (c localCluster) pages() web.Service {
 	return web.Service{Ready: c.master.Ready, Leader: c.master.Leader, Metrics: func(p *metrics.Page) {
 		c.master.Metrics(p)
+		if c.proxy != nil {
+			c.proxy.Metrics(p)
+		}
 		for i, w := range c.workers {
 			w.Metrics(p.With("worker", strconv.Itoa(i)))
 		}

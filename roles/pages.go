@@ -25,6 +25,8 @@ func siteOf(role conf.Role) webSite {
 	switch role {
 	case conf.RoleMaster:
 		return webSite{"master", "goosefs.master.web.port", "goosefs.master.web.bind.host", func(c *conf.Conf) string { return c.String("goosefs.master.hostname") }}
+	case conf.RoleProxy:
+		return webSite{"proxy", "goosefs.proxy.metrics.port", "goosefs.proxy.web.bind.host", outward}
 	case conf.RoleWorker:
 		return webSite{"worker", "goosefs.worker.web.port", "goosefs.worker.web.bind.host", func(c *conf.Conf) string {
 			if host := c.String("goosefs.worker.hostname"); host != "" {

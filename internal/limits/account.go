@@ -104,6 +104,7 @@ func kindOf(method string, stream bool) kind {
 	case pb.SaslAuthenticationService_Authenticate_FullMethodName,
 		pb.ServiceVersionClientService_GetServiceVersion_FullMethodName,
 		clusterpb.Access_CheckFile_FullMethodName,
+		clusterpb.AccessKeys_FindAccessKey_FullMethodName,
 		clusterpb.Cluster_Status_FullMethodName,
 		clusterpb.Cluster_ListWorkers_FullMethodName,
 		clusterpb.Cluster_Invalidations_FullMethodName,

@@ -510,6 +510,12 @@ type Command struct {
 	//	*Command_Release
 	//	*Command_SetSessions
 	//	*Command_ReplaceSecrets
+	//	*Command_PutObject
+	//	*Command_StartMultipart
+	//	*Command_AddPart
+	//	*Command_AbortMultipart
+	//	*Command_AddAccessKey
+	//	*Command_RemoveAccessKey
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -869,6 +875,60 @@ func (x *Command) GetReplaceSecrets() *ReplaceSecrets {
 	return nil
 }
 
+func (x *Command) GetPutObject() *PutObject {
+	if x != nil {
+		if x, ok := x.Body.(*Command_PutObject); ok {
+			return x.PutObject
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetStartMultipart() *StartMultipart {
+	if x != nil {
+		if x, ok := x.Body.(*Command_StartMultipart); ok {
+			return x.StartMultipart
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAddPart() *AddPart {
+	if x != nil {
+		if x, ok := x.Body.(*Command_AddPart); ok {
+			return x.AddPart
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAbortMultipart() *AbortMultipart {
+	if x != nil {
+		if x, ok := x.Body.(*Command_AbortMultipart); ok {
+			return x.AbortMultipart
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAddAccessKey() *AddAccessKey {
+	if x != nil {
+		if x, ok := x.Body.(*Command_AddAccessKey); ok {
+			return x.AddAccessKey
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemoveAccessKey() *RemoveAccessKey {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RemoveAccessKey); ok {
+			return x.RemoveAccessKey
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -989,6 +1049,30 @@ type Command_ReplaceSecrets struct {
 	ReplaceSecrets *ReplaceSecrets `protobuf:"bytes,38,opt,name=replace_secrets,json=replaceSecrets,oneof"`
 }
 
+type Command_PutObject struct {
+	PutObject *PutObject `protobuf:"bytes,39,opt,name=put_object,json=putObject,oneof"`
+}
+
+type Command_StartMultipart struct {
+	StartMultipart *StartMultipart `protobuf:"bytes,40,opt,name=start_multipart,json=startMultipart,oneof"`
+}
+
+type Command_AddPart struct {
+	AddPart *AddPart `protobuf:"bytes,41,opt,name=add_part,json=addPart,oneof"`
+}
+
+type Command_AbortMultipart struct {
+	AbortMultipart *AbortMultipart `protobuf:"bytes,42,opt,name=abort_multipart,json=abortMultipart,oneof"`
+}
+
+type Command_AddAccessKey struct {
+	AddAccessKey *AddAccessKey `protobuf:"bytes,43,opt,name=add_access_key,json=addAccessKey,oneof"`
+}
+
+type Command_RemoveAccessKey struct {
+	RemoveAccessKey *RemoveAccessKey `protobuf:"bytes,44,opt,name=remove_access_key,json=removeAccessKey,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1046,6 +1130,18 @@ func (*Command_Release) isCommand_Body() {}
 func (*Command_SetSessions) isCommand_Body() {}
 
 func (*Command_ReplaceSecrets) isCommand_Body() {}
+
+func (*Command_PutObject) isCommand_Body() {}
+
+func (*Command_StartMultipart) isCommand_Body() {}
+
+func (*Command_AddPart) isCommand_Body() {}
+
+func (*Command_AbortMultipart) isCommand_Body() {}
+
+func (*Command_AddAccessKey) isCommand_Body() {}
+
+func (*Command_RemoveAccessKey) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1904,6 +2000,7 @@ type ReplaceSecrets struct {
 	Seen          uint64                 `protobuf:"varint,1,opt,name=seen" json:"seen,omitempty"` // State.mount_changes
 	Mounts        []*MountSecrets        `protobuf:"bytes,2,rep,name=mounts" json:"mounts,omitempty"`
 	Purge         bool                   `protobuf:"varint,3,opt,name=purge" json:"purge,omitempty"`
+	Keys          []*AccessKeyRecord     `protobuf:"bytes,4,rep,name=keys" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1957,6 +2054,13 @@ func (x *ReplaceSecrets) GetPurge() bool {
 		return x.Purge
 	}
 	return false
+}
+
+func (x *ReplaceSecrets) GetKeys() []*AccessKeyRecord {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
 }
 
 type MountSecrets struct {
@@ -3372,6 +3476,636 @@ func (x *Link) GetPersist() bool {
 	return false
 }
 
+type PutObject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Id            int64                  `protobuf:"varint,2,opt,name=id" json:"id,omitempty"`
+	Length        int64                  `protobuf:"varint,3,opt,name=length" json:"length,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,4,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Content       []byte                 `protobuf:"bytes,5,opt,name=content" json:"content,omitempty"`
+	Upload        int64                  `protobuf:"varint,6,opt,name=upload" json:"upload,omitempty"`
+	Parts         []int64                `protobuf:"varint,7,rep,packed,name=parts" json:"parts,omitempty"` // ids
+	Mode          uint32                 `protobuf:"varint,8,opt,name=mode" json:"mode,omitempty"`
+	Description   []byte                 `protobuf:"bytes,9,opt,name=description" json:"description,omitempty"`
+	Persist       bool                   `protobuf:"varint,10,opt,name=persist" json:"persist,omitempty"`
+	IfAbsent      bool                   `protobuf:"varint,11,opt,name=if_absent,json=ifAbsent" json:"if_absent,omitempty"`
+	IfId          int64                  `protobuf:"varint,12,opt,name=if_id,json=ifId" json:"if_id,omitempty"`
+	Retain        bool                   `protobuf:"varint,13,opt,name=retain" json:"retain,omitempty"`
+	Unused        int64                  `protobuf:"varint,14,opt,name=unused" json:"unused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutObject) Reset() {
+	*x = PutObject{}
+	mi := &file_metastore_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutObject) ProtoMessage() {}
+
+func (x *PutObject) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutObject.ProtoReflect.Descriptor instead.
+func (*PutObject) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PutObject) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *PutObject) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PutObject) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *PutObject) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *PutObject) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *PutObject) GetUpload() int64 {
+	if x != nil {
+		return x.Upload
+	}
+	return 0
+}
+
+func (x *PutObject) GetParts() []int64 {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *PutObject) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *PutObject) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+func (x *PutObject) GetPersist() bool {
+	if x != nil {
+		return x.Persist
+	}
+	return false
+}
+
+func (x *PutObject) GetIfAbsent() bool {
+	if x != nil {
+		return x.IfAbsent
+	}
+	return false
+}
+
+func (x *PutObject) GetIfId() int64 {
+	if x != nil {
+		return x.IfId
+	}
+	return 0
+}
+
+func (x *PutObject) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *PutObject) GetUnused() int64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
+type StartMultipart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Description   []byte                 `protobuf:"bytes,2,opt,name=description" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartMultipart) Reset() {
+	*x = StartMultipart{}
+	mi := &file_metastore_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartMultipart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartMultipart) ProtoMessage() {}
+
+func (x *StartMultipart) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartMultipart.ProtoReflect.Descriptor instead.
+func (*StartMultipart) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *StartMultipart) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *StartMultipart) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+type AddPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Upload        int64                  `protobuf:"varint,2,opt,name=upload" json:"upload,omitempty"`
+	Part          *PartRecord            `protobuf:"bytes,3,opt,name=part" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPart) Reset() {
+	*x = AddPart{}
+	mi := &file_metastore_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPart) ProtoMessage() {}
+
+func (x *AddPart) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
+func (*AddPart) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *AddPart) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *AddPart) GetUpload() int64 {
+	if x != nil {
+		return x.Upload
+	}
+	return 0
+}
+
+func (x *AddPart) GetPart() *PartRecord {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
+type AbortMultipart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Upload        int64                  `protobuf:"varint,2,opt,name=upload" json:"upload,omitempty"`
+	IfTouched     int64                  `protobuf:"varint,3,opt,name=if_touched,json=ifTouched" json:"if_touched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbortMultipart) Reset() {
+	*x = AbortMultipart{}
+	mi := &file_metastore_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbortMultipart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbortMultipart) ProtoMessage() {}
+
+func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
+func (*AbortMultipart) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *AbortMultipart) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *AbortMultipart) GetUpload() int64 {
+	if x != nil {
+		return x.Upload
+	}
+	return 0
+}
+
+func (x *AbortMultipart) GetIfTouched() int64 {
+	if x != nil {
+		return x.IfTouched
+	}
+	return 0
+}
+
+// MultipartRecord is a multipart upload. Its key has its path and its id.
+type MultipartRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner" json:"owner,omitempty"`
+	Started       int64                  `protobuf:"varint,2,opt,name=started" json:"started,omitempty"`
+	Touched       int64                  `protobuf:"varint,3,opt,name=touched" json:"touched,omitempty"`
+	Description   []byte                 `protobuf:"bytes,4,opt,name=description" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MultipartRecord) Reset() {
+	*x = MultipartRecord{}
+	mi := &file_metastore_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MultipartRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MultipartRecord) ProtoMessage() {}
+
+func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
+func (*MultipartRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *MultipartRecord) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *MultipartRecord) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *MultipartRecord) GetTouched() int64 {
+	if x != nil {
+		return x.Touched
+	}
+	return 0
+}
+
+func (x *MultipartRecord) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+// PartRecord is a part of a multipart upload. Its key has the upload's id and its number.
+type PartRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int32                  `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
+	Id            int64                  `protobuf:"varint,2,opt,name=id" json:"id,omitempty"`
+	Length        int64                  `protobuf:"varint,3,opt,name=length" json:"length,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,4,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	Time          int64                  `protobuf:"varint,5,opt,name=time" json:"time,omitempty"`
+	Description   []byte                 `protobuf:"bytes,6,opt,name=description" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartRecord) Reset() {
+	*x = PartRecord{}
+	mi := &file_metastore_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartRecord) ProtoMessage() {}
+
+func (x *PartRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
+func (*PartRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *PartRecord) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PartRecord) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PartRecord) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *PartRecord) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
+func (x *PartRecord) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *PartRecord) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+type AddAccessKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *AccessKeyRecord       `protobuf:"bytes,1,opt,name=key" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddAccessKey) Reset() {
+	*x = AddAccessKey{}
+	mi := &file_metastore_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddAccessKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddAccessKey) ProtoMessage() {}
+
+func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
+func (*AddAccessKey) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *AddAccessKey) GetKey() *AccessKeyRecord {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type RemoveAccessKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveAccessKey) Reset() {
+	*x = RemoveAccessKey{}
+	mi := &file_metastore_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveAccessKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveAccessKey) ProtoMessage() {}
+
+func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
+func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *RemoveAccessKey) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type AccessKeyRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`
+	User          string                 `protobuf:"bytes,2,opt,name=user" json:"user,omitempty"`
+	Secret        string                 `protobuf:"bytes,3,opt,name=secret" json:"secret,omitempty"` // may be sealed
+	Created       int64                  `protobuf:"varint,4,opt,name=created" json:"created,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessKeyRecord) Reset() {
+	*x = AccessKeyRecord{}
+	mi := &file_metastore_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessKeyRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessKeyRecord) ProtoMessage() {}
+
+func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
+func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *AccessKeyRecord) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AccessKeyRecord) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AccessKeyRecord) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *AccessKeyRecord) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Files         []int64                `protobuf:"varint,1,rep,packed,name=files" json:"files,omitempty"`
@@ -3381,7 +4115,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3393,7 +4127,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3406,7 +4140,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{26}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -3425,7 +4159,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +4171,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +4184,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -3472,7 +4206,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3484,7 +4218,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3497,7 +4231,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -3535,7 +4269,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3547,7 +4281,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3560,7 +4294,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -3617,7 +4351,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +4363,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +4376,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -3738,7 +4472,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +4484,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +4497,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -3825,7 +4559,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +4571,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +4584,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -3889,7 +4623,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +4635,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +4648,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -4029,7 +4763,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4041,7 +4775,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4054,7 +4788,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -4117,7 +4851,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4863,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4876,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Entry) GetName() string {
@@ -4225,7 +4959,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4237,7 +4971,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4250,7 +4984,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Gone) GetName() string {
@@ -4275,7 +5009,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +5021,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +5034,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 type CreateSymlink struct {
@@ -4315,7 +5049,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4327,7 +5061,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4340,7 +5074,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -4384,7 +5118,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +5130,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +5143,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetACL) GetPath() string {
@@ -4459,7 +5193,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4471,7 +5205,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4484,7 +5218,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -4525,7 +5259,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4537,7 +5271,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4550,7 +5284,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Pair) GetName() string {
@@ -4611,7 +5345,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +5357,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +5370,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -4888,7 +5622,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4900,7 +5634,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +5647,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -4951,7 +5685,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4963,7 +5697,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4976,7 +5710,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -5083,7 +5817,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5829,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5842,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Intent) GetFrom() string {
@@ -5157,7 +5891,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5903,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5916,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -5267,7 +6001,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +6013,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +6026,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -5334,7 +6068,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +6080,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +6093,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -5444,7 +6178,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5456,7 +6190,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5469,7 +6203,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -5532,7 +6266,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5544,7 +6278,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5557,7 +6291,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -5718,7 +6452,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\x94\x10\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xc3\x13\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -5761,7 +6495,14 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04link\x18# \x01(\v2\x17.goosefs.metastore.LinkH\x00R\x04link\x126\n" +
 	"\arelease\x18$ \x01(\v2\x1a.goosefs.metastore.ReleaseH\x00R\arelease\x12C\n" +
 	"\fset_sessions\x18% \x01(\v2\x1e.goosefs.metastore.SetSessionsH\x00R\vsetSessions\x12L\n" +
-	"\x0freplace_secrets\x18& \x01(\v2!.goosefs.metastore.ReplaceSecretsH\x00R\x0ereplaceSecretsB\x06\n" +
+	"\x0freplace_secrets\x18& \x01(\v2!.goosefs.metastore.ReplaceSecretsH\x00R\x0ereplaceSecrets\x12=\n" +
+	"\n" +
+	"put_object\x18' \x01(\v2\x1c.goosefs.metastore.PutObjectH\x00R\tputObject\x12L\n" +
+	"\x0fstart_multipart\x18( \x01(\v2!.goosefs.metastore.StartMultipartH\x00R\x0estartMultipart\x127\n" +
+	"\badd_part\x18) \x01(\v2\x1a.goosefs.metastore.AddPartH\x00R\aaddPart\x12L\n" +
+	"\x0fabort_multipart\x18* \x01(\v2!.goosefs.metastore.AbortMultipartH\x00R\x0eabortMultipart\x12G\n" +
+	"\x0eadd_access_key\x18+ \x01(\v2\x1f.goosefs.metastore.AddAccessKeyH\x00R\faddAccessKey\x12P\n" +
+	"\x11remove_access_key\x18, \x01(\v2\".goosefs.metastore.RemoveAccessKeyH\x00R\x0fremoveAccessKeyB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -5845,11 +6586,12 @@ const file_metastore_proto_rawDesc = "" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\bR\x06shared\x121\n" +
 	"\aoptions\x18\x04 \x03(\v2\x17.goosefs.metastore.PairR\aoptions\x12\x18\n" +
-	"\asecrets\x18\x05 \x03(\tR\asecrets\"s\n" +
+	"\asecrets\x18\x05 \x03(\tR\asecrets\"\xab\x01\n" +
 	"\x0eReplaceSecrets\x12\x12\n" +
 	"\x04seen\x18\x01 \x01(\x04R\x04seen\x127\n" +
 	"\x06mounts\x18\x02 \x03(\v2\x1f.goosefs.metastore.MountSecretsR\x06mounts\x12\x14\n" +
-	"\x05purge\x18\x03 \x01(\bR\x05purge\"\x81\x01\n" +
+	"\x05purge\x18\x03 \x01(\bR\x05purge\x126\n" +
+	"\x04keys\x18\x04 \x03(\v2\".goosefs.metastore.AccessKeyRecordR\x04keys\"\x81\x01\n" +
 	"\fMountSecrets\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03ufs\x18\x02 \x01(\tR\x03ufs\x121\n" +
@@ -5984,7 +6726,59 @@ const file_metastore_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x05 \x01(\x03R\tblockSize\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\fR\acontent\x12\x18\n" +
-	"\apersist\x18\a \x01(\bR\apersist\"\x1f\n" +
+	"\apersist\x18\a \x01(\bR\apersist\"\xe0\x02\n" +
+	"\tPutObject\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\x04 \x01(\x03R\tblockSize\x12\x18\n" +
+	"\acontent\x18\x05 \x01(\fR\acontent\x12\x16\n" +
+	"\x06upload\x18\x06 \x01(\x03R\x06upload\x12\x14\n" +
+	"\x05parts\x18\a \x03(\x03R\x05parts\x12\x12\n" +
+	"\x04mode\x18\b \x01(\rR\x04mode\x12 \n" +
+	"\vdescription\x18\t \x01(\fR\vdescription\x12\x18\n" +
+	"\apersist\x18\n" +
+	" \x01(\bR\apersist\x12\x1b\n" +
+	"\tif_absent\x18\v \x01(\bR\bifAbsent\x12\x13\n" +
+	"\x05if_id\x18\f \x01(\x03R\x04ifId\x12\x16\n" +
+	"\x06retain\x18\r \x01(\bR\x06retain\x12\x16\n" +
+	"\x06unused\x18\x0e \x01(\x03R\x06unused\"F\n" +
+	"\x0eStartMultipart\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12 \n" +
+	"\vdescription\x18\x02 \x01(\fR\vdescription\"h\n" +
+	"\aAddPart\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06upload\x18\x02 \x01(\x03R\x06upload\x121\n" +
+	"\x04part\x18\x03 \x01(\v2\x1d.goosefs.metastore.PartRecordR\x04part\"[\n" +
+	"\x0eAbortMultipart\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06upload\x18\x02 \x01(\x03R\x06upload\x12\x1d\n" +
+	"\n" +
+	"if_touched\x18\x03 \x01(\x03R\tifTouched\"}\n" +
+	"\x0fMultipartRecord\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
+	"\astarted\x18\x02 \x01(\x03R\astarted\x12\x18\n" +
+	"\atouched\x18\x03 \x01(\x03R\atouched\x12 \n" +
+	"\vdescription\x18\x04 \x01(\fR\vdescription\"\xa1\x01\n" +
+	"\n" +
+	"PartRecord\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\x04 \x01(\x03R\tblockSize\x12\x12\n" +
+	"\x04time\x18\x05 \x01(\x03R\x04time\x12 \n" +
+	"\vdescription\x18\x06 \x01(\fR\vdescription\"D\n" +
+	"\fAddAccessKey\x124\n" +
+	"\x03key\x18\x01 \x01(\v2\".goosefs.metastore.AccessKeyRecordR\x03key\"!\n" +
+	"\x0fRemoveAccessKey\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"g\n" +
+	"\x0fAccessKeyRecord\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secret\x12\x18\n" +
+	"\acreated\x18\x04 \x01(\x03R\acreated\"\x1f\n" +
 	"\aRelease\x12\x14\n" +
 	"\x05files\x18\x01 \x03(\x03R\x05files\"\x1f\n" +
 	"\vSetSessions\x12\x10\n" +
@@ -6290,7 +7084,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -6326,31 +7120,40 @@ var file_metastore_proto_goTypes = []any{
 	(*PublishFile)(nil),     // 31: goosefs.metastore.PublishFile
 	(*PatchFile)(nil),       // 32: goosefs.metastore.PatchFile
 	(*Link)(nil),            // 33: goosefs.metastore.Link
-	(*Release)(nil),         // 34: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 35: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 36: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 37: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 38: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 39: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 40: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 41: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 42: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 43: goosefs.metastore.Entry
-	(*Gone)(nil),            // 44: goosefs.metastore.Gone
-	(*Reap)(nil),            // 45: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 46: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 47: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 48: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 49: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 50: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 51: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 52: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 53: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 54: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 55: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 56: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 57: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 58: goosefs.metastore.State
+	(*PutObject)(nil),       // 34: goosefs.metastore.PutObject
+	(*StartMultipart)(nil),  // 35: goosefs.metastore.StartMultipart
+	(*AddPart)(nil),         // 36: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 37: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 38: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 39: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 40: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 41: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 42: goosefs.metastore.AccessKeyRecord
+	(*Release)(nil),         // 43: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 44: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 45: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 46: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 47: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 48: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 49: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 50: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 51: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 52: goosefs.metastore.Entry
+	(*Gone)(nil),            // 53: goosefs.metastore.Gone
+	(*Reap)(nil),            // 54: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 55: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 56: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 57: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 58: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 59: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 60: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 61: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 62: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 63: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 64: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 65: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 66: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 67: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -6362,10 +7165,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	42, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	45, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	46, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	47, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	51, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	54, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	55, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	56, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -6373,63 +7176,72 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	30, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	31, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	41, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	50, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	28, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
 	32, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
 	33, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	34, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	35, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	43, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	44, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	4,  // 29: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 30: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	49, // 31: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	49, // 32: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 33: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 34: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	49, // 35: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 36: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	49, // 37: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 38: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	38, // 39: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	39, // 40: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 41: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	27, // 42: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	5,  // 43: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 44: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	40, // 45: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	49, // 46: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 47: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 48: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 49: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	43, // 50: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	44, // 51: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	2,  // 52: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	48, // 53: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 54: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 55: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	49, // 56: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	48, // 57: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	48, // 58: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	49, // 59: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 60: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 61: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 62: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	53, // 63: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 64: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	38, // 65: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 66: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	39, // 67: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	56, // 68: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	57, // 69: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	50, // 70: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	52, // 71: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	72, // [72:72] is the sub-list for method output_type
-	72, // [72:72] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	34, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	35, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	36, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	37, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	40, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	41, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	4,  // 35: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 36: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	58, // 37: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	58, // 38: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 39: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 40: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	58, // 41: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 42: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	42, // 43: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	58, // 44: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 45: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	47, // 46: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	48, // 47: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 48: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	27, // 49: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	39, // 50: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	42, // 51: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	5,  // 52: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 53: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	49, // 54: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	58, // 55: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 56: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 57: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 58: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	52, // 59: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	53, // 60: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	2,  // 61: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	57, // 62: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 63: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 64: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	58, // 65: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	57, // 66: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	57, // 67: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	58, // 68: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 69: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 70: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 71: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	62, // 72: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 73: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	47, // 74: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 75: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	48, // 76: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	65, // 77: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	66, // 78: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	59, // 79: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	61, // 80: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -6467,6 +7279,12 @@ func file_metastore_proto_init() {
 		(*Command_Release)(nil),
 		(*Command_SetSessions)(nil),
 		(*Command_ReplaceSecrets)(nil),
+		(*Command_PutObject)(nil),
+		(*Command_StartMultipart)(nil),
+		(*Command_AddPart)(nil),
+		(*Command_AbortMultipart)(nil),
+		(*Command_AddAccessKey)(nil),
+		(*Command_RemoveAccessKey)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -6474,7 +7292,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   51,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -37,7 +37,7 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 		Completed: proto.Bool(n.Completed || n.Dir), Folder: &n.Dir, Cacheable: proto.Bool(mount.Policy.Read.Keeps()),
 		Persisted: proto.Bool(n.Persistence == metastore.Persisted), PersistenceState: proto.String(state.String()),
 		Owner: &n.Owner, Group: &n.Group, Mode: proto.Int32(int32(n.Mode)),
-		MountPoint: proto.Bool(n.MountID != 0), MountId: &mount.ID, Xattr: shownXattr(n, mount),
+		MountPoint: proto.Bool(n.MountID != 0), MountId: &mount.ID, Xattr: shownXattr(n, mount), Description: n.Description(),
 		UfsFingerprint: proto.String(fingerprint(n, mount, m.sources.kindOf(mount))),
 	}
 	if p := mount.Policy.Read; p != metastore.NoReadPolicy {

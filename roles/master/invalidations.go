@@ -112,7 +112,8 @@ func changedBy(c command, result *metastore.Result, named []string) []string {
 func awaited(c command) bool {
 	switch c.(type) {
 	case metastore.CreateFile, metastore.CompleteFile, metastore.CreateDirectory, metastore.CreateSymlink, metastore.Delete, metastore.Rename,
-		metastore.SetAttribute, metastore.SetACL, metastore.PublishFile, metastore.PatchFile, metastore.Link, metastore.AddMount, metastore.RemoveMount:
+		metastore.SetAttribute, metastore.SetACL, metastore.PublishFile, metastore.PatchFile, metastore.Link, metastore.AddMount, metastore.RemoveMount,
+		metastore.PutObject:
 		return true
 	}
 	return false

@@ -50,6 +50,7 @@ type Options struct {
 	LostCheck     time.Duration // how often that is looked for; 1 s by default
 
 	AbandonedAfter time.Duration // a file that nobody writes any more and that is not complete is removed; 1 h by default
+	MultipartAfter time.Duration // a multipart upload that gets no part is aborted; 24 h by default
 	TTLEvery       time.Duration // between two looks for files of namespaces whose time is over; 1 h by default
 	CopiesEvery    time.Duration // between two looks for blocks with too many or too few copies; 1 min by default
 	DurableCopies  int           // hosts that are to hold each block of a file that waits to be persisted; 1 by default
@@ -119,6 +120,7 @@ func (o Options) WithDefaults() Options {
 	o.WorkerTimeout = cmp.Or(o.WorkerTimeout, d.WorkerTimeout)
 	o.LostCheck = cmp.Or(o.LostCheck, d.LostCheck)
 	o.AbandonedAfter = cmp.Or(o.AbandonedAfter, d.AbandonedAfter)
+	o.MultipartAfter = cmp.Or(o.MultipartAfter, d.MultipartAfter)
 	o.TTLEvery = cmp.Or(o.TTLEvery, d.TTLEvery)
 	o.CopiesEvery = cmp.Or(o.CopiesEvery, d.CopiesEvery)
 	o.DurableCopies = cmp.Or(o.DurableCopies, d.DurableCopies)
@@ -227,6 +229,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		WorkerTimeout:   c.Duration("goosefs.master.worker.timeout"),
 		LostCheck:       c.Duration("goosefs.master.lost.worker.detection.interval"),
 		AbandonedAfter:  c.Duration("goosefs.master.file.abandoned.timeout"),
+		MultipartAfter:  c.Duration("goosefs.master.multipart.abandoned.timeout"),
 		TTLEvery:        c.Duration("goosefs.master.ttl.checker.interval"),
 		CopiesEvery:     c.Duration("goosefs.master.replication.check.interval"),
 		DurableCopies:   c.Int("goosefs.user.file.replication.durable"),

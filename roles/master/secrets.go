@@ -151,7 +151,7 @@ func (m *Master) prepareSecrets(ctx context.Context) bool {
 
 // yieldForKeys lets a master lead that has keys which this one lacks, and says whether it does.
 func (m *Master) yieldForKeys(ctx context.Context) bool {
-	used := sealing.KeysOf(m.store.Mounts()...)
+	used := m.keysInUse()
 	lacking := m.keys.Lacks(used)
 	if len(lacking) == 0 {
 		return false
@@ -207,7 +207,15 @@ func (m *Master) sealStored(ctx context.Context) error {
 			break
 		}
 	}
-	if state.Sealed && len(c.Mounts) == 0 {
+	for _, k := range m.store.AccessKeys() {
+		if sealed, changed := m.keys.SealAccessKey(k, id); changed {
+			c.Keys = append(c.Keys, sealed)
+		}
+		if len(c.Keys) == sealBatch {
+			break
+		}
+	}
+	if state.Sealed && len(c.Mounts)+len(c.Keys) == 0 {
 		return nil
 	}
 	_, err := m.propose(ctx, c)
@@ -217,7 +225,7 @@ func (m *Master) sealStored(ctx context.Context) error {
 	return err
 }
 
-// sealBatch is how many mounts one command seals, so that it stays below the size of a log entry.
+// sealBatch is how many mounts, and how many access keys, one command seals, so that it stays below the size of a log entry.
 const sealBatch = 256
 
 // refillRoot takes the secrets of a locked / from the configuration, if no master has their key.
@@ -323,7 +331,7 @@ func (m *Master) purge(ctx context.Context) error {
 
 // secretProblems are what is wrong with keys and secrets, a line each.
 func (m *Master) secretProblems() []string {
-	lines := sealing.Problems(sealing.KeysOf(m.store.Mounts()...), m.keyHolders())
+	lines := sealing.Problems(m.keysInUse(), m.keyHolders())
 	if m.currentTerm() != nil {
 		for _, locked := range m.locked() {
 			lines = append(lines, locked.Error())

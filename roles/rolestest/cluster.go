@@ -39,6 +39,7 @@ type Options struct {
 	SyncInterval     time.Duration // -1: what is known is believed for ever, the default
 	UFSWait          time.Duration
 	AbandonedAfter   time.Duration  // as in production by default
+	MultipartAfter   time.Duration  // the same
 	ContentBytes     int64          // the same
 	PersistEvery     time.Duration  // the same
 	SweepEvery       time.Duration  // the same
@@ -147,7 +148,7 @@ func (c *Cluster) StartMaster(i int) {
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
 		RootUFS: c.Root, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
 		Election: slowness * 300 * time.Millisecond, Heartbeat: slowness * 30 * time.Millisecond, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
-		ContentBytes: c.options.ContentBytes, PersistEvery: c.options.PersistEvery,
+		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
 	}

@@ -80,6 +80,8 @@ func admitted() map[string]string {
 		{"BlockWorker", owners, "ReadBlock WriteBlock OpenLocalBlock AsyncCache SyncCache"},
 		{"BlockWorker", superusers, "RemoveBlock MoveBlock FreeWorker ClearMetrics MigrateBlock"},
 		{"Access", workers, "CheckFile"},
+		{"AccessKeys", superusers, "IssueAccessKey ListAccessKeys RevokeAccessKey"},
+		{"AccessKeys", workers, "FindAccessKey"},
 		{"Admin", superusers, "ChangeQuorum Checkpoint Backup LostFiles Decommission Recover"},
 		{"Certificates", certified, "Join Renew ListRevoked"}, // a plain connection gets no certificate
 		{"Certificates", masters, "Revoke"},
@@ -95,6 +97,8 @@ func admitted() map[string]string {
 		{"Jobs", owners, "StartLoad StartCopy StartPersist"},
 		{"Locks", users, "KeepLocks"},
 		{"Locks", owners, "SetLock"},
+		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart AddPart ListParts AbortMultipart
+			ListMultiparts`},
 		{"Paths", users, "ListSettings"},
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},

@@ -49,7 +49,7 @@ func TestSecretIsNowhere(t *testing.T) {
 			c.work()
 			c.stop()
 			var got []string
-			for _, text := range []string{secret, base64.StdEncoding.EncodeToString([]byte("ann:" + secret))} {
+			for _, text := range []string{secret, base64.StdEncoding.EncodeToString([]byte("ann:" + secret)), c.accessKey.Secret} {
 				for _, path := range marker.Find(t, text, c.dir) {
 					got = append(got, strings.Split(path[len(c.dir):], "/")[1])
 				}
@@ -85,6 +85,7 @@ type cluster struct {
 	fs        *client.FS
 	conf      *conf.Conf // that the masters show
 	logins    []string   // tickets and cookies of the console
+	accessKey client.AccessKey
 }
 
 func start(t *testing.T, secured bool) *cluster {
@@ -279,6 +280,9 @@ func (c *cluster) work() {
 		_, err = io.WriteString(w, "new data")
 		c.must(errors.Join(err, w.Close()))
 	}
+	var err error
+	c.accessKey, err = f.IssueAccessKey(ctx, "ann")
+	c.must(errors.Join(err, hear(f.AccessKeys(ctx))))
 	c.must(f.Flush(ctx, "/", nil))
 	closed.Store(true)
 	fails(read("/web/g"))

@@ -64,6 +64,7 @@ type Gate struct {
 	open, lost map[string]bool
 	warned     atomic.Int64 // when a refusal was last logged, in units of warnEvery
 	origins    sync.Map     // of connections, see [remembered]
+	accounts   *Groups      // the numbers of users that calls are made for
 
 	mu struct {
 		sync.RWMutex
@@ -74,7 +75,7 @@ type Gate struct {
 
 // NewGate makes a gate for one server.
 func NewGate(o Options) *Gate {
-	g := &Gate{options: o.withDefaults(), open: make(map[string]bool), lost: make(map[string]bool)}
+	g := &Gate{options: o.withDefaults(), open: make(map[string]bool), lost: make(map[string]bool), accounts: NewGroups(accountOf, time.Minute)}
 	g.mu.sessions = make(map[string]claim)
 	for _, method := range append([]string{pb.SaslAuthenticationService_Authenticate_FullMethodName}, o.Open...) {
 		g.open[method] = true
@@ -130,6 +131,9 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 	said, known := g.mu.sessions[channel]
 	g.mu.RUnlock()
 	id, err := g.options.identify(from, said) // for each call: a session gives another connection its claim, and no proof
+	if users := metadata.ValueFromIncomingContext(ctx, forKey); err == nil && len(users) > 0 {
+		id, err = g.options.delegate(id, users[0], g.uidOf)
+	}
 	switch {
 	case err != nil && slices.Contains(g.options.Public, method):
 		return With(ctx, Identity{User: Nobody, Limited: true}), nil

@@ -44,7 +44,7 @@ type Identity struct {
 
 	Proof Proof  // how the server knows who is at the other end of the connection
 	Role  Role   // [Client], unless a certificate names another
-	Peer  string // the user that the kernel or the certificate names; empty if there is no proof
+	Peer  string // the user that the kernel or the certificate names; empty if there is no proof. See also [Login.For]
 	UID   uint32 // the number of Peer on this host, if Proof is [ByKernel]
 
 	// Limited says that the caller is not one of those who run the cluster. Whether or not permissions are enabled, it is no

@@ -20,6 +20,8 @@ type Login struct {
 	Scheme Scheme
 	User   string
 	As     string // whose rights are wanted; empty: User's own
+	// For is a user for whom a proxy makes all calls. Servers give them no more than that user's own processes get.
+	For string
 }
 
 // Self is a login as the user that this process runs as.
@@ -31,6 +33,9 @@ func Self() Login { return Login{Scheme: SIMPLE, User: ProcessUser()} }
 // A server that refuses the login ends calls with UNAUTHENTICATED. One that forgot the session in the middle of a stream's
 // opening ends the stream with UNAVAILABLE: nothing was done, and the same call is in order when it is made again.
 func (l Login) Dial(network wire.Network, addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	if l.For != "" {
+		options = append(callsFor(l.For), options...)
+	}
 	if l.Scheme == NOSASL {
 		return wire.Dial(network, addr, options...)
 	}

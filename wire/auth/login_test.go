@@ -53,7 +53,7 @@ func whoStreams(t *testing.T, conn *grpc.ClientConn) (string, error) {
 // However many call at once, a connection has one session, and its end takes it away.
 func TestLogin(t *testing.T) {
 	g := behind(t, Options{Scheme: SIMPLE}, "127.0.0.1:0")
-	conn := as(t, Login{SIMPLE, "alice", ""}, g.addr)
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, g.addr)
 	var all sync.WaitGroup
 	for range 50 {
 		all.Go(func() {
@@ -74,7 +74,7 @@ func TestLogin(t *testing.T) {
 // A server that asks nobody believes who says something, and takes who says nothing.
 func TestLoginWhereNobodyIsAsked(t *testing.T) {
 	g := behind(t, Options{}, "127.0.0.1:0")
-	if name, err := who(t, as(t, Login{SIMPLE, "alice", ""}, g.addr), ""); name != "alice" {
+	if name, err := who(t, as(t, Login{Scheme: SIMPLE, User: "alice"}, g.addr), ""); name != "alice" {
 		t.Errorf("alice is %q (%v)", name, err)
 	}
 	if name, err := who(t, as(t, Login{}, g.addr), ""); name != ProcessUser() {
@@ -89,7 +89,7 @@ func TestLoginWhereNobodyIsAsked(t *testing.T) {
 // Who is refused hears why, in each call, and is not tried for ever.
 func TestLoginRefused(t *testing.T) {
 	g := behind(t, Options{Scheme: SIMPLE}, "127.0.0.1:0")
-	conn := as(t, Login{SIMPLE, "alice", "bob"}, g.addr)
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice", As: "bob"}, g.addr)
 	for range 2 {
 		if _, err := who(t, conn, ""); status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), `"alice" may not act for user "bob"`) {
 			t.Errorf("a call: %v", err)
@@ -118,7 +118,7 @@ func (g *gated) forget(t *testing.T) {
 // A call whose session is gone is made again in a new one. A stream ends as if nobody had listened, and the next is fine.
 func TestForgottenSession(t *testing.T) {
 	g := behind(t, Options{Scheme: SIMPLE}, "127.0.0.1:0")
-	conn := as(t, Login{SIMPLE, "alice", ""}, g.addr)
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, g.addr)
 	for range 3 {
 		if name, err := who(t, conn, ""); name != "alice" {
 			t.Fatalf("a call is %q's (%v)", name, err)
@@ -136,7 +136,7 @@ func TestForgottenSession(t *testing.T) {
 // A server that is started anew knows nobody; its clients authenticate again by themselves.
 func TestRestart(t *testing.T) {
 	first := behind(t, Options{Scheme: SIMPLE}, "127.0.0.1:0")
-	conn := as(t, Login{SIMPLE, "alice", ""}, first.addr)
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, first.addr)
 	if name, err := who(t, conn, ""); name != "alice" {
 		t.Fatalf("a call is %q's (%v)", name, err)
 	}
@@ -185,7 +185,7 @@ func made(t *testing.T, answer func(saslStream) error) string {
 
 // A server without the service is called without a session.
 func TestServerWithoutAuthentication(t *testing.T) {
-	conn := as(t, Login{SIMPLE, "alice", ""}, made(t, nil))
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, made(t, nil))
 	for range 2 {
 		if name, err := who(t, conn, ""); name != "nobody" {
 			t.Errorf("a call is %q's (%v)", name, err)
@@ -198,7 +198,7 @@ func TestServerWithoutAuthentication(t *testing.T) {
 
 // A server that wants more than a name is not ours to please.
 func TestServerWantsMore(t *testing.T) {
-	conn := as(t, Login{SIMPLE, "alice", ""}, made(t, func(s saslStream) error {
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, made(t, func(s saslStream) error {
 		return s.Send(&pb.SaslMessage{MessageType: pb.SaslMessageType_CHALLENGE.Enum(), Message: []byte("prove it")})
 	}))
 	if _, err := who(t, conn, ""); status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "more than a user name") {
@@ -209,7 +209,7 @@ func TestServerWantsMore(t *testing.T) {
 // A caller waits for the handshake no longer than for his call; the next is served by the same handshake.
 func TestSlowHandshake(t *testing.T) {
 	answer, greeted := make(chan bool), atomic.Int32{}
-	conn := as(t, Login{SIMPLE, "alice", ""}, made(t, func(s saslStream) error {
+	conn := as(t, Login{Scheme: SIMPLE, User: "alice"}, made(t, func(s saslStream) error {
 		greeted.Add(1)
 		<-answer
 		s.Send(&pb.SaslMessage{MessageType: pb.SaslMessageType_SUCCESS.Enum()})
@@ -263,7 +263,7 @@ func TestMuteServer(t *testing.T) {
 		}})
 		go server.Serve(l)
 		defer server.Stop()
-		conn, err := Login{SIMPLE, "alice", ""}.Dial(m.Host("client"), "server:1")
+		conn, err := Login{Scheme: SIMPLE, User: "alice"}.Dial(m.Host("client"), "server:1")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -132,11 +132,11 @@ func TestProperties(t *testing.T) {
 		!slices.Equal(o.Impersonation["hive"].Groups, []string{"staff"}) || !slices.Equal(o.Impersonation["j.doe@x"].Users, []string{"*"}) {
 		t.Errorf("rules %v", o.Impersonation)
 	}
-	if l, err := LoginOf(p); err != nil || l != (Login{SIMPLE, ProcessUser(), ""}) {
+	if l, err := LoginOf(p); err != nil || l != (Login{Scheme: SIMPLE, User: ProcessUser()}) {
 		t.Errorf("login %+v, %v", l, err)
 	}
 	p[name], p[as] = "hive", "alice"
-	if l, err := LoginOf(p); err != nil || l != (Login{SIMPLE, "hive", "alice"}) {
+	if l, err := LoginOf(p); err != nil || l != (Login{Scheme: SIMPLE, User: "hive", As: "alice"}) {
 		t.Errorf("login %+v, %v", l, err)
 	}
 	p[as] = "_HDFS_USER_"
@@ -164,7 +164,7 @@ func TestProcessUser(t *testing.T) {
 	if name := ProcessUser(); checkName(name) != nil {
 		t.Errorf("this process runs as %q", name)
 	}
-	if Self() != (Login{SIMPLE, ProcessUser(), ""}) {
+	if Self() != (Login{Scheme: SIMPLE, User: ProcessUser()}) {
 		t.Errorf("it logs in as %+v", Self())
 	}
 }

@@ -3422,7 +3422,9 @@ type FileInfo struct {
 	ModificationNanos *int32 `protobuf:"varint,1009,opt,name=modificationNanos" json:"modificationNanos,omitempty"`
 	AccessNanos       *int32 `protobuf:"varint,1010,opt,name=accessNanos" json:"accessNanos,omitempty"`
 	// Ours: it is in a read-only mount.
-	ReadOnly      *bool `protobuf:"varint,1011,opt,name=readOnly" json:"readOnly,omitempty"`
+	ReadOnly *bool `protobuf:"varint,1011,opt,name=readOnly" json:"readOnly,omitempty"`
+	// Ours: the goosefs.cluster.v1.ObjectDescription of what came by the S3 proxy.
+	Description   []byte `protobuf:"bytes,1012,opt,name=description" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3742,6 +3744,13 @@ func (x *FileInfo) GetReadOnly() bool {
 		return *x.ReadOnly
 	}
 	return false
+}
+
+func (x *FileInfo) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
 }
 
 type GetFilePathPResponse struct {
@@ -8506,7 +8515,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\x8b\r\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xae\r\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8559,7 +8568,8 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x05links\x18\xf0\a \x01(\x05R\x05links\x12-\n" +
 	"\x11modificationNanos\x18\xf1\a \x01(\x05R\x11modificationNanos\x12!\n" +
 	"\vaccessNanos\x18\xf2\a \x01(\x05R\vaccessNanos\x12\x1b\n" +
-	"\breadOnly\x18\xf3\a \x01(\bR\breadOnly\x1a8\n" +
+	"\breadOnly\x18\xf3\a \x01(\bR\breadOnly\x12!\n" +
+	"\vdescription\x18\xf4\a \x01(\fR\vdescription\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -33,6 +33,16 @@ func requiredPermissions(req any) ([]requirement, bool) {
 			return one("publish", r.GetPath(), toFill)
 		}
 		return one("publish", r.GetPath(), toWrite)
+	case *clusterpb.PutObjectRequest, *clusterpb.StartMultipartRequest, *clusterpb.AddPartRequest, *clusterpb.ListPartsRequest, *clusterpb.AbortMultipartRequest:
+		return one("put", r.(interface{ GetPath() string }).GetPath(), toWrite)
+	case *clusterpb.MarkDirectoryRequest:
+		return one("put", r.GetPath(), toFill)
+	case *clusterpb.DeleteObjectRequest:
+		return one("delete", r.GetPath(), toRemove)
+	case *clusterpb.ListObjectsRequest: // each directory below it is checked when the listing comes to it
+		return one("list", r.GetPath(), toRead)
+	case *clusterpb.ListMultipartsRequest:
+		return one("list", r.GetPath(), toRead)
 	case *clusterpb.ClaimRequest:
 		return one("claim", r.GetPath(), toOwn)
 	case *clusterpb.GetQuotaRequest:

@@ -69,7 +69,7 @@ func Line(e raftlog.JournalEntry) ([]byte, error) {
 	return json.Marshal(entry)
 }
 
-// mask hides what is secret of mounts, and the bytes of files.
+// mask hides what is secret of mounts and access keys, and the bytes of files.
 func mask(c *metapb.Command) {
 	hide := func(options []*metapb.Pair, hidden []string) {
 		for _, o := range options {
@@ -88,6 +88,14 @@ func mask(c *metapb.Command) {
 	}
 	if m := c.GetPublishFile(); m != nil {
 		m.Content = nil
+	}
+	if m := c.GetPutObject(); m != nil {
+		m.Content = nil
+	}
+	for _, k := range append(c.GetReplaceSecrets().GetKeys(), c.GetAddAccessKey().GetKey()) {
+		if k != nil {
+			k.Secret = "******"
+		}
 	}
 	if m := c.GetUpdateMount(); m != nil {
 		hide(m.Options, m.Secrets)

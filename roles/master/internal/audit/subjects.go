@@ -29,6 +29,7 @@ func routine(method string) bool {
 		clusterpb.Cluster_ListWorkers_FullMethodName,
 		clusterpb.Cluster_Invalidations_FullMethodName,
 		clusterpb.Certificates_ListRevoked_FullMethodName,
+		clusterpb.AccessKeys_FindAccessKey_FullMethodName,
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName,
@@ -69,6 +70,10 @@ func subjectOf(req any, names Namespace) (s subject) {
 	case *clusterpb.JoinWithTokenRequest:
 		token, _ := pki.ParseToken(r.GetToken()) // what is none names no role
 		return subject{dst: string(token.Name.Role) + "/" + cmp.Or(token.Name.User, r.GetHost())}
+	case *clusterpb.IssueAccessKeyRequest:
+		return subject{dst: r.GetKey().GetUser() + "/" + r.GetKey().GetId()}
+	case *clusterpb.AccessKeyRequest:
+		return subject{dst: r.GetId()}
 	case *clusterpb.BackupRequest:
 		return subject{dst: r.GetDirectory()}
 	case interface{ GetPath() string }:

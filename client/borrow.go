@@ -1,0 +1,102 @@
+package client
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"goosefs/internal/pack"
+	"goosefs/wire/clusterpb"
+)
+
+// Borrowed is bytes of a file on the disk of a worker on this host. They stay until File is closed, which is the caller's to do.
+type Borrowed struct {
+	File           *os.File // nil: no worker here lends the next Length bytes
+	Offset, Length int64    // in File
+}
+
+const (
+	borrowFirst = 4 << 20  // bytes that a worker fetches before it lends
+	borrowWhole = 16 << 20 // from so many on the whole file is asked for
+	// largestPage is the most that the kernel caches as one. A worker that evicts a smaller block may zero a page which a socket still sends.
+	largestPage = 2 << 20
+)
+
+// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. A worker on this host fetches them if it is to have them.
+// What is not lent is read by [File.ReadAt]. So are the small files in packs, whose bytes only a checksum proves.
+func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
+	n = min(n, x.info.Length-off)
+	if x.checked || x.fs.cfg.NoShortCircuit || !x.cached() {
+		return Borrowed{Length: n}
+	}
+	if x.info.Patched {
+		return x.borrowPiece(ctx, off, n)
+	}
+	block := x.block(off)
+	inBlock := min(n, block.Offset+block.Length-off)
+	if pack.Fits(x.info.Length) {
+		if x.Packed() {
+			return Borrowed{Length: n}
+		}
+	} else if size := x.info.blockSize(); size%largestPage == 0 || size >= x.info.Length {
+		if n >= borrowWhole && x.info.Percent == 100 {
+			if f, err := x.Direct(ctx); err == nil {
+				return Borrowed{f, off, n}
+			}
+		}
+		if b := x.borrowRange(ctx, block, off, inBlock, n); b.File != nil {
+			return b
+		}
+	}
+	return x.borrowWritten(ctx, block, off, inBlock)
+}
+
+// borrowRange borrows bytes of a file that came from an under file system. The first inBlock of them are in one block.
+func (x *File) borrowRange(ctx context.Context, block Block, off, inBlock, n int64) Borrowed {
+	at, socket, near := x.lender(ctx, block)
+	req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: min(inBlock, borrowFirst), Near: near}
+	req.Ahead = max(0, min(n-req.Length, x.fs.cfg.ReadAhead))
+	for end := time.Now().Add(shortCircuitWait); socket != "" && time.Now().Before(end); {
+		reply, f, err := x.fs.sockets.request(ctx, x.fs, socket, shortCircuitTimeout, req)
+		switch {
+		case f != nil && reply.GetReady() <= 0:
+			f.Close()
+		case f != nil && checkSize(f, x.info) == nil:
+			return Borrowed{f, off, min(n, reply.GetReady())}
+		}
+		if err != nil || !reply.GetLater() {
+			break
+		}
+	}
+	return Borrowed{}
+}
+
+// borrowWritten borrows a block that a client has written: a worker keeps it as a file of its own, under the block's id.
+func (x *File) borrowWritten(ctx context.Context, block Block, off, n int64) Borrowed {
+	for _, at := range block.Locations {
+		for _, here := range x.fs.workers.here(ctx) {
+			if !at.Cached() || !at.is(here) {
+				continue
+			}
+			if f, err := x.fs.sockets.requestFile(ctx, x.fs, here.Socket, Info{ID: block.ID, Length: block.Length}); err == nil {
+				return Borrowed{f, off - block.Offset, n}
+			}
+		}
+	}
+	return Borrowed{Length: n}
+}
+
+// borrowPiece borrows from the part that a patched version has at an offset.
+func (x *File) borrowPiece(ctx context.Context, off, n int64) Borrowed {
+	l, err := x.layoutAt(ctx, off)
+	if err != nil {
+		return Borrowed{Length: n}
+	}
+	piece, end := l.pieceAt(off)
+	if n = min(n, end-off); piece != nil && len(piece.GetContent()) == 0 {
+		if part, err := x.openPart(l, piece.GetSource()); err == nil {
+			return part.Borrow(ctx, piece.GetAt()+off-piece.GetOffset(), n)
+		}
+	}
+	return Borrowed{Length: n}
+}

@@ -1,0 +1,104 @@
+package client
+
+import (
+	"context"
+	"crypto/rand"
+
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+)
+
+// The calls of the S3 proxy. wire/proto/cluster/objects.proto describes them and their errors. Those that change something set the
+// operation id of the request. Their write type is that of [WithDefaultWriteType].
+
+// Object describes a file or directory as S3 has it.
+func (i Info) Object() *clusterpb.ObjectDescription {
+	return wire.Version{Description: i.Description, Dir: i.Dir, ID: i.ID, Length: i.Length, CreatedMs: i.Created.UnixMilli()}.Object()
+}
+
+func operationID() []byte { return []byte(rand.Text()[:16]) }
+
+// callObjects makes a call about the path of a request.
+func callObjects[Request interface{ GetPath() string }, Reply any](ctx context.Context, f *FS, op string, req Request,
+	call func(clusterpb.ObjectsClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
+) (Reply, error) {
+	return callLeader(ctx, f, op, req.GetPath(), func(ctx context.Context, conn *grpc.ClientConn) (Reply, error) {
+		return call(clusterpb.NewObjectsClient(conn), ctx, req)
+	})
+}
+
+// changeObject is callObjects for a call that has a write type.
+func changeObject[Request interface{ GetPath() string }, Reply any](ctx context.Context, f *FS, op string, req Request,
+	call func(clusterpb.ObjectsClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
+) (Reply, error) {
+	ctx, done := f.changing(ctx, req.GetPath())
+	defer done()
+	return callObjects(ctx, f, op, req, call)
+}
+
+// CheckObject fails if [FS.PutObject] would, as far as that is known before the bytes are written.
+func (f *FS) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) error {
+	_, err := changeObject(ctx, f, "put", req, clusterpb.ObjectsClient.CheckObject)
+	return err
+}
+
+// PutObject gives a path a new file in one step, and makes its parents. It sets the mode of the request by the umask.
+func (f *FS) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (Info, error) {
+	req.Operation, req.Mode = operationID(), 0o666&^f.cfg.Umask
+	reply, err := changeObject(ctx, f, "put", req, clusterpb.ObjectsClient.PutObject)
+	if err != nil {
+		return Info{}, f.noteContentRefused(err)
+	}
+	return infoOf(reply.GetFileInfo()), nil
+}
+
+// MarkDirectory makes an object of a directory.
+func (f *FS) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) error {
+	_, err := changeObject(ctx, f, "put", req, clusterpb.ObjectsClient.MarkDirectory)
+	return err
+}
+
+// DeleteObject removes a file, or the object that a directory is, and the directories above that only it has implied.
+func (f *FS) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectRequest) error {
+	req.Operation = operationID()
+	_, err := changeObject(ctx, f, "delete", req, clusterpb.ObjectsClient.DeleteObject)
+	return err
+}
+
+// ListObjects lists a page of a tree in S3's order.
+func (f *FS) ListObjects(ctx context.Context, req *clusterpb.ListObjectsRequest) (*clusterpb.ObjectPage, error) {
+	return callObjects(ctx, f, "list", req, clusterpb.ObjectsClient.ListObjects)
+}
+
+// StartMultipart begins an upload in parts, and returns its id.
+func (f *FS) StartMultipart(ctx context.Context, req *clusterpb.StartMultipartRequest) (int64, error) {
+	req.Operation = operationID()
+	upload, err := changeObject(ctx, f, "upload", req, clusterpb.ObjectsClient.StartMultipart)
+	return upload.GetId(), err
+}
+
+// AddPart gives an upload a part that was written under an id of [FS.Reserve].
+func (f *FS) AddPart(ctx context.Context, req *clusterpb.AddPartRequest) error {
+	req.Operation = operationID()
+	_, err := callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.AddPart)
+	return err
+}
+
+// ListParts describes an upload, and lists its parts.
+func (f *FS) ListParts(ctx context.Context, req *clusterpb.ListPartsRequest) (*clusterpb.PartPage, error) {
+	return callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.ListParts)
+}
+
+// AbortMultipart removes an upload and frees its parts.
+func (f *FS) AbortMultipart(ctx context.Context, req *clusterpb.AbortMultipartRequest) error {
+	req.Operation = operationID()
+	_, err := callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.AbortMultipart)
+	return err
+}
+
+// ListMultiparts lists the uploads below a directory that the caller may use.
+func (f *FS) ListMultiparts(ctx context.Context, req *clusterpb.ListMultipartsRequest) (*clusterpb.MultipartPage, error) {
+	return callObjects(ctx, f, "list", req, clusterpb.ObjectsClient.ListMultiparts)
+}

@@ -1,0 +1,87 @@
+package metastore
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+)
+
+// ObjectsFormat is the first format with [PutObject], multipart uploads and access keys.
+const ObjectsFormat = 11
+
+// DescriptionXattr has the id of a version, and then its [Inode.Description]. So other commands need not know of it: it does not count
+// for the next version.
+const DescriptionXattr = "goosefs.object"
+
+// DescriptionValue is the value of [DescriptionXattr] for a version.
+func DescriptionValue(id int64, description []byte) []byte {
+	return append([]byte(idKey(id)[1:]), description...)
+}
+
+// Description is what the S3 proxy has said of this version of a file, or of this directory; nil if nothing. The store does not read it.
+func (n *Inode) Description() []byte {
+	value := n.Xattr[DescriptionXattr]
+	if value == nil {
+		return nil
+	}
+	if description, own := bytes.CutPrefix(value, DescriptionValue(n.ID, nil)); own {
+		return description
+	}
+	return nil
+}
+
+// describe is for an inode whose attributes are not shared.
+func (n *Inode) describe(description []byte) {
+	if n.Xattr == nil {
+		n.Xattr = map[string][]byte{}
+	}
+	n.Xattr[DescriptionXattr] = DescriptionValue(n.ID, description)
+}
+
+// Implied says whether a directory has nothing of its own, so that the next [PutObject] below it could make it again: it has the mode
+// and the attributes that it would get in its parent, and belongs to the user or to the parent's owner.
+func (n *Inode) Implied(parent *Inode, user, group string) bool {
+	made := Inode{Dir: true, Mode: defaultDirMode}
+	made.inherit(parent)
+	made.inheritWriteType(parent)
+	return n.Dir && n.MountID == 0 && (n.Owner == user && n.Group == group || n.Owner == parent.Owner && n.Group == parent.Group) &&
+		n.Mode == made.Mode && slices.Equal(n.ACL, made.ACL) && slices.Equal(n.DefaultACL, made.DefaultACL) && maps.EqualFunc(n.Xattr, made.Xattr, bytes.Equal)
+}
+
+// Key is the name of an inode as S3 sorts it: that of a directory ends with a slash.
+func (n *Inode) Key() string {
+	if n.Dir {
+		return n.Name + "/"
+	}
+	return n.Name
+}
+
+// ListByKey returns up to limit children of a directory whose [Inode.Key] is from or behind it, in the order of the keys. Its cost does not
+// depend on the size of the directory. A directory that is gone has none.
+func (s *Store) ListByKey(dir int64, from string, limit int) (page []*Inode, err error) {
+	err = s.read(func(t *tree) error {
+		// Entries are stored by name. The directory "a" is stored before "a.txt", and comes behind it: it waits on a stack.
+		var waiting []*Inode
+		for i := 1; i <= min(len(from), maxName); i++ {
+			if name := from[:i]; name+"/" >= from {
+				if n := t.child(dir, name); n != nil && n.Key() >= from {
+					waiting = append(waiting, new(*n))
+				}
+			}
+		}
+		takeWaiting := func(before *Inode) {
+			for last := len(waiting) - 1; last >= 0 && (before == nil || waiting[last].Key() < before.Name); last-- {
+				page, waiting = append(page, waiting[last]), waiting[:last]
+			}
+		}
+		for n := range t.children(dir, from) {
+			if takeWaiting(n); len(page) >= limit {
+				return nil
+			}
+			waiting = append(waiting, n)
+		}
+		takeWaiting(nil)
+		return nil
+	})
+	return page[:min(len(page), limit)], err
+}

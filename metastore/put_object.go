@@ -1,0 +1,170 @@
+package metastore
+
+import (
+	"maps"
+	"path"
+	"strings"
+	"syscall"
+
+	"goosefs/metastore/metapb"
+)
+
+// PutObject gives a path a new file, as S3 does: it makes missing parents below the top directory, and replaces the file that has the name,
+// in one step. The new file has a number of its own, so a program that has the old one open reads none of its bytes. It takes over the
+// mode, owner and attributes. The Result has the Inode.
+type PutObject struct {
+	Header
+	Path string
+
+	// The bytes are those of ID, as in [PublishFile], or else those of Parts.
+	ID, Length int64
+	BlockSize  int64
+	Content    []byte
+	Upload     int64   // the [Multipart] upload that this completes
+	Parts      []int64 // ids of some of its parts, in the order of their numbers; ENODATA if one is no part any more
+
+	Mode        uint32 // of a file that replaces none; 0: 0644
+	Description []byte // see [Inode.Description]
+	Persist     bool   // the UFS is to get it
+	IfAbsent    bool   // EEXIST if there is a file
+	IfID        int64  // if not 0: ESTALE unless the path has this id
+	Retention          // of what is replaced
+}
+
+// Encode is the command as the log holds it.
+func (c PutObject) Encode() []byte { return encode(c) }
+
+func (c PutObject) name() string { return "put" }
+
+func (c PutObject) fill(m *metapb.Command) {
+	m.Body = &metapb.Command_PutObject{PutObject: &metapb.PutObject{
+		Path: c.Path, Id: c.ID, Length: c.Length, BlockSize: c.BlockSize, Content: c.Content, Upload: c.Upload, Parts: c.Parts, Mode: c.Mode,
+		Description: c.Description, Persist: c.Persist, IfAbsent: c.IfAbsent, IfId: c.IfID, Retain: c.Retain, Unused: c.Unused,
+	}}
+}
+
+func putObjectOf(h Header, m *metapb.PutObject) PutObject {
+	return PutObject{
+		Header: h, Path: m.Path, ID: m.Id, Length: m.Length, BlockSize: m.BlockSize, Content: m.Content, Upload: m.Upload, Parts: m.Parts, Mode: m.Mode,
+		Description: m.Description, Persist: m.Persist, IfAbsent: m.IfAbsent, IfID: m.IfId, Retention: Retention{m.Retain, m.Unused},
+	}
+}
+
+// CanPut is why a [PutObject] could not give its file that path now, whatever its bytes are.
+func (s *Store) CanPut(c PutObject) error {
+	return s.read(func(t *tree) error {
+		_, err := c.place(t)
+		return err
+	})
+}
+
+// place is the walk to the path, if the file can have it.
+func (c PutObject) place(t *tree) (found, error) {
+	clean, err := CleanPath(c.name(), c.Path)
+	if err != nil {
+		return found{}, err
+	}
+	top, _, below := strings.Cut(clean[1:], "/")
+	if !below {
+		return found{}, errorf(c.name(), clean, syscall.EINVAL, "%s is not below a top directory", clean)
+	}
+	if n := t.child(RootID, top); n == nil || !n.Dir {
+		return found{}, errNotExist(c.name(), "/"+top)
+	}
+	f := t.walk(clean)
+	switch old := f.inode; {
+	case old == nil && !f.deepest.Dir:
+		return f, errThrough(c.name(), clean, f.deepestPath, f.deepest)
+	case old == nil && c.IfID != 0:
+		return f, errStale(c.name(), clean, 0, c.IfID)
+	case old == nil:
+	case old.Dir:
+		return f, errIsDir(c.name(), clean)
+	case old.Symlink != "" || !old.Completed:
+		return f, errorf(c.name(), clean, syscall.EBUSY, "%s cannot be replaced: it is a link, or is being written", clean)
+	case c.IfAbsent:
+		return f, errExists(c.name(), clean)
+	case c.IfID != 0 && c.IfID != old.ID:
+		return f, errStale(c.name(), clean, old.ID, c.IfID)
+	}
+	return f, t.writable(c.name(), clean)
+}
+
+// plain is the command that has the same bytes, unless they are parts.
+func (c PutObject) plain() PublishFile {
+	return PublishFile{ID: c.ID, Length: c.Length, BlockSize: c.BlockSize, Content: c.Content, Persist: c.Persist}
+}
+
+// decide changes nothing. parts are those that have bytes.
+func (c PutObject) decide(t *tree) (f found, parts []UploadedPart, err error) {
+	switch f, err = c.place(t); {
+	case err != nil:
+	case c.Upload == 0:
+		err = c.plain().possible(t, f.path)
+	case c.Persist && !t.logging():
+		err = errorf(c.name(), f.path, syscall.ENOTSUP, "%s cannot consist of parts before the write-back log is open", f.path)
+	default:
+		parts, err = t.chosenParts(c.name(), f.path, c.Upload, c.Parts)
+	}
+	return f, parts, err
+}
+
+func (c PutObject) apply(t *tree) (*Result, error) {
+	f, parts, err := c.decide(t)
+	if err != nil {
+		return nil, err
+	}
+	n, over := c.takeName(t, f)
+	if c.Upload == 0 {
+		n.ID = c.plain().takeID(t)
+		c.plain().setContent(t, n)
+	} else {
+		PublishFile{BlockSize: c.BlockSize, Persist: c.Persist}.setContent(t, n)
+		t.joinParts(n, f.path, c.Upload, parts)
+	}
+	n.describe(c.Description)
+	t.insert(n)
+	t.touchDir(n.ParentID, 1)
+	t.logPut(f.path, n, over)
+	return &Result{Inode: *n, Path: f.path}, nil
+}
+
+// takeName makes room for the file. It returns its inode, without id and bytes, and what the UFS has under the name.
+func (c PutObject) takeName(t *tree, f found) (*Inode, Stored) {
+	old := f.inode
+	if old == nil {
+		v, _ := t.vacancyIn(c.name(), f, true) // place has looked
+		n := t.newInodeOf(0, t.makeParents(v, false), v.name())
+		n.Mode = modeOr(c.Mode, defaultFileMode)
+		n.inherit(t.inode(n.ParentID))
+		return n, Stored{}
+	}
+	n, over := t.newInodeOf(0, old.ParentID, path.Base(f.path)), t.stored(old)
+	n.Mode, n.Owner, n.Group, n.ACL = old.Mode&0o777, old.Owner, old.Group, old.ACL
+	n.Xattr, n.Outdated = maps.Clone(old.Xattr), t.outdated(over)
+	delete(n.Xattr, ArchivedXattr)
+	t.unlink(f, c.Retention)
+	t.touchDir(old.ParentID, -1)
+	return n, over
+}
+
+// joinParts gives a file the bytes of some parts of an upload, which it ends. A file of several parts has the upload's id.
+func (t *tree) joinParts(n *Inode, path string, upload int64, parts []UploadedPart) {
+	var l list
+	for _, p := range parts {
+		l.extents = append(l.extents, p.extentAt(n.Length))
+		l.parts = append(l.parts, p.ID)
+		n.Length += p.Length
+	}
+	l = l.of(l.extents)
+	t.endMultipart(path, upload, l.parts)
+	switch n.ID = upload; len(parts) {
+	case 0:
+	case 1:
+		n.ID, n.BlockSize = parts[0].ID, parts[0].BlockSize
+		t.setSource(n.ID, nil)
+	default:
+		n.Number, n.Patched = upload, true
+		t.setList(patchedVersion{upload, upload}, l)
+	}
+}

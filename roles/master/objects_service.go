@@ -1,0 +1,54 @@
+package master
+
+import (
+	"fmt"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// objectsService is for the S3 proxy. Each operation has a file of its own.
+type objectsService struct {
+	clusterpb.UnimplementedObjectsServer
+	m *Master
+}
+
+// maxDescription is how many bytes the description of an object, an upload or a part may have.
+const maxDescription = 16 << 10
+
+func encodeDescription(p string, d *clusterpb.ObjectDescription) ([]byte, error) {
+	if size := proto.Size(d); size > maxDescription {
+		return nil, refusal("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
+	}
+	return proto.Marshal(d)
+}
+
+func describeObject(n *metastore.Inode) *clusterpb.ObjectDescription {
+	return wire.Version{Description: n.Description(), Dir: n.Dir, ID: n.ID, Length: n.Length, CreatedMs: n.CreateTime}.Object()
+}
+
+// isObject says whether an inode is a file that S3 clients see.
+func isObject(n *metastore.Inode) bool { return n != nil && !n.Dir && n.Completed && n.Symlink == "" }
+
+// matches says whether a file has an ETag, or "*".
+func matches(n *metastore.Inode, etag string) bool {
+	return etag == "*" || etag == describeObject(n).GetEtag()
+}
+
+func errCondition(op, p string) error {
+	return refusal(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
+}
+
+func refusal(op, p string, errno syscall.Errno, format string, args ...any) error {
+	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr(op, p, errno)}
+}
+
+// withOperation is a header with the caller's operation id.
+func withOperation(h metastore.Header, operation []byte) metastore.Header {
+	copy(h.OpID[:], operation)
+	return h
+}

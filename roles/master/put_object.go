@@ -1,0 +1,196 @@
+package master
+
+import (
+	"context"
+	"path"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+)
+
+// CheckObject spares a client the upload of bytes that would be refused.
+func (s *objectsService) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.m.linearize(ctx); err != nil {
+		return nil, err
+	}
+	c := s.putOf(ctx, req)
+	if _, err := s.admitPut(ctx, req, &c); err != nil {
+		return nil, err
+	}
+	return &clusterpb.ObjectsReply{}, nil
+}
+
+// PutObject gives a path a new file. If the file is to be in the under file system when it is closed, it returns when it is.
+func (s *objectsService) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*pb.GetStatusPResponse, error) {
+	if err := s.m.linearize(ctx); err != nil { // a condition may fail without a command
+		return nil, err
+	}
+	c := s.putOf(ctx, req)
+	n, err := s.completedBy(ctx, c)
+	if n == nil && err == nil {
+		n, err = s.put(ctx, req, c)
+	}
+	if err == nil && n.Persistence == metastore.ToBePersisted && writesThrough(s.writeType(ctx, c.Path)) {
+		err = s.m.awaitFile(ctx, n.ID, c.Path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.m.store.Resolve(c.Path)
+	return &pb.GetStatusPResponse{FileInfo: s.m.fileInfo(n, c.Path, r.Mount, r.UFSPath)}, err
+}
+
+func (s *objectsService) writeType(ctx context.Context, p string) pb.WritePType {
+	return s.m.writeType(ctx, path.Dir(p), pb.WritePType_ASYNC_THROUGH)
+}
+
+// putOf is the command for a request, without its conditions and description.
+func (s *objectsService) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) metastore.PutObject {
+	p, b := clean(req.GetPath()), req.GetBytes()
+	return metastore.PutObject{
+		Header: withOperation(s.m.headOf(ctx, nil), req.GetOperation()), Path: p, Mode: req.GetMode(),
+		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: roundBlockSize(0, s.m.options.BlockSize),
+		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: persists(s.writeType(ctx, p)) && s.m.store.MountAt(p).ID != 0,
+	}
+}
+
+// completedBy is the file that the command's upload has become already, if any: a client that got no answer asks again.
+func (s *objectsService) completedBy(ctx context.Context, c metastore.PutObject) (*metastore.Inode, error) {
+	if c.Upload == 0 || s.m.retryCache.applied(c.OpID, s.m.now()) {
+		return nil, nil
+	}
+	_, err := s.ownUpload(ctx, c.Path, c.Upload)
+	if errnoOf(err) == syscall.EIDRM {
+		if r, _ := s.m.store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
+			return r.Inode, nil
+		}
+	}
+	return nil, err
+}
+
+func (s *objectsService) put(ctx context.Context, req *clusterpb.PutObjectRequest, c metastore.PutObject) (*metastore.Inode, error) {
+	admitted, err := s.m.admitName(ctx, c.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer admitted()
+	touched := []string{c.Path}
+	if !s.m.retryCache.applied(c.OpID, s.m.now()) {
+		r, err := s.admitPut(ctx, req, &c)
+		if err == nil {
+			err = s.admitBytes(ctx, c, r.Inode)
+		}
+		if err != nil {
+			return nil, err
+		}
+		touched = append(touched, missingPaths(r)...)
+	}
+	var done func()
+	c.Retention, done = s.m.protect(ctx, c.Path, false)
+	defer done()
+	result, err := s.m.change(ctx, writeback.Change{
+		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Length > 0 || c.Upload != 0, Touched: touched,
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	})
+	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ESTALE { // another writer came first
+		return nil, errCondition("put", c.Path)
+	} else if err != nil {
+		return nil, err
+	}
+	return &result.Inode, nil
+}
+
+// admitPut checks the path and the conditions, and has the command fail unless they still hold when it is applied.
+func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest, c *metastore.PutObject) (r metastore.Resolution, err error) {
+	if c.Description, err = encodeDescription(c.Path, req.GetDescription()); err != nil {
+		return r, err
+	}
+	match, noneMatch := req.GetIfMatch(), req.GetIfNoneMatch()
+	age := s.m.maxAgeFor(c.Path, nil)
+	if match+noneMatch != "" {
+		age = 0 // other writers of the under file system count too
+	}
+	if r, err = s.lookUpName(ctx, req.GetPath(), age, c.Persist); err != nil {
+		return r, err
+	}
+	switch old := r.Inode; {
+	case !isObject(old) && match != "":
+		return r, r.Absent("put")
+	case !isObject(old):
+		c.IfAbsent = noneMatch != ""
+	case match != "" && !matches(old, match), noneMatch != "" && matches(old, noneMatch):
+		return r, errCondition("put", c.Path)
+	case match+noneMatch != "":
+		c.IfID = old.ID
+	}
+	return r, nil
+}
+
+// lookUpName resolves a path that is to get a file, and refuses one that cannot.
+func (s *objectsService) lookUpName(ctx context.Context, p string, age maxAge, persist bool) (r metastore.Resolution, err error) {
+	if err := nameable("put", p); err != nil {
+		return r, err
+	}
+	if r, err = s.m.metadata.stat(ctx, p, age); err != nil {
+		return r, err
+	}
+	for _, made := range missingPaths(r) {
+		if err := nameable("put", made); err != nil {
+			return r, err
+		}
+	}
+	if err := s.m.store.CanPut(metastore.PutObject{Path: p}); err != nil || !persist {
+		return r, err
+	}
+	return r, s.m.checkName("put", p, false)
+}
+
+// admitBytes is why the bytes of a command are refused. old is the file that they replace, or nil.
+func (s *objectsService) admitBytes(ctx context.Context, c metastore.PutObject, old *metastore.Inode) (err error) {
+	more := c.Length
+	if c.Upload != 0 {
+		more, err = s.checkParts(c)
+	} else {
+		err = (&filesService{m: s.m}).checkBytes(c.Path, &clusterpb.NewBytes{Id: c.ID, Size: c.Length, Content: c.Content}, c.Persist)
+	}
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		more -= old.Length
+	}
+	return s.m.checkQuota(ctx, c.Path, more)
+}
+
+// MarkDirectory makes an object of a directory.
+func (s *objectsService) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.m.linearize(ctx); err != nil {
+		return nil, err
+	}
+	r, err := s.m.store.Resolve(req.GetPath())
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Inode == nil || !r.Inode.Dir:
+		return nil, refusal("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
+	}
+	description, err := encodeDescription(r.Path, req.GetDescription())
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.ObjectsReply{}, s.setMark(ctx, r, metastore.SetAttribute{
+		SetXattr: map[string][]byte{metastore.DescriptionXattr: metastore.DescriptionValue(r.Inode.ID, description)},
+	})
+}
+
+func (s *objectsService) setMark(ctx context.Context, dir metastore.Resolution, c metastore.SetAttribute) error {
+	c.Path, c.IfID = dir.Path, dir.Inode.ID
+	_, err := s.m.change(ctx, writeback.Change{
+		Path: c.Path, Header: s.m.head(nil), CacheOnly: true, Touched: []string{c.Path},
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	})
+	return err
+}

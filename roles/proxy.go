@@ -1,0 +1,99 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/internal/pki"
+	"goosefs/roles/proxy"
+	"goosefs/roles/web"
+	"goosefs/wire"
+
+	"github.com/urfave/cli/v2"
+)
+
+func (e Env) proxyCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "proxy",
+		Usage:     "serve the cluster to S3 clients, in the foreground",
+		UsageText: "goosefs proxy [-Dkey=value]...",
+		Description: "The proxy listens on port 9211. Top directories are buckets, and goosefs accesskey issues the keys. It keeps no state, so any\n" +
+			"number can run. It needs the rights of a worker, and is fastest on a worker's host.\n\n" +
+			"Examples:\n" +
+			"  goosefs proxy -Dgoosefs.master.hostname=m1\n" +
+			"  goosefs proxy -Dgoosefs.proxy.web.port=9000 -Dgoosefs.proxy.tls.folder=/etc/goosefs/s3",
+		Action: func(c *cli.Context) error {
+			if err := noArguments(c); err != nil {
+				return err
+			}
+			return exit(e.runProxy(c.Context))
+		},
+	}
+}
+
+func (e Env) runProxy(ctx context.Context) error {
+	return e.run(ctx, conf.RoleProxy, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
+		paceGC(ctx, gcPercent)
+		p, address, err := startProxy(ctx, cfg, log)
+		if err != nil {
+			return service{}, err
+		}
+		return service{
+			ready: e.logReady(log, "proxy", "address", address.String(), "masters", cfg.MasterAddresses()),
+			does:  duty{needs: "a leading master", await: func(ctx context.Context) error { return awaitProxy(ctx, p, log) }},
+			pages: web.Service{Ready: p.Ready, Metrics: p.Metrics},
+			stop:  p.Close,
+		}, nil
+	})
+}
+
+// startProxy starts a proxy, and says where it listens.
+func startProxy(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (*proxy.Proxy, net.Addr, error) {
+	tcp := wire.TCP{Hosts: cfg.HostTable()}
+	own, err := clientConfig(cfg, log)
+	if err == nil {
+		own.Network, err = serverNetwork(ctx, cfg, tcp, pki.Worker, log)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	o, err := proxy.FromConf(cfg, own)
+	if err != nil {
+		return nil, nil, err
+	}
+	o.Writes = configuredWrites(cfg)
+	l, err := tcp.Listen(proxy.Address(cfg))
+	if errors.Is(err, syscall.EADDRINUSE) {
+		err = fmt.Errorf("%s is in use: is another goosefs proxy running here? Stop it or choose another goosefs.proxy.web.port: %w", proxy.Address(cfg), syscall.EADDRINUSE)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	p, err := proxy.Serve(l, o)
+	return p, l.Addr(), err
+}
+
+// awaitProxy returns when a proxy can verify requests, or ctx ends.
+func awaitProxy(ctx context.Context, p *proxy.Proxy, log *slog.Logger) error {
+	for told := ""; ; {
+		err := p.Ready(ctx)
+		if err == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err.Error() != told {
+			told = err.Error()
+			log.Warn("the proxy cannot look up access keys yet", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
+}

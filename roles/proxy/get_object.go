@@ -1,0 +1,190 @@
+package proxy
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"goosefs/client"
+	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/wire/clusterpb"
+)
+
+// readTries is how often an object is looked up that is replaced before its first byte is read.
+const readTries = 8
+
+// stat finds an object, if the user may read it.
+func (q *request) stat(o object, fresh bool) (client.Info, error) {
+	info, err := q.fs.Stat(q.ctx, o.path(), client.StatOptions{Sync: fresh})
+	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR || err == nil && (info.Dir != o.directory() || !info.Completed || info.Symlink != "") {
+		if _, err := q.statBucket(o.bucket); err != nil {
+			return info, err
+		}
+		return info, s3err.NoSuchKey.Errorf("There is no key %s in %s.", o.key, o.bucket)
+	}
+	if info.Dir {
+		info.Length = 0
+	}
+	return info, err
+}
+
+// getObject is also HeadObject.
+func (q *request) getObject() error {
+	for try := 1; ; try++ {
+		info, err := q.stat(q.object, try > 1)
+		if err != nil {
+			return err
+		}
+		err = q.sendObject(info)
+		if errno := errnoOf(err); q.answering || try == readTries || errno != syscall.ESTALE && errno != syscall.ENOENT {
+			return err
+		}
+	}
+}
+
+func (q *request) sendObject(info client.Info) error {
+	d := info.Object()
+	unchanged, err := checkConditions(q.r.Header, "", d.GetEtag(), info.Modified)
+	if err != nil {
+		return err
+	}
+	if unchanged {
+		q.setVersion(info, d)
+		q.begin(http.StatusNotModified)
+		return nil
+	}
+	s, err := q.spanOf(info, d)
+	if err != nil {
+		return err
+	}
+	begin := func() {
+		if !q.answering {
+			q.beginObject(info, d, s)
+		}
+	}
+	if q.r.Method == http.MethodHead || s.length == 0 {
+		begin()
+		return nil
+	}
+	file := q.fs.OpenInfo(info)
+	defer file.Close()
+	return q.sendBytes(file, s, begin)
+}
+
+// spanOf is the bytes that the request asks for.
+func (q *request) spanOf(info client.Info, d *clusterpb.ObjectDescription) (span, error) {
+	header := q.r.Header.Get("Range")
+	switch part, err := q.number("partNumber", 1, maxPartNumber, 0); {
+	case err != nil:
+		return span{}, err
+	case part != 0 && header != "":
+		return span{}, s3err.InvalidRequest.Errorf("A request cannot have both Range and partNumber.")
+	case part != 0:
+		return partOf(d, part, info.Length)
+	}
+	if only := q.r.Header.Get("If-Range"); only != "" && unquoted(only) != d.GetEtag() && only != info.Modified.UTC().Format(http.TimeFormat) {
+		header = ""
+	}
+	s, err := parseRange(header, info.Length)
+	if err != nil {
+		q.w.Header().Set("Content-Range", fmt.Sprint("bytes */", info.Length))
+	}
+	return s, err
+}
+
+func (q *request) setVersion(info client.Info, d *clusterpb.ObjectDescription) {
+	setETag(q.w.Header(), d)
+	q.w.Header().Set("Last-Modified", info.Modified.UTC().Format(http.TimeFormat))
+}
+
+func (q *request) beginObject(info client.Info, d *clusterpb.ObjectDescription, s span) {
+	h, status := q.w.Header(), http.StatusOK
+	h.Set("Content-Type", "application/octet-stream")
+	for _, name := range keptHeaders() {
+		if value := q.query.Get("response-" + name); value != "" {
+			h.Set(name, value)
+		} else if value, kept := d.GetHeaders()[name]; kept {
+			h.Set(name, string(value))
+		}
+	}
+	for name, value := range d.GetHeaders() {
+		if strings.HasPrefix(name, metadataPrefix) {
+			h[name] = []string{string(value)} // clients show the name as it comes
+		}
+	}
+	q.setVersion(info, d)
+	h.Set("Accept-Ranges", "bytes")
+	h.Set("Content-Length", strconv.FormatInt(s.length, 10))
+	if s.length == info.Length && strings.EqualFold(q.r.Header.Get("X-Amz-Checksum-Mode"), "ENABLED") {
+		setChecksum(h, d)
+	}
+	if q.query.Has("partNumber") && len(d.GetPartRuns()) > 0 {
+		h.Set("X-Amz-Mp-Parts-Count", fmt.Sprint(d.GetParts()))
+	}
+	if s.partial {
+		status = http.StatusPartialContent
+		h.Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", s.offset, s.offset+s.length-1, info.Length))
+	}
+	q.begin(status)
+}
+
+// sendBytes sends a span of a file. It calls begin before each piece, so a failure before the first one can still be told.
+func (q *request) sendBytes(file *client.File, s span, begin func()) error {
+	for s.length > 0 {
+		b := client.Borrowed{Length: s.length}
+		if q.conn.sendsFiles() {
+			b = file.Borrow(q.ctx, s.offset, s.length)
+		}
+		var err error
+		if b.File != nil {
+			begin()
+			err = q.sendBorrowed(b)
+		} else {
+			err = q.sendRead(file, s.offset, b.Length, begin)
+		}
+		if err != nil {
+			return err
+		}
+		s.offset, s.length = s.offset+b.Length, s.length-b.Length
+	}
+	return nil
+}
+
+func (q *request) sendBorrowed(b client.Borrowed) error {
+	defer b.File.Close()
+	q.w.(http.Flusher).Flush() // or package http reads the first bytes itself
+	n, err := q.w.(io.ReaderFrom).ReadFrom(readerOf(b))
+	q.fs.CountLocalRead(n)
+	q.proxy.counts.sent.Add(n)
+	q.proxy.counts.direct.Add(n)
+	return errSending(err)
+}
+
+func (q *request) sendRead(file *client.File, offset, length int64, begin func()) error {
+	buffer, done := q.buffer()
+	defer done()
+	for end := offset + length; offset < end; {
+		piece := buffer[:min(int64(len(buffer)), end-offset)]
+		if _, err := file.ReadAt(q.ctx, piece, offset); err != nil {
+			return err
+		}
+		begin()
+		n, err := q.w.Write(piece)
+		if q.proxy.counts.sent.Add(int64(n)); err != nil {
+			return errSending(err)
+		}
+		offset += int64(n)
+	}
+	return nil
+}
+
+// errSending keeps a client that has left from counting as a fault of the proxy.
+func errSending(err error) error {
+	if err == nil {
+		return nil
+	}
+	return s3err.RequestTimeout.Errorf("The client did not take the object: %v.", err)
+}

@@ -1,0 +1,147 @@
+// Package proxy is the S3 interface of a cluster. Top directories are buckets, and the paths below them keys.
+//
+// A proxy keeps no state. It verifies the signature of a request (internal/sigv4), and then makes all calls for the key's user
+// (users.go), so masters and workers apply their own rules. What must be atomic, such as a conditional write, is one call of the masters'
+// service Objects.
+//
+// route.go finds the operation of a request, and each operation has a file of its name. Bytes come in through body.go, which returns
+// io.EOF only when all that the client has promised of them holds; until then they have no name. They go out through get_object.go,
+// by sendfile (conn.go) where a worker on this host lends them.
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"goosefs/client"
+	"goosefs/conf"
+	"goosefs/latency"
+	"goosefs/roles/metrics"
+	"goosefs/roles/proxy/internal/s3err"
+)
+
+// Options of a proxy. Only Client is needed.
+type Options struct {
+	Client client.Config    // of the proxy itself, which needs the rights of a worker
+	Writes client.WriteType // where neither Client nor the namespace says; AsyncThrough by default
+
+	Timeout  time.Duration // how long a client may take for its headers, and for each 16 KiB of a body
+	Requests int           // under way at once
+
+	// Certificate is shown to clients that speak TLS; nil: there is no TLS.
+	Certificate func() *tls.Certificate
+	// Plain says whether a client may do without TLS; nil: all may.
+	Plain func(netip.Addr) bool
+
+	keepAlive time.Duration // between the spaces of an answer that takes long
+}
+
+const (
+	bufferSize     = 256 << 10 // of a body that passes through
+	readAheadTotal = 64 << 20
+	maxHeaders     = 16 << 10
+	idleFor        = 2 * time.Minute
+	stopWithin     = 10 * time.Second // for requests under way
+)
+
+func (o Options) withDefaults() Options {
+	d := limitsOf(conf.Defaults())
+	o.Timeout, o.Requests = cmp.Or(o.Timeout, d.Timeout), cmp.Or(o.Requests, d.Requests)
+	o.Writes, o.keepAlive = cmp.Or(o.Writes, client.AsyncThrough), cmp.Or(o.keepAlive, 10*time.Second)
+	o.Client.ReadAheadTotal, o.Client.ResendBytes = readAheadTotal, bufferSize // S3 clients send again what fails
+	if o.Client.Log == nil {
+		o.Client.Log = slog.New(slog.DiscardHandler)
+	}
+	return o
+}
+
+// Proxy serves S3.
+type Proxy struct {
+	options Options
+	log     *slog.Logger
+	own     *client.FS
+	users   *users
+	http    *http.Server
+	buffers sync.Pool // of *[bufferSize]byte
+
+	running atomic.Int64 // requests
+	counts  struct {
+		took                   latency.ByName // by operation
+		failed                 sync.Map       // *atomic.Int64 by s3err.Code
+		received, sent, direct atomic.Int64   // bytes of objects; the last are those of sent that went by sendfile
+	}
+
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// Serve answers on l until Close.
+func Serve(l net.Listener, o Options) (*Proxy, error) {
+	o = o.withDefaults()
+	own, err := client.New(o.Client)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	p := &Proxy{options: o, log: o.Client.Log, own: own, users: newUsers(own)}
+	p.buffers.New = func() any { return new([bufferSize]byte) }
+	p.http = &http.Server{
+		Handler: http.HandlerFunc(p.serve), ReadHeaderTimeout: o.Timeout, IdleTimeout: idleFor, MaxHeaderBytes: maxHeaders,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ErrorLog:    slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
+	}
+	var ctx context.Context
+	ctx, p.cancel = context.WithCancel(context.Background())
+	p.wg.Go(func() { own.ReportLocalReads(ctx) })
+	p.wg.Go(func() { p.users.closeIdle(ctx) })
+	p.wg.Go(func() {
+		if err := p.http.Serve(newListener(l, o)); !errors.Is(err, http.ErrServerClosed) {
+			p.log.Error("cannot serve S3 any longer", "err", err)
+		}
+	})
+	return p, nil
+}
+
+// Close gives the requests under way a few seconds, and ends the proxy.
+func (p *Proxy) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)
+	defer cancel()
+	if p.http.Shutdown(ctx) != nil {
+		p.http.Close()
+	}
+	p.cancel()
+	p.wg.Wait()
+	p.users.close()
+	return p.own.Close()
+}
+
+// Ready says why the proxy cannot verify requests: it reaches no leader, or lacks the rights.
+func (p *Proxy) Ready(ctx context.Context) error {
+	if _, err := p.own.FindAccessKey(ctx, "none"); !isAbsent(err) {
+		return err
+	}
+	return nil
+}
+
+// Metrics tells what the proxy counts.
+func (p *Proxy) Metrics(page *metrics.Page) {
+	for name, d := range p.counts.took.All() {
+		page.Histogram("goosefs_proxy_request_duration_seconds", "Time that an S3 request took.", d, "operation", name)
+	}
+	p.counts.failed.Range(func(code, n any) bool {
+		page.Counter("goosefs_proxy_failures_total", "S3 requests that ended with an error; NoSuchKey is one, too.", float64(n.(*atomic.Int64).Load()), "code", string(code.(s3err.Code)))
+		return true
+	})
+	page.Gauge("goosefs_proxy_requests", "S3 requests under way.", float64(p.running.Load()))
+	page.Counter("goosefs_proxy_received_bytes_total", "Bytes of objects and parts that were stored.", float64(p.counts.received.Load()))
+	page.Counter("goosefs_proxy_sent_bytes_total", "Bytes of objects that were sent.", float64(p.counts.sent.Load()))
+	page.Counter("goosefs_proxy_sendfile_bytes_total", "Bytes of objects that went from a worker's disk to the client by sendfile.", float64(p.counts.direct.Load()))
+}

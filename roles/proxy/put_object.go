@@ -1,0 +1,166 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+)
+
+func (q *request) putObject() error {
+	d, err := descriptionOf(q.r.Header)
+	if err != nil {
+		return err
+	}
+	b, err := q.body()
+	if err != nil {
+		return err
+	}
+	if _, err := q.put(b, d); err != nil {
+		return err
+	}
+	setETag(q.w.Header(), d)
+	setChecksum(q.w.Header(), d)
+	q.begin(http.StatusOK)
+	return nil
+}
+
+// putRequest has the path and the conditions of the request.
+func (q *request) putRequest(d *clusterpb.ObjectDescription) (*clusterpb.PutObjectRequest, error) {
+	match, err := writeCondition(q.r.Header, "If-Match")
+	noneMatch, other := writeCondition(q.r.Header, "If-None-Match")
+	return &clusterpb.PutObjectRequest{Path: q.path(), Description: d, IfMatch: match, IfNoneMatch: noneMatch}, errors.Join(q.checkNew(), err, other)
+}
+
+// put gives the key of the request a body, and completes its description.
+func (q *request) put(b *body, d *clusterpb.ObjectDescription) (modified time.Time, err error) {
+	req, err := q.putRequest(d)
+	switch {
+	case err != nil:
+		return modified, err
+	case q.directory():
+		return time.Now(), q.putDirectory(b, req)
+	case b.length < 0 || b.length > client.MaxContent: // else the bytes come with the call, and cost nothing if it is refused
+		if err := q.fs.CheckObject(q.ctx, req); err != nil {
+			return modified, err
+		}
+	}
+	err = q.store(b, true, func(ctx context.Context, written *clusterpb.NewBytes) error {
+		req.Bytes, req.Description = written, b.describe(d)
+		info, err := q.fs.PutObject(ctx, req)
+		modified = info.Modified
+		return err
+	})
+	return modified, err
+}
+
+// putDirectory makes the directory that a key with a slash at its end stands for.
+func (q *request) putDirectory(b *body, req *clusterpb.PutObjectRequest) error {
+	switch n, err := fill(b, make([]byte, 1)); {
+	case n > 0:
+		return s3err.InvalidArgument.Errorf("The key %s ends with a slash, so it is a directory, which has no bytes.", q.key)
+	case err != io.EOF:
+		return err
+	case req.GetIfMatch() != "" || req.GetIfNoneMatch() != "" && req.GetIfNoneMatch() != "*":
+		return s3err.NotImplemented.Errorf("The only condition for a directory is If-None-Match: *.")
+	}
+	if _, err := q.statBucket(q.bucket); err != nil {
+		return err
+	}
+	exclusive := req.GetIfNoneMatch() != ""
+	for try := 1; ; try++ {
+		err := q.fs.Mkdir(q.ctx, q.path(), client.MkdirOptions{Recursive: true, AllowExists: !exclusive})
+		if errnoOf(err) == syscall.EEXIST && exclusive {
+			return errPrecondition()
+		} else if err != nil {
+			return err
+		}
+		switch err := q.fs.MarkDirectory(q.ctx, &clusterpb.MarkDirectoryRequest{Path: q.path(), Description: b.describe(req.GetDescription())}); {
+		case errnoOf(err) == syscall.EACCES: // clients make all parents of their directory again, whoever owns them
+			return nil
+		case try == readTries || errnoOf(err) != syscall.ENOTDIR && errnoOf(err) != syscall.ESTALE && !isAbsent(err): // else it has gone with its last file just now
+			return err
+		}
+	}
+}
+
+// fill reads until p is full, or there is an error, such as io.EOF.
+func fill(from io.Reader, p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		var more int
+		more, err = from.Read(p[n:])
+		n += more
+	}
+	return n, err
+}
+
+// store reads a body to its end, and only then has commit tell the masters of it. With inline a few bytes go along with that call; others
+// are written to workers first.
+func (q *request) store(b *body, inline bool, commit func(context.Context, *clusterpb.NewBytes) error) (err error) {
+	defer func() {
+		if err == nil {
+			q.proxy.counts.received.Add(b.read)
+		}
+	}()
+	buffer, done := q.buffer()
+	defer done()
+	n, ended := fill(b, buffer)
+	if ended != nil && ended != io.EOF {
+		return ended
+	}
+	file, err := q.fs.Reserve(q.ctx)
+	if err != nil {
+		return err
+	}
+	lasting := context.WithoutCancel(q.ctx) // the outcome decides whether the bytes are freed
+	if inline && ended == io.EOF && (n == 0 || q.fs.TakesContent(int64(n))) {
+		if err := commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: int64(n), Content: buffer[:n]}); errnoOf(err) != syscall.E2BIG {
+			return err
+		}
+	}
+	file.Path = q.path()
+	w := q.fs.Fill(q.ctx, file, client.AsyncThrough) // to the cache: the write type counts when the file gets its name
+	w.Expect(b.length)
+	err = copyRest(w, b, buffer, n, ended)
+	if file.Length = b.read; err != nil {
+		w.Cancel()
+	} else if err = commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: file.Length}); !refused(err) {
+		return err
+	}
+	freeing, cancel := context.WithTimeout(lasting, q.proxy.options.Timeout)
+	defer cancel()
+	_ = q.fs.Discard(freeing, file) // or the masters do, a day later
+	return err
+}
+
+// copyRest writes the n bytes in buffer, after which from has returned ended, and all that follow.
+func copyRest(w *client.Writer, from io.Reader, buffer []byte, n int, ended error) error {
+	for ; ended == nil || ended == io.EOF; n, ended = fill(from, buffer) {
+		if _, err := w.Write(buffer[:n]); err != nil {
+			return err
+		}
+		if ended == io.EOF {
+			return w.Finish()
+		}
+	}
+	return ended
+}
+
+// refused says whether the leader has answered that it does not take bytes. After any other error a file may have them.
+func refused(err error) bool {
+	if _, answered := errors.AsType[*wire.Error](err); !answered {
+		return false
+	}
+	switch errnoOf(err) {
+	case syscall.EALREADY, syscall.EACCES, syscall.EROFS, syscall.ENOENT, syscall.EIDRM, syscall.EISDIR, syscall.ENOTDIR, syscall.EDQUOT:
+		return true
+	}
+	return false
+}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -29,6 +30,7 @@ type cluster struct {
 	more    []string // properties of all processes
 	masters []*process
 	workers []*process
+	stalled atomic.Bool // the bucket of TestHadoopFileSystem begins no upload
 }
 
 // ports are the same on all addresses.

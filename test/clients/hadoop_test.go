@@ -45,13 +45,22 @@ func TestHadoopContract(t *testing.T) {
 
 // What the contract does not ask for: java/hadoop/Streams.java, Names.java and Faults.java.
 func TestHadoopFileSystem(t *testing.T) {
-	c := start(t, 3, 3)
+	c := start(t, 3, 3, "goosefs.master.worker.timeout=15s")
 	bucket := costest.Start(t)
 	bucket.Put("below/object", []byte("from the bucket"))
+	bucket.Fault = func(_ http.ResponseWriter, r *http.Request) bool {
+		for r.Method == http.MethodPost && c.stalled.Load() && r.Context().Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return false
+	}
 	c.createNamespace(bucket, "/below")
 	c.junit(t, "Behavior", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket, "-Dtest.mount="+c.mountPoint())
 	if got, _ := bucket.Get("below/dir/renamed"); string(got) != "by cosn" {
 		t.Errorf("the bucket has %q of what was written by cosn://", got)
+	}
+	if got, _ := bucket.Get("below/upload/f"); len(got) != 2<<20 || bucket.Uploads() != 0 {
+		t.Errorf("the bucket has %d bytes of the file whose worker died, and %d unfinished uploads", len(got), bucket.Uploads())
 	}
 }
 
@@ -95,9 +104,9 @@ func TestHadoopSpark(t *testing.T) {
 
 var kills = flag.Int("kills", 3, "how many leaders TestHadoopCommits kills")
 
-// Jobs commit as Hadoop's committers do, much faster than Spark, while leaders are killed: java/hadoop/Commits.java.
+// Jobs commit as Hadoop's committers do, much faster than Spark, while leaders and workers are killed: java/hadoop/Commits.java.
 func TestHadoopCommits(t *testing.T) {
-	c := start(t, 3, 2)
+	c := start(t, 3, 3)
 	bucket := costest.Start(t)
 	bucket.Fault = func(http.ResponseWriter, *http.Request) bool {
 		time.Sleep(20 * time.Millisecond) // so that leaders die amid their requests
@@ -249,6 +258,8 @@ func (c *cluster) obey(request []string) (answer string) {
 		c.kill(c.named(args[0]), nil)
 	case "pause":
 		must(c.t, c.named(args[0]).cmd.Process.Signal(syscall.SIGSTOP))
+	case "stall", "resume":
+		c.stalled.Store(verb == "stall")
 	case "heal":
 		c.heal()
 	default:

@@ -17,18 +17,18 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.junit.Test;
 
-/** The calls of FileOutputCommitter and of Spark's dynamic overwrite, by a driver and an executor. No call may fail while leaders die. */
+/** The calls of FileOutputCommitter and of Spark's dynamic overwrite, by a driver and an executor. No call may fail while leaders and workers die. */
 public class Commits extends Harness {
   private volatile boolean enough;
 
   @Test
-  public void jobsCommitWhileLeadersDie() throws Exception {
+  public void jobsCommitWhileProcessesDie() throws Exception {
     ExecutorService threads = Executors.newCachedThreadPool();
     List<Future<?>> tables = new ArrayList<>();
     for (String store : Arrays.asList("/folder/", "/cos/")) {
       for (String type : Arrays.asList("CACHE_THROUGH", "ASYNC_THROUGH")) {
         String property = "goosefs.user.file.writetype.default=" + type;
-        Table table = new Table(connect(property), connect(property), new Path(store + type), new Random(tables.size()));
+        Table table = new Table(connect(property), connect(property, "goosefs.user.file.replication.durable=2"), new Path(store + type), new Random(tables.size()));
         tables.add(threads.submit(() -> {
           for (int job = 0; !enough; job++) {
             table.run(job);
@@ -42,6 +42,9 @@ public class Commits extends Harness {
     for (int i = 0; i < Integer.getInteger("test.kills"); i++) {
       Thread.sleep(2000); // the jobs are amid their calls
       Cluster.ask("kill leader");
+      if (i % 2 == 1) {
+        Cluster.ask("kill 127.0.0." + (1 + i % 3));
+      }
       Cluster.ask("heal");
     }
     enough = true;

@@ -11,7 +11,6 @@ import java.nio.file.Files;
 import java.util.Arrays;
 import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.fs.*;
 import org.junit.After;
 import org.junit.Test;
@@ -45,10 +44,7 @@ public class Faults extends Harness {
         out.close();
         return null;
       });
-      for (long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(1); fs.exists(path("doomed")) || !fs.exists(path("to")) || !fs.exists(path("new")); ) {
-        assertTrue("the leader does not make the changes", System.nanoTime() < end);
-        Thread.sleep(10);
-      }
+      await(() -> !fs.exists(path("doomed")) && fs.exists(path("to")) && fs.exists(path("new")));
       write(fs, path("doomed/again"), bytes(3));
       Cluster.ask("kill leader");
       assertTrue(removed.get());
@@ -105,6 +101,25 @@ public class Faults extends Harness {
     fails(IOException.class, "no worker can read " + path("f"), () -> read(impatient, path("f")));
     fails(IOException.class, "no worker takes a block", () -> write(impatient, path("f"), bytes(BLOCK)));
     assertEquals(data.length, fs.getFileStatus(path("f")).getLen());
+  }
+
+  /** The file has its name, and its only copy is gone before the bucket has it. The worker stays dead. */
+  @Test
+  public void aWriteOutlivesTheWorkerThatIsToUploadIt() throws Exception {
+    FileSystem fs = connect();
+    Path file = new Path("/cos/upload/f");
+    OutputStream out = fs.create(file, false);
+    out.write(bytes(2 << 20));
+    Cluster.ask("stall");
+    FutureTask<?> closed = inBackground(() -> {
+      out.close();
+      return null;
+    });
+    await(() -> fs.exists(file));
+    Cluster.ask("kill " + fs.getFileBlockLocations(file, 0, 1)[0].getHosts()[0]);
+    Cluster.ask("resume");
+    closed.get();
+    assertArrayEquals(bytes(2 << 20), read(fs, file));
   }
 
   private static <T> FutureTask<T> inBackground(Callable<T> work) {

@@ -8,7 +8,9 @@ import java.net.URI;
 import java.nio.file.Paths;
 import java.util.List;
 import java.util.Random;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.TimeUnit;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FSDataInputStream;
 import org.apache.hadoop.fs.FileSystem;
@@ -109,6 +111,12 @@ public abstract class Harness {
 
   static String text(FileSystem fs, Path path) throws IOException {
     return new String(read(fs, path), UTF_8);
+  }
+
+  static void await(Callable<Boolean> condition) throws Exception {
+    for (long end = System.nanoTime() + TimeUnit.MINUTES.toNanos(1); !condition.call(); Thread.sleep(10)) {
+      assertTrue("it does not happen", System.nanoTime() < end);
+    }
   }
 
   static void fails(Class<? extends Throwable> kind, String words, ThrowingRunnable call) {

@@ -8,6 +8,7 @@ import java.io.OutputStream;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Paths;
 import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
@@ -73,7 +74,8 @@ public class Streams extends Harness {
 
   /** Also a block in the middle of a file that came from the store. The worker's file is not believed once it has changed. */
   @Test
-  public void cachedBlocksComeFromTheWorkersDisk() throws IOException {
+  public void cachedBlocksComeFromTheWorkersDisk() throws Exception {
+    await(() -> openCacheFiles().isEmpty());
     FileSystem fs = connect();
     byte[] data = bytes(2 * BLOCK);
     fs.mkdirs(path(""));
@@ -84,6 +86,7 @@ public class Streams extends Harness {
       in.readFully(BLOCK, got);
       assertArrayEquals(Arrays.copyOfRange(data, BLOCK, BLOCK + got.length), got);
       assertEquals(1, openCacheFiles().size());
+      Thread.sleep(20); // a file's change time may be as coarse as the kernel's tick
       try (RandomAccessFile cached = new RandomAccessFile(openCacheFiles().get(0), "rw")) {
         cached.seek(BLOCK);
         cached.write(new byte[got.length]);
@@ -92,11 +95,13 @@ public class Streams extends Harness {
       assertArrayEquals(Arrays.copyOfRange(data, BLOCK, BLOCK + got.length), got);
       in.readFully(0, got);
     }
-    assertEquals(0, openCacheFiles().size());
+    assertArrayEquals(data, read(fs, path("f")));
+    await(() -> openCacheFiles().isEmpty());
   }
 
   @Test
-  public void otherHostsStream() throws IOException {
+  public void otherHostsStream() throws Exception {
+    await(() -> openCacheFiles().isEmpty());
     write(connect(), path("f"), bytes(BLOCK));
     for (String property : Arrays.asList(STREAMED, "goosefs.locality.node=elsewhere")) {
       try (FSDataInputStream in = connect(property).open(path("f"))) {
@@ -107,10 +112,19 @@ public class Streams extends Harness {
   }
 
   private static List<String> openCacheFiles() throws IOException {
+    return descriptorsOf(".*/tier/.*");
+  }
+
+  /** The paths in /proc of this process's descriptors whose files match. */
+  private static List<String> descriptorsOf(String pattern) throws IOException {
     List<String> open = new ArrayList<>();
     for (File descriptor : new File("/proc/self/fd").listFiles()) {
-      if (descriptor.getCanonicalPath().contains("/tier/")) {
-        open.add(descriptor.getCanonicalPath());
+      try {
+        if (Files.readSymbolicLink(descriptor.toPath()).toString().matches(pattern)) {
+          open.add(descriptor.getPath());
+        }
+      } catch (NoSuchFileException e) {
+        // it was closed meanwhile
       }
     }
     return open;
@@ -162,11 +176,13 @@ public class Streams extends Harness {
     fails(IOException.class, "fs.gfs.buffer.dir", () -> failed.write(bytes(BLOCK)));
     fails(IOException.class, "fs.gfs.buffer.dir", failed::close);
 
-    OutputStream interrupted = fs.create(path("f"));
-    interrupted.write(bytes(BLOCK + 1));
-    Thread.currentThread().interrupt();
-    assertThrows(IOException.class, interrupted::close);
-    assertTrue(Thread.interrupted());
+    for (int length : new int[] {1, BLOCK + 1}) {
+      OutputStream interrupted = fs.create(path("f"));
+      interrupted.write(bytes(length));
+      Thread.currentThread().interrupt();
+      assertThrows(IOException.class, interrupted::close);
+      assertTrue(Thread.interrupted());
+    }
 
     OutputStream tooFew = connect("goosefs.user.file.writetype.default=ASYNC_THROUGH", "goosefs.user.file.replication.durable=4",
         "goosefs.user.block.read.retry.max.duration=100ms").create(path("f"));
@@ -182,11 +198,7 @@ public class Streams extends Harness {
     FileSystem fs = connect();
     OutputStream out = fs.create(path("f"));
     out.write(bytes(2 << 20));
-    for (File descriptor : new File("/proc/self/fd").listFiles()) {
-      if (descriptor.exists() && Files.readSymbolicLink(descriptor.toPath()).toString().matches(".*/goosefs-\\d+\\.tmp.*")) {
-        Files.write(descriptor.toPath(), new byte[10], StandardOpenOption.WRITE);
-      }
-    }
+    Files.write(Paths.get(descriptorsOf(".*/goosefs-\\d+\\.tmp.*").get(0)), new byte[10], StandardOpenOption.WRITE);
     fails(IOException.class, "is damaged", out::close);
     assertFalse(fs.exists(path("f")));
   }

@@ -70,17 +70,15 @@ final class BlockUpload {
     }
   }
 
-  /** Writes again what workers have lost since they answered for it. The masters may not know yet that one has died. */
-  void restore() throws IOException {
+  /** Asks the workers that took the block for it, and says whether one has lost it. */
+  boolean forgetLostCopies() throws IOException {
     int had = holders.size();
     for (HostAndPort worker : new ArrayList<>(holders)) {
       if (!isAt(worker)) {
         holders.remove(worker);
       }
     }
-    if (holders.size() < had) {
-      store();
-    }
+    return holders.size() < had;
   }
 
   private boolean isAt(HostAndPort worker) throws IOException {

@@ -16,6 +16,7 @@ final class Client implements AutoCloseable {
   final Settings settings;
   final Namespace namespace;
   final Workers workers;
+  final IdleBlocks idleBlocks = new IdleBlocks();
   /** For the ranges of vectored reads. */
   final ExecutorService readers = pool("goosefs-read-%d");
   /** For blocks that go to workers while the next is written. */

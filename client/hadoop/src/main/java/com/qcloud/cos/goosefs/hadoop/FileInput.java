@@ -229,7 +229,8 @@ final class FileInput extends FSInputStream implements ByteBufferReadable, ByteB
   private void dropLocalBlocks(int keep) {
     synchronized (localBlocks) {
       while (localBlocks.size() > keep) {
-        localBlocks.remove(localBlocks.keySet().iterator().next()).ifPresent(LocalBlock::close);
+        long oldest = localBlocks.keySet().iterator().next();
+        localBlocks.remove(oldest).ifPresent(local -> client.idleBlocks.put(oldest, local));
       }
     }
   }

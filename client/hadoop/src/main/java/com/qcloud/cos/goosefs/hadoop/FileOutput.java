@@ -27,14 +27,17 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
   private static final Logger LOG = LoggerFactory.getLogger(FileOutput.class);
   /** A file of up to this length goes to the masters with the call that publishes it. */
   private static final int MAX_CONTENT = 64 << 10;
+  private static final int PUBLISH_TRIES = 3;
+  /** More than the default of goosefs.master.worker.timeout. */
+  private static final long DEAD_WORKER_MS = 6 * 60_000;
 
   private final Client client;
   private final PublishRequest.Builder publication;
   private final WritePType type;
-  private final FileInfo reserved;
   private final Spool spool;
 
   // The monitor guards these.
+  private FileInfo reserved;
   private final List<BlockUpload> blocks = new ArrayList<>();
   /** Of the last of the blocks. */
   private Future<?> uploading = CompletableFuture.completedFuture(null);
@@ -114,7 +117,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
       publication.setLength(length).setId(length == 0 ? 0 : reserved.getFileId());
       if (!publishWithContent(length)) {
         storeBlocks(length);
-        publish();
+        publishBlocks(length);
       }
     } catch (IOException | RuntimeException | Error e) {
       throw fail(e);
@@ -142,21 +145,66 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
   private void storeBlocks(long length) throws IOException {
     awaitUpload();
     int earlier = blocks.size();
-    if (length > uploaded()) {
+    while (length > uploaded()) {
       nextBlock().store();
     }
     for (BlockUpload block : blocks.subList(0, earlier)) {
-      block.restore();
+      if (block.forgetLostCopies()) { // the masters may not know yet that a worker has died
+        block.store();
+      }
     }
   }
 
+  /**
+   * A worker may die after the file has its name, and before the under file system has it. The leader is then asked again: about the same
+   * version if its blocks are back, and otherwise about a new one that replaces just that version. That one has its turn when
+   * the worker is back, or counts as lost.
+   */
+  private void publishBlocks(long length) throws IOException {
+    CallException first = null;
+    List<BlockUpload> sent = new ArrayList<>(blocks);
+    Deadline deadline = null; // from the death of a worker on
+    for (int tries = 1; ; tries++) {
+      try {
+        publish();
+        return;
+      } catch (CallException e) {
+        first = first != null ? first : e;
+        if (!e.is("EIO") || length == 0 || (deadline == null ? tries == PUBLISH_TRIES : deadline.passed())) {
+          throw first;
+        }
+      }
+      publication.setOver(PublishRequest.Over.THIS_FILE).setReplaces(reserved.getFileId());
+      if (!areHeld(sent)) {
+        deadline = deadline != null ? deadline : new Deadline(DEAD_WORKER_MS);
+        reserved = client.namespace.reserve();
+        publication.setId(reserved.getFileId());
+        storeBlocks(length);
+        sent = new ArrayList<>(blocks);
+      } else if (deadline != null) {
+        deadline.pause();
+      }
+    }
+  }
+
+  private static boolean areHeld(List<BlockUpload> blocks) throws IOException {
+    for (BlockUpload block : blocks) {
+      if (block.forgetLostCopies()) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Afterwards the blocks are the file's, and nothing may discard them. Only a refusal says that the file has not got its name. */
   private void publish() throws IOException {
+    List<BlockUpload> sent = new ArrayList<>(blocks);
+    blocks.clear();
     try {
       client.namespace.publish(publication);
-    } catch (IOException | RuntimeException | Error e) {
-      boolean refused = e instanceof CallException && ((CallException) e).is("EEXIST", "EISDIR", "ENOENT", "ENOTDIR", "EACCES", "EROFS", "EDQUOT");
-      if (!refused) {
-        blocks.clear(); // the file may have its name, or get it yet: its blocks must stay
+    } catch (CallException e) {
+      if (e.is("EEXIST", "EISDIR", "ENOENT", "ENOTDIR", "EACCES", "EROFS", "EDQUOT")) {
+        blocks.addAll(sent);
       }
       throw e;
     }

@@ -45,6 +45,10 @@ final class LocalBlock implements AutoCloseable {
 
   /** Null if no worker on this host has all of the block, or this process may not read its files. */
   static LocalBlock open(Client client, Block block) throws IOException {
+    LocalBlock idle = client.idleBlocks.take(block.id);
+    if (idle != null) {
+      return idle;
+    }
     for (HostAndPort worker : block.holders) {
       if (!client.workers.mayReadDisk(worker)) {
         continue;
@@ -86,15 +90,24 @@ final class LocalBlock implements AutoCloseable {
         }
         at += n;
       }
-      Map<String, Object> now = status();
-      if (lease.ended() || !isSameFile(now) || !isUnchanged(now)) {
-        return false;
-      }
     } catch (IOException e) {
       return false; // a worker's stream has the bytes, or the real cause
     }
+    if (!isIntact()) {
+      return false;
+    }
     to.position(to.limit());
     return true;
+  }
+
+  /** Says whether all that was read so far are the block's bytes. */
+  boolean isIntact() {
+    try {
+      Map<String, Object> now = status();
+      return file.isOpen() && !lease.ended() && isSameFile(now) && isUnchanged(now);
+    } catch (IOException e) {
+      return false; // the worker has dropped the file
+    }
   }
 
   private Map<String, Object> status() throws IOException {

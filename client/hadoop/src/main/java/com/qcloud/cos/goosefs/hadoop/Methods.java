@@ -16,7 +16,7 @@ final class Methods {
   private static final String CLUSTER = "goosefs.cluster.v1.Cluster/";
   private static final String WRITES = "goosefs.cluster.v1.Writes/";
 
-  static final MethodDescriptor<SaslMessage, SaslMessage> AUTHENTICATE = method(
+  static final MethodDescriptor<SaslMessage, SaslMessage> AUTHENTICATE = stream(
       "com.qcloud.cos.goosefs.grpc.sasl.SaslAuthenticationService/authenticate", SaslMessage.getDefaultInstance(), SaslMessage.getDefaultInstance());
 
   static final MethodDescriptor<StatusRequest, ClusterStatus> STATUS =
@@ -51,17 +51,22 @@ final class Methods {
   static final MethodDescriptor<ReadRequest, ReadResponse> READ_BLOCK =
       method(BLOCKS + "ReadBlock", ReadRequest.getDefaultInstance(), ReadResponse.getDefaultInstance());
   static final MethodDescriptor<WriteRequest, WriteResponse> WRITE_BLOCK =
-      method(BLOCKS + "WriteBlock", WriteRequest.getDefaultInstance(), WriteResponse.getDefaultInstance());
+      stream(BLOCKS + "WriteBlock", WriteRequest.getDefaultInstance(), WriteResponse.getDefaultInstance());
   static final MethodDescriptor<OpenLocalBlockRequest, OpenLocalBlockResponse> OPEN_LOCAL_BLOCK =
-      method(BLOCKS + "OpenLocalBlock", OpenLocalBlockRequest.getDefaultInstance(), OpenLocalBlockResponse.getDefaultInstance());
+      stream(BLOCKS + "OpenLocalBlock", OpenLocalBlockRequest.getDefaultInstance(), OpenLocalBlockResponse.getDefaultInstance());
   static final MethodDescriptor<CheckBlocksRequest, CheckBlocksResponse> CHECK_BLOCKS =
       method(BLOCKS + "CheckBlocks", CheckBlocksRequest.getDefaultInstance(), CheckBlocksResponse.getDefaultInstance());
 
   private Methods() {}
 
-  /** On the wire every call is a stream in both directions, and {@link Call} treats all alike. */
+  /** A call with one request, which goes out in one write with its headers and its end. */
   private static <Q extends MessageLite, A extends MessageLite> MethodDescriptor<Q, A> method(String name, Q request, A answer) {
     return MethodDescriptor.newBuilder(ProtoLiteUtils.marshaller(request), ProtoLiteUtils.marshaller(answer))
-        .setType(MethodDescriptor.MethodType.BIDI_STREAMING).setFullMethodName(name).build();
+        .setType(MethodDescriptor.MethodType.SERVER_STREAMING).setFullMethodName(name).build();
+  }
+
+  /** A call that this side keeps open. */
+  private static <Q extends MessageLite, A extends MessageLite> MethodDescriptor<Q, A> stream(String name, Q request, A answer) {
+    return method(name, request, answer).toBuilder().setType(MethodDescriptor.MethodType.BIDI_STREAMING).build();
   }
 }

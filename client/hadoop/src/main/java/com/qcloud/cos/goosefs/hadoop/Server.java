@@ -71,6 +71,9 @@ final class Server implements AutoCloseable {
 
   /** Starts a call with its first message. */
   <Q, A> Call<Q, A> call(MethodDescriptor<Q, A> method, Q first, Metadata more) throws IOException {
+    if (Thread.currentThread().isInterrupted()) {
+      throw Deadline.interrupted(); // before a change is sent whose answer would not be waited for
+    }
     Session s = session();
     Metadata headers = new Metadata();
     headers.merge(more);

@@ -2,12 +2,13 @@
  * goosefs as a Hadoop file system, under the class names of GooseFS's own client.
  *
  * <p>{@code FileSystem} ({@code gfs://}) and {@code CosNFileSystem} ({@code cosn://}) differ only in how a Hadoop path becomes a path
- * of the namespace. Below them, each class uses only those after it:
+ * of the namespace. Below them, from the top:
  *
  * <pre>
  *   ClusterFileSystem        Hadoop's rules for names
  *   FileInput, FileOutput    Hadoop's streams
  *   LocalBlock, RemoteRange  the bytes of a block: from a worker's disk, or from any worker's stream
+ *   IdleBlocks               local blocks between two streams
  *   BlockUpload, Spool       a new file on its way to workers
  *   Namespace, Workers       the calls of the leader; which worker to ask
  *   Masters                  finds the leader and repeats calls

@@ -121,12 +121,14 @@ func evaluate[T any](b *tab, js string) T {
 func (b *tab) await(condition string, values ...any) {
 	b.t.Helper()
 	js := script(`document.readyState == "complete" && !!(`+condition+`)`, values...)
-	eventually(b.t, func() error {
-		if holds, err := try[bool](b, js); !holds { // an error comes from a page that is being left, too
-			return pageError{b, js, err}
-		}
-		return nil
-	})
+	eventually(b.t, func() error { return b.check(js) })
+}
+
+func (b *tab) check(condition string) error {
+	if holds, err := try[bool](b, condition); !holds { // an error comes from a page that is being left, too
+		return pageError{b, condition, err}
+	}
+	return nil
 }
 
 // pageError looks at the page only when it is printed.
@@ -150,9 +152,14 @@ func (b *tab) sees(selector string, texts ...string) {
 // press focuses a link or a button, presses Enter, and waits for the next page.
 func (b *tab) press(selector string) {
 	b.t.Helper()
-	b.await(`$(%s) && ($(%[1]s).focus(), window.left = true)`, selector)
-	b.do(chromedp.KeyEvent("\r"))
-	b.await(`!window.left`)
+	focus := script(`const e = $(%s); window.left && e && window.pressed !== e && (e.focus(), window.pressed = e, true) || false`, selector)
+	b.await(`$(%s) && (window.left = true)`, selector)
+	eventually(b.t, func() error {
+		if again, _ := try[bool](b, focus); again { // on a slow machine an election can take the element away for a moment
+			b.do(chromedp.KeyEvent("\r"))
+		}
+		return b.check(script(`document.readyState == "complete" && !window.left`))
+	})
 }
 
 // awaitUpdate waits until the script has updated the page, which takes a stray attribute away.

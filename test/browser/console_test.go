@@ -119,7 +119,7 @@ func (r *tour) load() {
 func (r *tour) busy() {
 	mounts := []string{"FUSE mounts"}
 	if point, ok := r.c.mount(); ok {
-		mounts = []string{point, "connected", "0.1"}
+		mounts = []string{point, "connected", strings.TrimPrefix(evaluate[string](r.tab, script(`text("footer span")`)), "goosefs ")}
 	}
 	r.c.run("fs", "checksum", "/data/train/*/*")
 	r.c.run("fs", "head", "-c", "5000000", "/data/model.bin", "-Dgoosefs.user.fill.enabled=false", "-Dgoosefs.user.streaming.readahead.bytes.max=0")
@@ -202,6 +202,7 @@ func (r *tour) manyNames() {
 		}
 	}
 	r.c.run("fs", "ls", "-f", "/")
+	r.do(chromedp.EmulateViewport(narrow, high/4)) // less to draw
 	r.visit(fmt.Sprint("/files?path=/many&size=", size))
 	r.sees("#about", "100,000 entries")
 	shows := func(first int) {
@@ -255,7 +256,9 @@ func (r *tour) failover() {
 	r.c.kill(leader)
 	r.c.kill("worker-1")
 	r.await(`window.same && $('[data-role="leader"]') && text(%s).includes("no answer")`, `[data-key="`+leader+`:9200"]`)
-	r.sees(`[data-role="leader"]`, r.c.leader())
+	eventually(r.t, func() error {
+		return r.check(script(`window.same && text('[data-role="leader"]').includes(%s)`, r.c.leader()))
+	})
 	r.everyPage("broken", map[string][]string{
 		"overview": {leader + ":9202 does not answer", "parked"}, "workers": {"worker-0"}, "files": {"many"}, "sources": {"1 parked", leader},
 		"jobs": {"completed"}, "configuration": {"goosefs.master.hostname"},

@@ -188,10 +188,13 @@ func (c *cluster) createNamespace(s *costest.Server, folder string, options ...s
 	}
 }
 
-// mountPoint mounts the cluster until the test ends.
+// mountPoint mounts the cluster, once, until the test ends.
 func (c *cluster) mountPoint() string {
 	c.t.Helper()
 	dir := filepath.Join(c.home, "mount")
+	if _, err := os.Stat(dir); err == nil {
+		return dir
+	}
 	must(c.t, os.Mkdir(dir, 0o755))
 	_, err := os.Stat("/dev/fuse")
 	need(c.t, err)

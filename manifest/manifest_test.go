@@ -141,6 +141,9 @@ func describeRuntime(b *strings.Builder, rt Runtime) {
 			fmt.Fprintf(b, "  %s%s env%s\n", []string{"master", "worker", "fuse"}[i], pairs(p.Properties), pairs(p.Env))
 		}
 	}
+	if rt.Proxy.Enabled {
+		fmt.Fprintf(b, "  proxy%s env%s\n", pairs(rt.Proxy.Properties), pairs(rt.Proxy.Env))
+	}
 	if len(rt.Fuse.Args) > 0 {
 		fmt.Fprintf(b, "  fuse %q options %q\n", rt.Fuse.Args, rt.Fuse.MountOptions())
 	}

@@ -11,12 +11,13 @@ type Runtime struct {
 	Master Master
 	Worker Worker
 	Fuse   Fuse
+	Proxy  Proxy
 
 	// Levels are the tiers of every worker, the fastest first; at least one, no
 	// two of one medium.
 	Levels []Level
 
-	// Properties are for all processes. Those of Master, Worker and Fuse win
+	// Properties are for all processes. Those of a kind of process win
 	// over them. The -D pairs of jvmOptions are among them.
 	Properties map[string]string
 }
@@ -29,6 +30,12 @@ type Master struct {
 
 // Worker is what the workers have in common.
 type Worker struct{ Process }
+
+// Proxy is what the S3 proxies have in common: spec.apiGateway.
+type Proxy struct {
+	Enabled bool
+	Process
+}
 
 // Fuse is what the mounts have in common.
 type Fuse struct {

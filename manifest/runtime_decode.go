@@ -18,13 +18,14 @@ func (d *decoder) runtime(spec *yaml.Node) *Runtime {
 		"master":      func(n *yaml.Node, at string) { d.master(n, at, &rt.Master) },
 		"worker":      func(n *yaml.Node, at string) { d.worker(n, at, &rt.Worker) },
 		"fuse":        func(n *yaml.Node, at string) { d.fuse(n, at, &rt.Fuse) },
+		"apiGateway":  func(n *yaml.Node, at string) { d.proxy(n, at, &rt.Proxy) },
 		"properties":  d.properties(&rt.Properties),
 		"jvmOptions":  d.jvmOptions(&jvm),
 		"tieredstore": func(n *yaml.Node, at string) { d.tieredStore(n, at, rt) },
 		"data":        func(n *yaml.Node, at string) { data = d.data(n, at) },
 	}
 	for _, name := range []string{
-		"goosefsVersion", "jobMaster", "jobWorker", "apiGateway", "initUsers", "runAs", "disablePrometheus", "hadoopConfig", "cleanCachePolicy",
+		"goosefsVersion", "jobMaster", "jobWorker", "initUsers", "runAs", "disablePrometheus", "hadoopConfig", "cleanCachePolicy",
 		// Fluid's other runtimes have these.
 		"alluxioVersion", "affinity", "imagePullSecrets", "management", "nodeSelector", "podMetadata", "tolerations", "volumes",
 		"serviceAccountName", // the operator's own
@@ -77,6 +78,12 @@ func (d *decoder) worker(n *yaml.Node, at string, w *Worker) {
 	var jvm map[string]string
 	d.object(n, at, d.process(&w.Process, &jvm, fields{"replicas": nil}))
 	w.Properties = merge(w.Properties, jvm)
+}
+
+func (d *decoder) proxy(n *yaml.Node, at string, p *Proxy) {
+	var jvm map[string]string
+	d.object(n, at, d.process(&p.Process, &jvm, fields{"enabled": d.flag(&p.Enabled), "replicas": nil}))
+	p.Properties = merge(p.Properties, jvm)
 }
 
 func (d *decoder) fuse(n *yaml.Node, at string, f *Fuse) {

@@ -8,5 +8,5 @@ fi
 systemctl daemon-reload
 # After an upgrade masters and workers run the new program. Mounts go on with the old one: programs have files open there.
 if [ "$1" = configure ] && [ -n "$2" ] || [ "$1" -ge 2 ] 2>/dev/null; then
-	systemctl try-restart --no-block goosefs-master.service goosefs-worker.service
+	systemctl try-restart --no-block goosefs-master.service goosefs-worker.service goosefs-proxy.service
 fi

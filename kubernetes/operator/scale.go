@@ -172,12 +172,18 @@ func readySince(p corev1.Pod) time.Time {
 	return p.CreationTimestamp.Time
 }
 
-// dropServices removes those of masters that are gone for good.
+// dropServices removes those of masters that are gone for good, and that of proxies which are turned off.
 func (o *Operator) dropServices(ctx context.Context, c plan.Cluster, runtime *unstructured.Unstructured) error {
+	drop := func(name string) (found bool, err error) {
+		return o.deleteOwn(ctx, runtime, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
+	}
+	if !c.Runtime.Proxy.Enabled {
+		if _, err := drop(plan.ProxyName(runtime.GetName())); err != nil {
+			return err
+		}
+	}
 	for i := max(c.Now.Masters, c.Runtime.Master.Replicas); ; i++ {
-		name := plan.MasterName(runtime.GetName(), i)
-		found, err := o.deleteOwn(ctx, runtime, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: runtime.GetNamespace()}})
-		if err != nil || !found {
+		if found, err := drop(plan.MasterName(runtime.GetName(), i)); err != nil || !found {
 			return err
 		}
 	}

@@ -55,6 +55,8 @@ const (
 	workerPort    = 26003
 	workerWebPort = 26004
 	mountWebPort  = 26005
+	proxyPort     = 9211
+	proxyWebPort  = 26007
 )
 
 // Roles of pods, as their label role says.

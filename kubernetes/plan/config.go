@@ -23,7 +23,7 @@ const (
 	workFolder   = "/var/lib/goosefs"
 )
 
-type ports struct{ master, masterWeb, journal, worker, workerWeb, mountWeb int }
+type ports struct{ master, masterWeb, journal, worker, workerWeb, mountWeb, proxy, proxyWeb int }
 
 // ports are those that the runtime names, or else the standard ones.
 func (c Cluster) ports() (p ports, err error) {
@@ -40,6 +40,8 @@ func (c Cluster) ports() (p ports, err error) {
 		{&p.worker, r.Worker.Process, "goosefs.worker.rpc.port", workerPort},
 		{&p.workerWeb, r.Worker.Process, "goosefs.worker.web.port", workerWebPort},
 		{&p.mountWeb, r.Fuse.Process, "goosefs.fuse.web.port", mountWebPort},
+		{&p.proxy, r.Proxy.Process, "goosefs.proxy.web.port", proxyPort},
+		{&p.proxyWeb, r.Proxy.Process, "goosefs.proxy.metrics.port", proxyWebPort},
 	} {
 		port, wrong := properties.Port(r, of.role, of.property, of.standard)
 		*of.into, err = port, errors.Join(err, wrong)

@@ -25,9 +25,10 @@ func TestFluidManifests(t *testing.T) {
 		"root.yaml":  nil,
 		"tuned.yaml": nil,
 		"every-field.yaml": slices.Concat([]string{
-			"spec.apiGateway", "spec.cleanCachePolicy", "spec.data.pin", "spec.dataRestoreLocation", "spec.goosefsVersion", "spec.initUsers",
+			"spec.cleanCachePolicy", "spec.data.pin", "spec.dataRestoreLocation", "spec.goosefsVersion", "spec.initUsers",
 			"spec.jobMaster", "spec.jobWorker", "spec.runAs",
 		}, component("fuse", "cleanPolicy", "image", "imagePullPolicy", "imageTag"),
+			component("apiGateway", "annotations", "jvmOptions[0][goosefs.user.unheard.of]", "nodeSelector", "ports", "replicas"),
 			component("master", "enabled", "jvmOptions[0][goosefs.user.unheard.of]", "ports"),
 			component("worker", "enabled", "jvmOptions[0][goosefs.user.unheard.of]", "ports", "replicas")),
 	}

@@ -34,6 +34,9 @@ func (c Cluster) Processes() ([]Object, error) {
 	for i := range max(c.Now.Masters, c.Runtime.Master.Replicas) {
 		objects = append(objects, c.service(i, p))
 	}
+	if c.Runtime.Proxy.Enabled {
+		objects = append(objects, c.proxyService(p))
+	}
 	return append(append(objects, c.Budgets()...),
 		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse."))), c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
 }

@@ -17,6 +17,7 @@ type Pods struct {
 	Master  Pod                           `json:"master"`
 	Worker  Pod                           `json:"worker"`
 	Fuse    Pod                           `json:"fuse"`
+	Proxy   Pod                           `json:"apiGateway"` // only its resources count
 	Meta    Meta                          `json:"podMetadata"`
 	Pull    []corev1.LocalObjectReference `json:"imagePullSecrets"`
 	Volumes []corev1.Volume               `json:"volumes"`

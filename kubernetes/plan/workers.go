@@ -42,6 +42,7 @@ func (c Cluster) workerSet(p ports, config string) *appsv1.StatefulSet {
 		template.Spec.Affinity.NodeAffinity = &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: at.Required}
 	}
 	template.Spec.TerminationGracePeriodSeconds = new(int64(45)) // it lets writes end for 30 s
+	c.addProxy(&template.Spec, p)
 	set := c.statefulSet("worker", roleWorker, cmp.Or(c.Now.Workers, c.Runtime.Replicas), template)
 	if len(claims) > 0 {
 		set.Spec.VolumeClaimTemplates = claims

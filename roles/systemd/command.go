@@ -171,7 +171,7 @@ func unitsCommand() *cli.Command {
 			if err := os.MkdirAll(c.String("out"), 0o755); err != nil {
 				return cli.Exit("error: "+err.Error(), 1)
 			}
-			for _, name := range []string{masterUnit, workerUnit, fuseUnit, datasetUnit} {
+			for _, name := range []string{masterUnit, workerUnit, proxyUnit, fuseUnit, datasetUnit} {
 				text, err := unit(name, c.String(programFlag))
 				if err == nil {
 					err = os.WriteFile(filepath.Join(c.String("out"), name), []byte(text), 0o644)

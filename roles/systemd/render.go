@@ -70,6 +70,10 @@ func (c cluster) render() ([]file, error) {
 		if slices.Contains(c.workers, host) {
 			h.unit(workerUnit, workerUnit, "-Dgoosefs.worker.hostname="+host)
 			h.environment("worker", c.runtime.Worker.Process, secret)
+			if c.runtime.Proxy.Enabled {
+				h.unit(proxyUnit, proxyUnit)
+				h.environment("proxy", c.runtime.Proxy.Process)
+			}
 		}
 		if slices.Contains(c.mounts, host) {
 			h.unit(fuseUnit, strings.Replace(fuseUnit, "@", "@"+escapePath(c.mountPoint), 1))

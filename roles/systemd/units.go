@@ -15,6 +15,7 @@ var unitFiles embed.FS
 const (
 	masterUnit  = "goosefs-master.service"
 	workerUnit  = "goosefs-worker.service"
+	proxyUnit   = "goosefs-proxy.service"
 	fuseUnit    = "goosefs-fuse@.service"
 	datasetUnit = "goosefs-dataset.service"
 )

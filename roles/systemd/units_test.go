@@ -15,7 +15,7 @@ func TestUnitsSatisfySystemd(t *testing.T) {
 	_, err := exec.LookPath("systemd-analyze")
 	program.Need(t, err)
 	dir := t.TempDir()
-	for name, most := range map[string]string{masterUnit: "20", workerUnit: "20", datasetUnit: "20", fuseUnit: "40"} {
+	for name, most := range map[string]string{masterUnit: "20", workerUnit: "20", proxyUnit: "20", datasetUnit: "20", fuseUnit: "40"} {
 		text, err := unit(name, "/bin/true", "-Da=b")
 		if err != nil {
 			t.Fatal(err)

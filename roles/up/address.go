@@ -13,6 +13,7 @@ import (
 const (
 	hostSample      = 2 // the web server of the quick start
 	hostFuse        = 3
+	hostProxy       = 4
 	hostFirstMaster = 11
 	hostFirstWorker = 51
 
@@ -28,6 +29,7 @@ const (
 	portWorker    = 26003
 	portWorkerWeb = 26004
 	portFuseWeb   = 26005
+	portProxy     = 26006
 	portSample    = 26080
 )
 

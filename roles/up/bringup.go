@@ -21,6 +21,7 @@ func (u *session) bringUp(ctx context.Context) error {
 	}
 	u.pods.start(u.plan.of(RoleWorker))
 	u.pods.start(u.plan.of(RoleFuse))
+	u.pods.start(u.plan.of(RoleProxy))
 	if err := u.pods.await(ctx, startLimit); err != nil {
 		return err
 	}

@@ -49,6 +49,8 @@ func answers(c cluster, mount string) func(context.Context, Pod) error {
 			return masterAnswers(ctx, c, p)
 		case RoleWorker:
 			return workerAnswers(ctx, c, p)
+		case RoleProxy:
+			return reachable(ctx, p.Address, p.Port)
 		}
 		return mountAnswers(ctx, mount)
 	}

@@ -24,7 +24,7 @@ func Command(version string, properties []string) *cli.Command {
 	return &cli.Command{
 		Name:      "up",
 		Usage:     "run a whole cluster on this host: masters, workers, and a mount of the dataset",
-		UsageText: "goosefs up [-f FILE]... [--secrets DIR] [--dir DIR] [--mount DIR] [--once]",
+		UsageText: "goosefs up [-f FILE]... [--secrets DIR] [--dir DIR] [--mount DIR] [--proxy] [--once]",
 		Description: "Without -f it starts three masters, three workers and a small sample dataset, served by a web server in the same process.\n" +
 			"This needs no network and no configuration. --dir keeps state and cache, so the next `up` starts warm: it does not ask the\n" +
 			"source for known files. `goosefs fs loadMetadata -R -F PATH` finds what changed there.\n" +
@@ -39,6 +39,7 @@ func Command(version string, properties []string) *cli.Command {
 			&cli.StringFlag{Name: "secrets", Usage: "a folder with the secrets of the manifests' encryptOptions: SECRET/KEY, as Kubernetes mounts them"},
 			dirFlag(),
 			&cli.StringFlag{Name: "mount", Usage: "the mount point of the dataset (default: DIR/mnt)"},
+			&cli.BoolFlag{Name: "proxy", Usage: "serve S3 too, as spec.apiGateway.enabled of the runtime does"},
 			&cli.BoolFlag{Name: "once", Usage: "stop after the demonstration; the exit code is 0 if it succeeded"},
 			&cli.StringFlag{Name: "read", Usage: "how much of the dataset the demonstration reads, e.g. 500MB; 0 for none (default: all of the sample, 2GB of others)"},
 		},
@@ -52,7 +53,7 @@ func runCommand(c *cli.Context, version string, properties []string) error {
 	}
 	o := options{
 		Files: c.StringSlice("file"), Secrets: c.String("secrets"), Dir: c.String("dir"), Mount: c.String("mount"), Once: c.Bool("once"), Read: readDefault,
-		Version: version, Properties: properties, Stdin: c.App.Reader, Stdout: c.App.Writer, Stderr: c.App.ErrWriter,
+		Proxy: c.Bool("proxy"), Version: version, Properties: properties, Stdin: c.App.Reader, Stdout: c.App.Writer, Stderr: c.App.ErrWriter,
 	}
 	if text := c.String("read"); text != "" {
 		n, err := conf.ParseSize(text)
@@ -78,6 +79,7 @@ type options struct {
 	Secrets    string // a folder with what the manifests' secretKeyRefs mean
 	Dir, Mount string
 	Once       bool
+	Proxy      bool
 	Read       int64 // bytes that the demonstration reads; readDefault decides by the dataset
 	Version    string
 	Properties []string // -Dkey=value

@@ -225,6 +225,9 @@ func (u *session) suggest() {
 		"  GOOSEFS_CONF_DIR=%s %s fs ls -R %s\n"+
 		"  kill -9 $(cat %s); sleep 2; %s get pod%s",
 		short(filepath.Join(u.layout.Mount, path)), short(u.layout.conf()), command, path, short(u.layout.pid(pod)), command, options)
+	for _, p := range u.plan.of(RoleProxy) {
+		u.say("S3 is served on %s:%d. For a key, run\n  GOOSEFS_CONF_DIR=%s %s accesskey issue $USER", p.Address, p.Port, short(u.layout.conf()), command)
+	}
 }
 
 // invocation is how the user called this program.

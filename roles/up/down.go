@@ -82,7 +82,7 @@ func runDown(l layout, out io.Writer, patience, grace time.Duration) error {
 // sweep ends what an `up` that is gone left behind: pods and the mount. It returns how many things that were.
 func sweep(l layout, r *Record, grace time.Duration, say func(format string, args ...any)) (int, error) {
 	n := 0
-	for _, role := range []Role{RoleFuse, RoleWorker, RoleMaster} {
+	for _, role := range []Role{RoleProxy, RoleFuse, RoleWorker, RoleMaster} {
 		for _, p := range r.Pods {
 			if p.Role != role || !p.Process.alive() {
 				continue

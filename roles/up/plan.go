@@ -47,6 +47,9 @@ func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) 
 		b.plan.Pods = append(b.plan.Pods, b.worker(i))
 	}
 	b.plan.Pods = append(b.plan.Pods, b.fuse())
+	if r.Proxy.Enabled {
+		b.plan.Pods = append(b.plan.Pods, b.proxy())
+	}
 	b.plan.Client = b.clientProperties()
 	return b.plan, nil
 }
@@ -56,7 +59,7 @@ type builder struct {
 	dataset  manifest.Dataset
 	runtime  manifest.Runtime
 	settings settings
-	ports    struct{ master, masterWeb, journal, worker, workerWeb int }
+	ports    struct{ master, masterWeb, journal, worker, workerWeb, proxy int }
 	journal  []string          // name:port of the masters among themselves
 	root     map[string]string // properties of the root mount
 	common   map[string]string // properties of every pod
@@ -85,6 +88,7 @@ func (b *builder) choosePorts() error {
 		{&b.ports.journal, "goosefs.master.embedded.journal.port", portJournal, b.runtime.Master.Process},
 		{&b.ports.worker, "goosefs.worker.rpc.port", portWorker, b.runtime.Worker.Process},
 		{&b.ports.workerWeb, "goosefs.worker.web.port", portWorkerWeb, b.runtime.Worker.Process},
+		{&b.ports.proxy, "goosefs.proxy.web.port", portProxy, b.runtime.Proxy.Process},
 	} {
 		var err error
 		if *p.port, err = properties.Port(b.runtime, p.role, p.property, p.standard); err != nil {

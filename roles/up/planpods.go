@@ -135,6 +135,19 @@ func (b *builder) fuse() Pod {
 	}
 }
 
+func (b *builder) proxy() Pod {
+	name, address := b.runtime.Name+"-proxy-0", hostIn(b.settings.subnet, hostProxy)
+	return Pod{
+		Name: name, Role: RoleProxy, Address: address, Port: b.ports.proxy, Ports: []int{b.ports.proxy},
+		Args: []string{"proxy"},
+		Properties: b.properties(name, b.runtime.Proxy.Properties, map[string]string{
+			"goosefs.proxy.web.bind.host": address,
+			"goosefs.proxy.web.port":      strconv.Itoa(b.ports.proxy),
+		}),
+		Env: b.runtime.Proxy.Env,
+	}
+}
+
 // clientProperties are for whoever uses the cluster from a shell. Anybody may read that file, so secrets stay out.
 func (b *builder) clientProperties() map[string]string {
 	p := maps.Clone(b.common)

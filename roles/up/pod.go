@@ -14,6 +14,7 @@ const (
 	RoleMaster Role = "master"
 	RoleWorker Role = "worker"
 	RoleFuse   Role = "fuse"
+	RoleProxy  Role = "proxy"
 )
 
 // Pod is one process of the cluster, as planned.
@@ -32,7 +33,7 @@ type Pod struct {
 // Plan is everything that `up` is going to do, decided beforehand.
 type Plan struct {
 	Name, Namespace string
-	Pods            []Pod             // masters, workers, the mount
+	Pods            []Pod             // masters, workers, the mount, the proxy
 	Hosts           map[string]string // name to address
 	Masters         []string          // name:port for clients
 	Client          map[string]string // the properties of clients; holds no secrets

@@ -75,7 +75,7 @@ func withProperties(r manifest.Runtime, pairs []string) (with manifest.Runtime, 
 		typed[key] = value
 	}
 	typed, foreign = conf.FullNames(typed)
-	for _, of := range []*map[string]string{&r.Properties, &r.Master.Properties, &r.Worker.Properties, &r.Fuse.Properties} {
+	for _, of := range []*map[string]string{&r.Properties, &r.Master.Properties, &r.Worker.Properties, &r.Fuse.Properties, &r.Proxy.Properties} {
 		merged := maps.Clone(*of)
 		if merged == nil {
 			merged = make(map[string]string)
@@ -113,6 +113,7 @@ func (u *session) readManifests() error {
 	if len(foreign) > 0 {
 		u.warn("%s", conf.ForeignWarning(foreign))
 	}
+	runtime.Proxy.Enabled = runtime.Proxy.Enabled || u.o.Proxy
 	u.dataset, u.runtime = dataset, runtime
 	for _, w := range append(warnings, more...) {
 		u.warn("%s", w)

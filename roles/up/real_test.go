@@ -234,11 +234,11 @@ func TestRealManifests(t *testing.T) {
 	if err := os.WriteFile(manifests, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p := r.start("checksums", "-f", manifests, "--mount", mount, "--once")
+	p := r.start("checksums", "-f", manifests, "--mount", mount, "--proxy", "--once")
 	if code := p.wait(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	for _, want := range []string{"own-fuse-0     1/1 ", "sha256 of 20 files, equal to the source's in both passes", "/deep/own -> file://" + source + ": mounted\n"} {
+	for _, want := range []string{"own-fuse-0     1/1 ", "own-proxy-0    1/1 ", "sha256 of 20 files, equal to the source's in both passes", "/deep/own -> file://" + source + ": mounted\n"} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("it does not say %q", want)
 		}

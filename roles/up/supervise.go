@@ -96,7 +96,7 @@ func (s *supervisor) await(ctx context.Context, limit time.Duration) error {
 
 // stop ends all pods, the mount first, then workers, then masters, and returns when they are gone.
 func (s *supervisor) stop() {
-	for _, role := range []Role{RoleFuse, RoleWorker, RoleMaster} {
+	for _, role := range []Role{RoleProxy, RoleFuse, RoleWorker, RoleMaster} {
 		s.stopRole(role)
 	}
 	s.spawner.close()

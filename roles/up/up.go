@@ -138,8 +138,9 @@ func (u *session) listen(cancel context.CancelCauseFunc) (end func()) {
 	}
 }
 
-// stop ends the mount, waits for pending changes, ends the other pods, and writes that down.
+// stop ends the proxy and the mount, waits for pending changes, ends the other pods, and writes that down.
 func (u *session) stop() error {
+	u.pods.stopRole(RoleProxy)
 	u.pods.stopRole(RoleFuse)
 	u.drain()
 	u.pods.stop()

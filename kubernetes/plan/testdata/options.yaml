@@ -24,6 +24,10 @@ spec:
   worker:
     nodeSelector: {disk: nvme}
     env: {TZ: UTC}
+  apiGateway:
+    enabled: true
+    resources: {limits: {memory: 2Gi}}
+    properties: {goosefs.proxy.requests.max: "100"}
   fuse:
     args: [fuse, "--fuse-opts=kernel_cache,rw"]
     tolerations: [{key: gpu, operator: Exists}]

@@ -44,3 +44,7 @@ spec:
   worker:
     properties:
       goosefs.worker.rpc.port: "26003"
+  apiGateway:
+    enabled: true
+    properties:
+      goosefs.proxy.web.port: "9000"

@@ -10,12 +10,14 @@ import (
 	"io/fs"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -61,6 +63,39 @@ func TestHadoopFileSystem(t *testing.T) {
 	}
 	if got, _ := bucket.Get("below/upload/f"); len(got) != 2<<20 || bucket.Uploads() != 0 {
 		t.Errorf("the bucket has %d bytes of the file whose worker died, and %d unfinished uploads", len(got), bucket.Uploads())
+	}
+}
+
+// Other programs that write to the stores, the trash, and users' mistakes: java/hadoop/Neighbors.java.
+func TestHadoopNeighbors(t *testing.T) {
+	c := start(t, 1, 0)
+	level := "goosefs.worker.tieredstore.level0."
+	c.run("worker", 0, "goosefs.work.dir="+t.TempDir(), "goosefs.worker.hostname="+workerHost(0),
+		level+"alias=HDD", level+"dirs.path="+t.TempDir(), level+"dirs.quota=32MB")
+	c.awaitReport("report summary", "Live Workers: 1", 1)
+	bucket := costest.Start(t)
+	bucket.Put("below/table/old", nil)
+	var intrude sync.Once
+	bucket.Fault = func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Get("prefix") == "below/intrude" {
+			intrude.Do(func() { bucket.Put("below/table/deep/foreign", nil) })
+		}
+		return false
+	}
+	c.createNamespace(bucket, "/below")
+	web := httptest.NewServer(http.NotFoundHandler())
+	defer web.Close()
+	c.junit(t, "Neighbors", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket,
+		"-Dtest.others="+strings.Join([]string{web.Listener.Addr().String(), c.addresses(c.ports.journal), c.addresses(c.ports.worker)}, ","))
+	var files []string
+	for _, e := range bucket.Entries() {
+		if !strings.HasSuffix(e.Key, "/") {
+			files = append(files, e.Key)
+		}
+	}
+	slices.Sort(files)
+	if want := []string{"below/.Trash/carol/Current/below/by-cosn", "below/.Trash/carol/Current/cos/by-gfs"}; !slices.Equal(files, want) {
+		t.Errorf("the bucket has %q, want %q", files, want)
 	}
 }
 

@@ -13,6 +13,9 @@ import java.util.Random;
 
 /** Brings one block of a spool to as many workers as its write type needs, each on another host. It is for one thread at a time. */
 final class BlockUpload {
+  /** What a full worker says. It helps clients that write to the under file system themselves. */
+  private static final String ADVICE_FOR_OTHERS = "or write CACHE_THROUGH or THROUGH";
+
   final long id;
   private final Client client;
   private final Spool spool;
@@ -54,7 +57,7 @@ final class BlockUpload {
           }
           client.workers.noteFailure(worker, e);
           hope |= !e.is("ENOSPC");
-          why = worker + ": " + e.getMessage();
+          why = worker + ": " + e.getMessage().replace(ADVICE_FOR_OTHERS, "or write smaller files: each file of Hadoop must fit the cache, whatever its write type");
         }
       }
       if (holders.size() >= least) {

@@ -24,8 +24,10 @@ final class CallException extends IOException {
   static final String NOT_LEADER = "NOT_LEADER";
   /** The reason of a refusal for a limit. Nothing was done, and the same call is in order later. */
   static final String LIMITED = "LIMITED";
+  /** The reason if what answers at a master's address speaks another protocol, or lacks the masters' calls. */
+  static final String OTHER_PORT = "OTHER_PORT";
 
-  /** One of the three above, or the name of an errno. */
+  /** One of the four above, or the name of an errno. */
   private final String reason;
   /** The leader that a standby names, as host:port; otherwise empty. */
   final String leader;
@@ -38,6 +40,10 @@ final class CallException extends IOException {
 
   static CallException unreached(String message, Throwable cause) {
     return new CallException(UNREACHED, "", message, cause);
+  }
+
+  static CallException otherPort() {
+    return new CallException(OTHER_PORT, "", "this is not the RPC port of a master, which is 9200 by default", null);
   }
 
   static CallException of(Status status, Metadata trailers) {

@@ -11,6 +11,8 @@ import java.io.IOException;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collection;
+import java.util.Collections;
 import java.util.EnumSet;
 import java.util.List;
 import org.apache.hadoop.conf.Configuration;
@@ -29,9 +31,13 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.util.Progressable;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** A cluster's namespace under Hadoop's rules. Where those leave a choice, it does as HDFS does. Subclasses say where a path is. */
 public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem {
+  private static final Logger LOG = LoggerFactory.getLogger(ClusterFileSystem.class);
+
   Client client;
   private boolean sharesClient;
   private URI uri;
@@ -50,6 +56,9 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
 
   /** The path in the namespace of a qualified path. */
   abstract String locate(Path path, boolean toChange) throws IOException;
+
+  /** The qualified paths of the mounts that this file system reaches. */
+  abstract List<Path> mountRoots() throws IOException;
 
   /** A step that may end in a refusal of the masters. */
   private interface Step<T> {
@@ -276,12 +285,16 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
       FileInfo there = client.namespace.stat(to);
       if (there != null && there.getFolder()) {
         to = (to.equals("/") ? "" : to) + from.substring(from.lastIndexOf('/'));
+        there = client.namespace.stat(to);
       }
       if (from.equals("/") || to.startsWith(from + "/")) {
         return false;
       }
       if (from.equals(to)) {
         return client.namespace.stat(from) != null;
+      }
+      if (there == null && client.namespace.lookAtTarget(to)) { // false would not say why, and the caller has seen no such name
+        throw new FileAlreadyExistsException("cannot rename " + source + ": " + to + " already exists, written by another program");
       }
       try {
         client.namespace.rename(from, to, false);
@@ -305,6 +318,7 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
         existing(source, from);
         throw new FileAlreadyExistsException("The source " + source + " and destination " + target + " are the same");
       }
+      client.namespace.lookAtTarget(to);
       client.namespace.rename(from, to, Arrays.asList(options).contains(Options.Rename.OVERWRITE));
       return null;
     });
@@ -327,9 +341,67 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
         if (e.is("ENOENT", "ENOTDIR")) {
           return false;
         }
+        if (e.is("EBUSY") && e.getMessage().contains("UFS dir not in sync")) {
+          client.namespace.reload(at, recursive);
+          throw new IOException(makeQualified(path) + " is not deleted: another program has added or changed files in its under file system. "
+              + "They are listed now, and " + (recursive ? "repeating this call" : "a recursive delete") + " deletes them too", e);
+        }
         throw e;
       }
     });
+  }
+
+  /** A rename cannot leave its mount, so each mount has a trash of its own, as an encryption zone of HDFS has. */
+  @Override
+  public Path getTrashRoot(Path path) {
+    try {
+      List<Path> roots = mountRoots();
+      Path root = rootOf(makeQualified(path), roots);
+      if (root != null && !root.equals(rootOf(getHomeDirectory(), roots))) {
+        return new Path(new Path(root, TRASH_PREFIX), getHomeDirectory().getName());
+      }
+    } catch (IOException e) {
+      LOG.warn("cannot find the mount of " + path, e);
+    }
+    return super.getTrashRoot(path);
+  }
+
+  /** Those that exist. Hadoop's signature allows no failure, so a mount that cannot be read is logged and left out. */
+  @Override
+  public Collection<FileStatus> getTrashRoots(boolean allUsers) {
+    List<FileStatus> all = new ArrayList<>();
+    try {
+      List<Path> roots = mountRoots();
+      if (rootOf(getHomeDirectory(), roots) != null) {
+        all.addAll(super.getTrashRoots(allUsers));
+      }
+      for (Path root : roots) {
+        all.addAll(trashRootsIn(root, allUsers));
+      }
+    } catch (IOException e) {
+      LOG.warn("cannot list the mounts", e);
+    }
+    return all;
+  }
+
+  private List<FileStatus> trashRootsIn(Path root, boolean allUsers) {
+    Path trash = new Path(root, TRASH_PREFIX);
+    try {
+      return allUsers ? Arrays.asList(listStatus(trash)) : Arrays.asList(getFileStatus(new Path(trash, getHomeDirectory().getName())));
+    } catch (FileNotFoundException e) {
+      return Collections.emptyList();
+    } catch (IOException e) {
+      LOG.warn("cannot read " + trash, e);
+      return Collections.emptyList();
+    }
+  }
+
+  /** The nearest of the roots at or above a qualified path; null if there is none. */
+  private static Path rootOf(Path path, List<Path> roots) {
+    while (path != null && !roots.contains(path)) {
+      path = path.getParent();
+    }
+    return path;
   }
 
   @Override

@@ -4,8 +4,10 @@ import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.MountPointInfo;
 import java.io.IOException;
 import java.net.URI;
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 
 /** {@code fs.cosn.impl}: serves {@code cosn://bucket/key} from the namespace that has the key. Statuses keep their cosn paths. */
@@ -36,6 +38,13 @@ public class CosNFileSystem extends ClusterFileSystem {
       throw new IOException(path + " is in no namespace of goosefs: create one with goosefs ns create");
     }
     return at.isEmpty() ? "/" : at;
+  }
+
+  @Override
+  List<Path> mountRoots() throws IOException {
+    String bucket = "cosn://" + getUri().getAuthority();
+    return loadMounts().values().stream().filter(store -> isWithin(store, bucket))
+        .map(store -> makeQualified(new Path(null, null, store.equals(bucket) ? "/" : store.substring(bucket.length())))).collect(Collectors.toList());
   }
 
   private Map<String, String> loadMounts() throws IOException {

@@ -42,6 +42,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
   /** Of the last of the blocks. */
   private Future<?> uploading = CompletableFuture.completedFuture(null);
   private IOException failure;
+  private boolean looked;
   private boolean closed;
 
   /** The publication has the path, the mode, and what may be replaced. */
@@ -117,6 +118,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
       publication.setLength(length).setId(length == 0 ? 0 : reserved.getFileId());
       if (!publishWithContent(length)) {
         storeBlocks(length);
+        lookAtTarget();
         publishBlocks(length);
       }
     } catch (IOException | RuntimeException | Error e) {
@@ -125,12 +127,21 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
     release();
   }
 
+  /** The publication then replaces what another program has written, or is refused for it. Unseen, that would be a conflict. */
+  private void lookAtTarget() throws IOException {
+    if (!looked && !Namespace.isCacheOnly(type)) {
+      looked = true;
+      client.namespace.lookAtTarget(publication.getPath());
+    }
+  }
+
   /** False if the bytes have to go to workers. */
   private boolean publishWithContent(long length) throws IOException {
     boolean needsCopies = type == WritePType.ASYNC_THROUGH && client.settings.durableCopiesMin > 1;
     if (length == 0 || length > MAX_CONTENT || !blocks.isEmpty() || needsCopies || Namespace.isCacheOnly(type)) {
       return false;
     }
+    lookAtTarget();
     try {
       client.namespace.publish(publication.clone().setContent(spool.read(0, length)));
       return true;

@@ -6,6 +6,7 @@ import goosefs.cluster.v1.ClusterOuterClass.Master;
 import goosefs.cluster.v1.ClusterOuterClass.StatusRequest;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
+import io.grpc.netty.shaded.io.netty.handler.codec.http2.Http2Exception;
 import java.io.IOException;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -27,7 +28,7 @@ final class Masters implements AutoCloseable {
   private static final Logger LOG = LoggerFactory.getLogger(Masters.class);
   /** While a master is silent for longer, the others are asked whether it still leads. */
   private static final long SUSPECT_MS = 2000;
-  /** How long a call goes on while TLS fails with every master. */
+  /** How long a call goes on while TLS fails with every master, or no address is that of a master. */
   private static final long BARRED_MS = 2000;
   private static final long MEMBERS_KEPT_MS = 30_000;
   private static final long STATUS_MS = 5000;
@@ -64,6 +65,7 @@ final class Masters implements AutoCloseable {
       Set<HostAndPort> asked = new HashSet<>();
       List<String> reasons = new ArrayList<>();
       boolean onlyTls = true;
+      boolean onlyOtherPorts = true;
       for (HostAndPort address; (address = waiting.poll()) != null; ) {
         if (!asked.add(address)) {
           continue;
@@ -73,7 +75,7 @@ final class Masters implements AutoCloseable {
           leader = address;
           return answers;
         } catch (CallException e) {
-          if (!e.is(CallException.UNREACHED, CallException.NOT_LEADER)) {
+          if (!e.is(CallException.UNREACHED, CallException.NOT_LEADER, CallException.OTHER_PORT)) {
             leader = address;
             throw e;
           }
@@ -81,13 +83,14 @@ final class Masters implements AutoCloseable {
             waiting.addFirst(HostAndPort.fromString(e.leader));
           }
           onlyTls &= e.causedBy(SSLException.class);
+          onlyOtherPorts &= e.is(CallException.OTHER_PORT);
           reasons.add(address + ": " + e.getMessage());
         }
       }
       if (onlyTls && barred.passed()) {
         throw new IOException("no TLS connection to a master with the certificates in " + settings.tlsFolder + ": " + String.join("; ", reasons));
       }
-      if (deadline.passed()) {
+      if (deadline.passed() || onlyOtherPorts && barred.passed()) {
         throw new IOException("cannot reach a leading master: " + String.join("; ", reasons));
       }
       deadline.pause();
@@ -149,7 +152,12 @@ final class Masters implements AutoCloseable {
     if (!membersKept.passed() && names.containsKey(master.address)) {
       return;
     }
-    ClusterStatus status = master.ask(Methods.STATUS, StatusRequest.getDefaultInstance(), STATUS_MS);
+    ClusterStatus status;
+    try {
+      status = master.ask(Methods.STATUS, StatusRequest.getDefaultInstance(), STATUS_MS);
+    } catch (CallException e) {
+      throw e.is("ENOTSUP") || e.causedBy(Http2Exception.class) ? CallException.otherPort() : e;
+    }
     List<HostAndPort> told = new ArrayList<>();
     for (Master member : status.getMastersList()) {
       if (!member.getAddress().isEmpty()) {

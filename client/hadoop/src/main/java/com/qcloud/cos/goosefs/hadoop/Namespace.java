@@ -4,6 +4,7 @@ import com.google.protobuf.ByteString;
 import com.qcloud.cos.goosefs.grpc.Common.Bits;
 import com.qcloud.cos.goosefs.grpc.Common.PMode;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.*;
+import goosefs.cluster.v1.ClusterOuterClass.LoadTreeRequest;
 import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReserveRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReservedIDs;
@@ -13,9 +14,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** What the leader is asked about paths. A refusal is a {@link CallException}. */
 final class Namespace {
+  private static final Logger LOG = LoggerFactory.getLogger(Namespace.class);
   /** How long reserved ids are handed out. The masters keep them for longer, for the files to be written. */
   private static final long RESERVED_MS = 3_600_000;
 
@@ -42,6 +46,32 @@ final class Namespace {
     stat(path, freshness(0L));
   }
 
+  /**
+   * Has the masters look for what another program has written under a name that is about to be taken, and says whether the name is in use.
+   * With an age above 0 they do not ask about a directory that the store does not have yet. If the look fails, the change that follows
+   * still replaces no unknown version.
+   */
+  boolean lookAtTarget(String path) throws IOException {
+    try {
+      return stat(path, freshness(1L)) != null;
+    } catch (CallException e) {
+      LOG.debug("cannot compare {} with its under file system", path, e);
+      return false;
+    }
+  }
+
+  /** Has the masters compare a directory with its under file system: one level, or all. */
+  void reload(String path, boolean recursive) throws IOException {
+    if (recursive && masters.ask(Methods.LOAD_TREE, LoadTreeRequest.newBuilder().setPath(path).setSyncIntervalMs(0).build()).getLoaded()) {
+      return;
+    }
+    for (FileInfo child : list(path, freshness(0L))) {
+      if (recursive && child.getFolder()) {
+        reload(child.getPath(), true);
+      }
+    }
+  }
+
   private FileInfo stat(String path, FileSystemMasterCommonPOptions common) throws IOException {
     try {
       return masters.ask(Methods.GET_STATUS,
@@ -56,7 +86,11 @@ final class Namespace {
 
   /** The children of a directory at one instant. A file lists itself. */
   List<FileInfo> list(String path) throws IOException {
-    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(freshness(settings.syncIntervalMs));
+    return list(path, freshness(settings.syncIntervalMs));
+  }
+
+  private List<FileInfo> list(String path, FileSystemMasterCommonPOptions common) throws IOException {
+    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(common);
     ListStatusPRequest request = ListStatusPRequest.newBuilder().setPath(path).setOptions(options).build();
     List<FileInfo> all = new ArrayList<>();
     for (ListStatusPResponse page : masters.askAll(Methods.LIST_STATUS, request, settings.leaderWaitMs)) {

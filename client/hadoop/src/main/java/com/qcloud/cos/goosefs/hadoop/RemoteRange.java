@@ -129,7 +129,7 @@ final class RemoteRange implements AutoCloseable {
       client.namespace.refresh(path); // the next open gets the new version
     }
     if (e.is("ESTALE", "ENOENT")) {
-      throw new FileNotFoundException(path + " was replaced or removed after it was opened: " + e.getMessage());
+      throw new FileNotFoundException(path + " was replaced or removed, before or after it was opened. Open it again to read what is there now: " + e.getMessage());
     }
     if (e.is("EACCES", "ENOKEY", "EINVAL", "ERANGE", "EIO")) {
       throw e.forHadoop(path);

@@ -56,5 +56,5 @@ func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server
 		return nil
 	}
 	log.Debug("metrics and health checks are served", "address", l.Addr())
-	return web.Serve(l, web.Options{Role: site.role, Version: e.Version, Release: e.Release, Hosts: consoleHosts(cfg), Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
+	return web.Serve(l, web.Options{Role: site.role, Version: e.Version, Release: e.Release, Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
 }

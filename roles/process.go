@@ -89,7 +89,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 			if err == nil {
 				reloader.serve(s.reload)
 				if s.master != nil && pages != nil {
-					s.pages.Console = e.console(ctx, s.master, cfg, log)
+					s.pages.Console, s.pages.Hosts = e.console(ctx, s.master, cfg, log), consoleHosts(cfg)
 				}
 			}
 			return s, err

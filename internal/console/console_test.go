@@ -31,6 +31,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
+func start(t *testing.T, o rolestest.Options) *rolestest.Cluster {
+	if testing.Short() {
+		t.Skip("it runs a cluster")
+	}
+	t.Parallel()
+	return rolestest.Start(t, o)
+}
+
 // site is the console of one master of a cluster.
 type site struct {
 	t       *testing.T
@@ -130,7 +138,7 @@ func checked() rolestest.Options {
 
 // Each name that bob may not list has "hidden" in it. The superuser's pages show that they would be found.
 func TestNamesAreForThoseWhoMayListThem(t *testing.T) {
-	c, ctx := rolestest.Start(t, checked()), t.Context()
+	c, ctx := start(t, checked()), t.Context()
 	admin, bob := c.Client(), c.ClientOf("bob")
 	source := filepath.Join(t.TempDir(), "hidden-source")
 	must(t, os.MkdirAll(source, 0o755))
@@ -175,7 +183,7 @@ func TestNamesAreForThoseWhoMayListThem(t *testing.T) {
 func TestLoginAndLogout(t *testing.T) {
 	o := checked()
 	o.Masters = 1
-	s := serve(t, rolestest.Start(t, o), 0)
+	s := serve(t, start(t, o), 0)
 	b, form := s.browser(), url.Values{"link": {s.link("bob")}}
 	if answer, _ := b.post("/login", form, "Origin", "http://other.example"); answer.StatusCode != http.StatusForbidden {
 		t.Errorf("a form of another site: %s", answer.Status)
@@ -198,7 +206,7 @@ func TestLoginAndLogout(t *testing.T) {
 
 // A login needs no leader, and the pages say what is wrong.
 func TestWithoutLeader(t *testing.T) {
-	c := rolestest.Start(t, checked())
+	c := start(t, checked())
 	s := serve(t, c, 0)
 	c.StopMaster(1)
 	c.StopMaster(2)
@@ -212,7 +220,7 @@ func TestWithoutLeader(t *testing.T) {
 }
 
 func TestOpenConsole(t *testing.T) {
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := start(t, rolestest.Options{Masters: 1, Workers: 1})
 	for i := range 250 {
 		must(t, os.WriteFile(filepath.Join(c.Root, fmt.Sprintf("f%03d", i)), nil, 0o644))
 	}

@@ -13,7 +13,7 @@ const unknownHost = "The console does not answer to this host name. Open it by t
 func (s *Server) others(w http.ResponseWriter, r *http.Request) {
 	note := ""
 	if service := s.service.Load(); service != nil && service.Console != nil {
-		if isOwnHost(r.Host, s.options.Hosts) {
+		if isOwnHost(r.Host, service.Hosts) {
 			service.Console.ServeHTTP(w, r)
 			return
 		}

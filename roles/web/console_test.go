@@ -10,8 +10,8 @@ import (
 
 // The console answers only to its own names. The other pages answer to any.
 func TestConsoleChecksTheHost(t *testing.T) {
-	s, _ := serve(t, Options{Hosts: []string{"", "m1.example.org"}})
-	s.Follow(Service{Console: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "the pages") })})
+	s, _ := serve(t, Options{})
+	s.Follow(Service{Hosts: []string{"", "m1.example.org"}, Console: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "the pages") })})
 	for host, own := range map[string]bool{
 		"localhost:9201": true, "10.0.0.1": true, "[::1]:9201": true, "[::1]": true, "M1.example.org.:443": true,
 		"": false, "other.example.org": false, "localhost.example.org:9201": false, "10.0.0.1.example.org": false,

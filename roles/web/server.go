@@ -16,11 +16,10 @@ import (
 
 // Options are what is known of a process before its service has started.
 type Options struct {
-	Role     string   // master, worker or mount
-	Version  string   // of GooseFS, as clients see it
-	Release  string   // of this program
-	Hosts    []string // the names that the console answers to, besides localhost and IP addresses
-	Profiles bool     // whether the profiles of the Go runtime are served, too
+	Role     string // master, worker or mount
+	Version  string // of GooseFS, as clients see it
+	Release  string // of this program
+	Profiles bool   // whether the profiles of the Go runtime are served, too
 	Log      *slog.Logger
 }
 
@@ -31,6 +30,7 @@ type Service struct {
 	Leader  func(context.Context) string // the address of the leading master
 	Metrics func(*metrics.Page)          // tells what the service counts
 	Console http.Handler                 // gets the front page, and all paths that have no page here
+	Hosts   []string                     // the names that the console answers to, besides localhost and IP addresses
 }
 
 // Server serves the pages. A nil Server serves none.

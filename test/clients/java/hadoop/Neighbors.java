@@ -92,33 +92,38 @@ public class Neighbors extends Harness {
   }
 
   @Test
-  public void aRefusedDeleteShowsWhatOthersAdded() throws IOException {
+  public void aRepeatedDeleteSparesWhatOthersAdded() throws IOException {
     FileSystem fs = connect();
     write(fs, path("table/part/ours"), bytes(1));
     settle(fs, path("table/part"));
     Files.write(stored(path("table/part/foreign")), FOREIGN);
-    fails(IOException.class, "repeating this call deletes them too", () -> fs.delete(path("table"), true));
+    for (int i = 0; i < 2; i++) {
+      fails(IOException.class, "goosefs fs loadMetadata -R -F", () -> fs.delete(path("table"), true));
+    }
     assertEquals(2, stored(path("table/part")).toFile().list().length);
-    assertEquals(2, fs.listStatus(path("table/part")).length);
+    assertEquals(2, connect("goosefs.user.file.metadata.sync.interval=0").listStatus(path("table/part")).length);
     assertTrue(fs.delete(path("table"), true));
     assertFalse(Files.exists(stored(path("table"))));
 
     settle(fs, path("empty"));
     Files.write(stored(path("empty/foreign")), FOREIGN);
-    fails(IOException.class, "a recursive delete deletes them too", () -> fs.delete(path("empty"), false));
-    assertThrows(PathIsNotEmptyDirectoryException.class, () -> fs.delete(path("empty"), false));
+    fails(IOException.class, "another program has added", () -> fs.delete(path("empty"), false));
     assertTrue(Files.exists(stored(path("empty/foreign"))));
   }
 
   /** The bucket gets table/deep/foreign when it is asked for the name intrude. */
   @Test
-  public void aRefusedDeleteShowsWhatOthersAddedToABucket() throws IOException {
+  public void aRepeatedDeleteSparesWhatOthersAddedToABucket() throws IOException {
     FileSystem fs = connect();
     Path table = new Path("/cos/table");
     assertEquals(1, fs.listStatus(table).length);
     assertFalse(connect("goosefs.user.file.metadata.sync.interval=0").exists(new Path("/cos/intrude")));
-    fails(IOException.class, "They are listed now", () -> fs.delete(table, true));
-    assertTrue(fs.exists(new Path(table, "deep/foreign")));
+    for (int i = 0; i < 2; i++) {
+      fails(IOException.class, "goosefs fs loadMetadata -R -F /cos/table", () -> fs.delete(table, true));
+    }
+    FileSystem fresh = connect("goosefs.user.file.metadata.sync.interval=0");
+    assertEquals(2, fresh.listStatus(table).length);
+    assertEquals("foreign", fresh.listStatus(new Path(table, "deep"))[0].getPath().getName());
     assertTrue(fs.delete(table, true));
   }
 

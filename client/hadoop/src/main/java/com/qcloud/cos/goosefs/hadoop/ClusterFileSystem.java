@@ -341,10 +341,9 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
         if (e.is("ENOENT", "ENOTDIR")) {
           return false;
         }
-        if (e.is("EBUSY") && e.getMessage().contains("UFS dir not in sync")) {
-          client.namespace.reload(at, recursive);
+        if (e.is("EBUSY") && e.getMessage().contains("UFS dir not in sync")) { // no reload here: a job's retry would delete what nobody has seen
           throw new IOException(makeQualified(path) + " is not deleted: another program has added or changed files in its under file system. "
-              + "They are listed now, and " + (recursive ? "repeating this call" : "a recursive delete") + " deletes them too", e);
+              + "To list them, run: goosefs fs loadMetadata -R -F " + at + ". After that, a recursive delete removes them too", e);
         }
         throw e;
       }

@@ -23,8 +23,6 @@ final class Methods {
       method(CLUSTER + "Status", StatusRequest.getDefaultInstance(), ClusterStatus.getDefaultInstance());
   static final MethodDescriptor<ListWorkersRequest, WorkerList> LIST_WORKERS =
       method(CLUSTER + "ListWorkers", ListWorkersRequest.getDefaultInstance(), WorkerList.getDefaultInstance());
-  static final MethodDescriptor<LoadTreeRequest, TreeLoaded> LOAD_TREE =
-      method(CLUSTER + "LoadTree", LoadTreeRequest.getDefaultInstance(), TreeLoaded.getDefaultInstance());
 
   static final MethodDescriptor<GetStatusPRequest, GetStatusPResponse> GET_STATUS =
       method(FILES + "GetStatus", GetStatusPRequest.getDefaultInstance(), GetStatusPResponse.getDefaultInstance());

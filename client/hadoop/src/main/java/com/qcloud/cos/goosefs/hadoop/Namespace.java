@@ -4,7 +4,6 @@ import com.google.protobuf.ByteString;
 import com.qcloud.cos.goosefs.grpc.Common.Bits;
 import com.qcloud.cos.goosefs.grpc.Common.PMode;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.*;
-import goosefs.cluster.v1.ClusterOuterClass.LoadTreeRequest;
 import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReserveRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReservedIDs;
@@ -60,18 +59,6 @@ final class Namespace {
     }
   }
 
-  /** Has the masters compare a directory with its under file system: one level, or all. */
-  void reload(String path, boolean recursive) throws IOException {
-    if (recursive && masters.ask(Methods.LOAD_TREE, LoadTreeRequest.newBuilder().setPath(path).setSyncIntervalMs(0).build()).getLoaded()) {
-      return;
-    }
-    for (FileInfo child : list(path, freshness(0L))) {
-      if (recursive && child.getFolder()) {
-        reload(child.getPath(), true);
-      }
-    }
-  }
-
   private FileInfo stat(String path, FileSystemMasterCommonPOptions common) throws IOException {
     try {
       return masters.ask(Methods.GET_STATUS,
@@ -86,11 +73,7 @@ final class Namespace {
 
   /** The children of a directory at one instant. A file lists itself. */
   List<FileInfo> list(String path) throws IOException {
-    return list(path, freshness(settings.syncIntervalMs));
-  }
-
-  private List<FileInfo> list(String path, FileSystemMasterCommonPOptions common) throws IOException {
-    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(common);
+    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(freshness(settings.syncIntervalMs));
     ListStatusPRequest request = ListStatusPRequest.newBuilder().setPath(path).setOptions(options).build();
     List<FileInfo> all = new ArrayList<>();
     for (ListStatusPResponse page : masters.askAll(Methods.LIST_STATUS, request, settings.leaderWaitMs)) {

@@ -3,13 +3,18 @@ package master
 import (
 	"context"
 	"path"
+	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
+
+// compareWithin is how long a put that need not wait for the under file system waits for a look at it.
+const compareWithin = 2 * time.Second
 
 // CheckObject spares a client the upload of bytes that would be refused.
 func (s *objectsService) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*clusterpb.ObjectsReply, error) {
@@ -34,13 +39,26 @@ func (s *objectsService) PutObject(ctx context.Context, req *clusterpb.PutObject
 		n, err = s.put(ctx, req, c)
 	}
 	if err == nil && n.Persistence == metastore.ToBePersisted && writesThrough(s.writeType(ctx, c.Path)) {
-		err = s.m.awaitFile(ctx, n.ID, c.Path)
+		err = explainParked(c.Path, s.m.awaitFile(ctx, n.ID, c.Path))
 	}
 	if err != nil {
 		return nil, err
 	}
 	r, err := s.m.store.Resolve(c.Path)
 	return &pb.GetStatusPResponse{FileInfo: s.m.fileInfo(n, c.Path, r.Mount, r.UFSPath)}, err
+}
+
+// explainParked words a conflict in the under file system. The file has its name by then, so the error must not be that of a refusal.
+func explainParked(p string, err error) error {
+	switch errnoOf(err) {
+	case syscall.EEXIST, syscall.ESTALE, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY:
+		text := err.Error()
+		if !strings.Contains(text, "fs resolve") {
+			text += "; to choose a version, run goosefs fs resolve " + p
+		}
+		return refusal("put", p, syscall.EBUSY, "%s", text)
+	}
+	return err
 }
 
 func (s *objectsService) writeType(ctx context.Context, p string) pb.WritePType {
@@ -79,6 +97,11 @@ func (s *objectsService) put(ctx context.Context, req *clusterpb.PutObjectReques
 	defer admitted()
 	touched := []string{c.Path}
 	if !s.m.retryCache.applied(c.OpID, s.m.now()) {
+		if replacesAny(req, c) {
+			if err := s.compare(ctx, req, c.Path); err != nil {
+				return nil, err
+			}
+		}
 		r, err := s.admitPut(ctx, req, &c)
 		if err == nil {
 			err = s.admitBytes(ctx, c, r.Inode)
@@ -103,6 +126,28 @@ func (s *objectsService) put(ctx context.Context, req *clusterpb.PutObjectReques
 	return &result.Inode, nil
 }
 
+// replacesAny says whether a put is to replace whatever version the under file system has.
+func replacesAny(req *clusterpb.PutObjectRequest, c metastore.PutObject) bool {
+	return c.Persist && req.GetIfMatch()+req.GetIfNoneMatch() == ""
+}
+
+// compare learns which version of p the under file system has, because write-back replaces only a version that is known. If the look
+// fails, the put goes on, and is parked at worst.
+func (s *objectsService) compare(ctx context.Context, req *clusterpb.PutObjectRequest, p string) error {
+	looking := ctx
+	if !writesThrough(s.writeType(ctx, p)) {
+		var cancel context.CancelFunc
+		looking, cancel = context.WithTimeout(ctx, compareWithin)
+		defer cancel()
+	}
+	before, _ := s.m.store.Resolve(p) // admitPut reports a path that is wrong
+	_, _ = s.m.metadata.stat(looking, p, 0)
+	if now, _ := s.m.store.Resolve(p); now.Inode == nil && now.DeepestPath == before.DeepestPath {
+		return ctx.Err()
+	}
+	return s.m.checker.Allow(ctx, req) // what was found may belong to another user
+}
+
 // admitPut checks the path and the conditions, and has the command fail unless they still hold when it is applied.
 func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest, c *metastore.PutObject) (r metastore.Resolution, err error) {
 	if c.Description, err = encodeDescription(c.Path, req.GetDescription()); err != nil {
@@ -112,6 +157,8 @@ func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectR
 	age := s.m.maxAgeFor(c.Path, nil)
 	if match+noneMatch != "" {
 		age = 0 // other writers of the under file system count too
+	} else if parent, _ := s.m.store.Resolve(path.Dir(c.Path)); parent.Inode != nil && replacesAny(req, *c) {
+		age = cachedOnly // compare does the one look
 	}
 	if r, err = s.lookUpName(ctx, req.GetPath(), age, c.Persist); err != nil {
 		return r, err

@@ -73,11 +73,16 @@ func (q *request) getBucketLocation() error {
 // createBucket succeeds for a bucket that the user has already, as S3's default region does. The region in the body does not count.
 func (q *request) createBucket() error {
 	info, err := q.fs.Stat(q.ctx, q.path(), client.StatOptions{})
-	switch {
+	switch mistaken := q.checkForBucket(); {
 	case isAbsent(err) && !validBucket(q.bucket):
 		return s3err.InvalidBucketName.Errorf("The name of a new bucket has 3 to 63 lower-case letters, digits, dots and dashes, and begins and ends with a letter or a digit.")
+	case mistaken != nil:
+		return mistaken
 	case isAbsent(err):
 		err = q.fs.Mkdir(q.ctx, q.path(), client.MkdirOptions{AllowExists: true})
+		if made, failed := q.statBucket(q.bucket); err == nil && failed == nil && made.UFSPath == "" {
+			q.proxy.log.Warn("a new bucket has no source, so only the cache will hold its objects; goosefs fs mount makes a bucket of a source", "bucket", q.bucket, "user", q.user)
+		}
 	case err == nil && (!info.Dir || info.Owner != q.user):
 		return s3err.BucketAlreadyExists.Errorf("%s exists, and belongs to %s.", q.path(), info.Owner)
 	}
@@ -100,6 +105,9 @@ func validBucket(name string) bool {
 }
 
 func (q *request) deleteBucket() error {
+	if err := q.checkForBucket(); err != nil {
+		return err
+	}
 	if _, err := q.statBucket(q.bucket); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,13 @@ const readTries = 8
 // stat finds an object, if the user may read it.
 func (q *request) stat(o object, fresh bool) (client.Info, error) {
 	info, err := q.fs.Stat(q.ctx, o.path(), client.StatOptions{Sync: fresh})
+	if errno := errnoOf(err); !fresh && (errno == syscall.ENOENT || errno == syscall.ENOTDIR) { // another program may have written it
+		looking, cancel := context.WithTimeout(q.ctx, q.proxy.options.lookFor)
+		defer cancel()
+		if found, failed := q.fs.Stat(looking, o.path(), client.StatOptions{Sync: true}); failed == nil || errnoOf(failed) == syscall.EACCES {
+			info, err = found, failed
+		}
+	}
 	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR || err == nil && (info.Dir != o.directory() || !info.Completed || info.Symlink != "") {
 		if _, err := q.statBucket(o.bucket); err != nil {
 			return info, err

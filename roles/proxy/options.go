@@ -31,6 +31,7 @@ func limitsOf(c *conf.Conf) Options {
 func FromConf(c *conf.Conf, own client.Config) (Options, error) {
 	o := limitsOf(c)
 	o.Client = own
+	o.names = []string{c.String("goosefs.proxy.web.bind.host"), c.String("goosefs.worker.hostname"), c.String("goosefs.master.hostname")}
 	cluster, secured := own.Network.(*wire.TLS)
 	gate, err := auth.OptionsOf(c)
 	switch dir := c.String(certificateProperty); {

@@ -42,7 +42,9 @@ type Options struct {
 	// Plain says whether a client may do without TLS; nil: all may.
 	Plain func(netip.Addr) bool
 
+	names     []string      // of its host, by the properties
 	keepAlive time.Duration // between the spaces of an answer that takes long
+	lookFor   time.Duration // how long the source may take to say whether it has a key that is not known
 }
 
 const (
@@ -57,6 +59,7 @@ func (o Options) withDefaults() Options {
 	d := limitsOf(conf.Defaults())
 	o.Timeout, o.Requests = cmp.Or(o.Timeout, d.Timeout), cmp.Or(o.Requests, d.Requests)
 	o.Writes, o.keepAlive = cmp.Or(o.Writes, client.AsyncThrough), cmp.Or(o.keepAlive, 10*time.Second)
+	o.lookFor, o.names = cmp.Or(o.lookFor, 2*time.Second), ownNames(o)
 	o.Client.ReadAheadTotal, o.Client.ResendBytes = readAheadTotal, bufferSize // S3 clients send again what fails
 	if o.Client.Log == nil {
 		o.Client.Log = slog.New(slog.DiscardHandler)

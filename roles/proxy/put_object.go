@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"syscall"
 	"time"
 
@@ -131,6 +132,7 @@ func (q *request) store(b *body, inline bool, commit func(context.Context, *clus
 	err = copyRest(w, b, buffer, n, ended)
 	if file.Length = b.read; err != nil {
 		w.Cancel()
+		err = explainFull(err)
 	} else if err = commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: file.Length}); !refused(err) {
 		return err
 	}
@@ -138,6 +140,16 @@ func (q *request) store(b *body, inline bool, commit func(context.Context, *clus
 	defer cancel()
 	_ = q.fs.Discard(freeing, file) // or the masters do, a day later
 	return err
+}
+
+// explainFull replaces the advice of a worker that has no room: no write type takes an object past the cache.
+func explainFull(err error) error {
+	if errnoOf(err) != syscall.ENOSPC {
+		return err
+	}
+	cause, _, _ := strings.Cut(err.Error(), "; ")
+	return s3err.InsufficientStorage.Errorf("%s. An object must fit into the workers' caches with every write type: "+
+		"make room there, increase their quota, or write it to the source directly.", cause)
 }
 
 // copyRest writes the n bytes in buffer, after which from has returned ended, and all that follow.

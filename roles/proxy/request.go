@@ -76,6 +76,9 @@ func (q *request) admit() (op operation, err error) {
 	if err := q.verify(); err != nil {
 		return op, err
 	}
+	if err := q.proxy.options.checkHost(q.r.Host); err != nil {
+		return op, err
+	}
 	q.ctx = client.WithDefaultWriteType(q.r.Context(), q.proxy.options.Writes)
 	if q.object, err = parseObject(withoutPrefix(q.r.URL.Path)); err != nil {
 		return op, err

@@ -54,7 +54,7 @@ func (s stand) another(changes ...func(*Options)) *stand {
 	s.must(err)
 	o := Options{Client: client.Config{
 		Masters: s.cluster.Addresses(), Network: s.cluster.Net.Host("client"), Node: rolestest.WorkerName(0), Login: s.cluster.Login(""), RetryFor: rolestest.Patience,
-	}, Timeout: 3 * rolestest.Patience}
+	}, Timeout: 3 * rolestest.Patience, lookFor: rolestest.Patience}
 	for _, change := range changes {
 		change(&o)
 	}

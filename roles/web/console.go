@@ -1,6 +1,7 @@
 package web
 
 import (
+	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -9,8 +10,17 @@ import (
 
 const unknownHost = "The console does not answer to this host name. Open it by the master's IP address, or add the name to goosefs.master.web.hosts."
 
+// notS3 is for S3 clients. They take a page that comes with 200 for an internal error, and try again.
+const notS3 = "<Error><Code>InvalidRequest</Code><Message>This port serves web pages. S3 is served by goosefs proxy, at port 9211 by default.</Message></Error>"
+
 // others serves the console. Without one, and under a name that it does not answer to, there is only the front page.
 func (s *Server) others(w http.ResponseWriter, r *http.Request) {
+	if strings.HasPrefix(r.Header.Get("Authorization"), "AWS") {
+		w.Header().Set("Content-Type", "application/xml")
+		w.WriteHeader(http.StatusBadRequest)
+		io.WriteString(w, notS3)
+		return
+	}
 	note := ""
 	if service := s.service.Load(); service != nil && service.Console != nil {
 		if isOwnHost(r.Host, service.Hosts) {

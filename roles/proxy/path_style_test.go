@@ -1,0 +1,69 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/rolestest"
+	"goosefs/wire/auth"
+
+	"github.com/minio/minio-go/v7/pkg/signer"
+)
+
+func TestBucketInTheHostName(t *testing.T) {
+	s := start(t, rolestest.Options{})
+	at := func(host, line, body string) answer {
+		r := s.unsigned(line, body)
+		r.Host = host
+		return s.send(signer.SignV4(*r, s.key.ID, s.key.Secret, "", "anywhere"))
+	}
+	s.do("PUT /empty", `<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LocationConstraint>x</LocationConstraint></CreateBucketConfiguration>`).ok()
+	at("other.localhost:9211", "PUT /bkt/k", "data").fails(s3err.InvalidRequest)
+	at("bkt.localhost", "DELETE /empty", "").fails(s3err.InvalidRequest)
+	s.do("DELETE /empty?x-id=DeleteObject", "").fails(s3err.InvalidRequest)
+	s.do("PUT /file", "", "X-Amz-Copy-Source: bkt/k").fails(s3err.InvalidRequest)
+	s.do("PUT /file", "data").fails(s3err.MalformedXML)
+	s.do("PUT /empty", "<Other/>").fails(s3err.MalformedXML)
+	at("s3.example.com", "PUT /bkt/plain", "data").ok()
+	if got := s.store(); len(got) != 1 || got["plain"] != "data" {
+		t.Errorf("the bucket has %v", got)
+	}
+	if top, err := os.ReadDir(s.cluster.Root); err != nil || len(top) != 2 || top[1].Name() != "empty" {
+		t.Errorf("the store has %v, %v", top, err)
+	}
+}
+
+func TestOwnNames(t *testing.T) {
+	leaf := &x509.Certificate{DNSNames: []string{"s3.example.com", "example.org", "*.example.org"}}
+	o := Options{names: []string{"", "Node", "a.node"}, Certificate: func() *tls.Certificate { return &tls.Certificate{Leaf: leaf} }}.withDefaults()
+	for host, refused := range map[string]bool{
+		"b.s3.example.com:1": true, "b.c.NODE.": true, "s3.example.com": false, "s3.example.org": false, "a.node": false, "[::1]:1": false, "a.b.example.net": false,
+	} {
+		if err := o.checkHost(host); (err != nil) != refused {
+			t.Errorf("%s: %v", host, err)
+		}
+	}
+}
+
+func TestBucketWithoutSourceIsLogged(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	logged := func(o *Options) { o.Client.Log = slog.New(slog.NewTextHandler(log, nil)) }
+	s := start(t, rolestest.Options{}, logged)
+	s.do("PUT /stored", "").ok()
+	s.cluster = rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NoRoot: true, Auth: auth.Options{Scheme: auth.SIMPLE}})
+	s.fs = s.cluster.Client()
+	s.another(logged).as(s.key.User).do("PUT /cached", "").ok()
+	if text, _ := os.ReadFile(log.Name()); !strings.Contains(string(text), "bucket=cached") || strings.Contains(string(text), "bucket=stored") {
+		t.Errorf("the log has %s", text)
+	}
+}

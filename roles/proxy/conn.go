@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"goosefs/client"
-
-	"golang.org/x/sys/unix"
 )
 
 // leastProgress is how many bytes a client must send or take within [Options.Timeout].
@@ -137,34 +135,4 @@ func (s *socket) Write(p []byte) (int, error) {
 		return int64(n), err
 	})
 	return int(n), err
-}
-
-// sendStep bounds one call of sendfile.
-const sendStep = 1 << 30
-
-func (s *socket) sendFile(b client.Borrowed) (int64, error) {
-	raw, err := s.Conn.(syscall.Conn).SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	from, end := int(b.File.Fd()), b.Offset+b.Length
-	return s.patiently(func(done int64) (int64, error) {
-		at := b.Offset + done
-		var failed error
-		err := raw.Write(func(to uintptr) (over bool) {
-			for at < end && failed == nil {
-				switch n, err := unix.Sendfile(int(to), from, &at, int(min(end-at, sendStep))); {
-				case err == unix.EAGAIN:
-					return false
-				case err == unix.EINTR:
-				case err != nil:
-					failed = os.NewSyscallError("sendfile", err)
-				case n == 0:
-					failed = io.ErrUnexpectedEOF
-				}
-			}
-			return true
-		})
-		return at - b.Offset - done, errors.Join(err, failed)
-	})
 }

@@ -6,7 +6,7 @@
 //
 // route.go finds the operation of a request, and each operation has a file of its name. Bytes come in through body.go, which returns
 // io.EOF only when all that the client has promised of them holds; until then they have no name. They go out through get_object.go,
-// by sendfile (conn.go) where a worker on this host lends them.
+// by sendfile.go where a worker on this host lends them.
 package proxy
 
 import (

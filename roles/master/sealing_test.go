@@ -168,6 +168,8 @@ func TestSecretsAreSealed(t *testing.T) {
 	must(t, f.SetUFSMode(ctx, guardedURI, client.UFSNoAccess))
 	must(t, f.SetUFSMode(ctx, secrets.MaskURI(guardedURI), client.UFSReadOnly))
 	v.usable(f)
+	access, err := f.IssueAccessKey(ctx, "ann")
+	must(t, err)
 	if found := append(marker.Find(t, secret, v.backup(f)), marker.Find(t, secret, v.dir)...); len(found) > 0 || strings.Contains(v.log.String(), "rewrote") {
 		t.Errorf("the secret is in %v; or a new cluster had to purge", found)
 	}
@@ -192,6 +194,9 @@ func TestSecretsAreSealed(t *testing.T) {
 	v.stop(0)
 	v.start(0, v.options(0), 0)
 	v.usable(f)
+	if found, err := f.FindAccessKey(ctx, access.ID); found != access || err != nil || len(marker.Find(t, access.Secret, v.dir)) > 0 {
+		t.Errorf("the access key is lost, or stored in clear: %v", err)
+	}
 }
 
 // Secrets that an earlier version stored are sealed when the last master knows how, and leave all disks. A master without the key
@@ -215,6 +220,8 @@ func TestUpgradeSealsSecrets(t *testing.T) {
 		if i == 0 {
 			v.elect(f, i)
 			v.mountAll(f)
+			_, err := f.IssueAccessKey(ctx, "ann")
+			want(t, err, syscall.ENOTSUP, "")
 		}
 		if v.usable(f); i == 1 && (len(marker.Find(t, secret, v.backup(f))) == 0 || len(marker.Find(t, "goosefs-sealed", v.dir)) > 0) {
 			t.Fatal("secrets are sealed while a master cannot read that")

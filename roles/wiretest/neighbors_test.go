@@ -129,6 +129,39 @@ func TestNeighborGainsNoFileOfTheHost(t *testing.T) {
 	}
 }
 
+// A proxy runs as root, and its user gets only what the host grants that user.
+func TestUserOfProxyGainsNoFileOfTheHost(t *testing.T) {
+	_, folder, owner, _ := oneHost(t, false)
+	ctx, user := t.Context(), owner.For("ann")
+	defer user.Close()
+	must(t, second(readPath(t, owner, "/m/private")))
+	denied(t, "read", second(readPath(t, user, "/m/private")))
+	denied(t, "list", second(user.ListObjects(ctx, &clusterpb.ListObjectsRequest{Path: "/m/closed/sub", Limit: 10})))
+	denied(t, "list from above", second(user.ListObjects(ctx, &clusterpb.ListObjectsRequest{Path: "/m", Prefix: "closed", Limit: 10})))
+	denied(t, "keys", second(user.FindAccessKey(ctx, "any")))
+	put := func(path string) error {
+		file, err := user.Reserve(ctx)
+		must(t, err)
+		return second(user.PutObject(ctx, &clusterpb.PutObjectRequest{
+			Path: path, Bytes: &clusterpb.NewBytes{Id: file.ID, Size: 1, Content: []byte("x")}, Description: &clusterpb.ObjectDescription{Etag: "e"},
+		}))
+	}
+	for _, path := range []string{"/m/public", "/m/tmp/roots", "/m/new", "/m/new/below"} {
+		denied(t, "put "+path, put(path))
+		denied(t, "upload "+path, second(user.StartMultipart(ctx, &clusterpb.StartMultipartRequest{Path: path})))
+	}
+	denied(t, "directory", user.MarkDirectory(ctx, &clusterpb.MarkDirectoryRequest{Path: "/m/closed", Description: &clusterpb.ObjectDescription{Etag: "e"}}))
+	for _, path := range []string{"/m/public", "/m/tmp/roots"} {
+		denied(t, "delete "+path, user.DeleteObject(ctx, &clusterpb.DeleteObjectRequest{Path: path}))
+	}
+	must(t, put("/m/tmp/own/below"))
+	must(t, user.DeleteObject(ctx, &clusterpb.DeleteObjectRequest{Path: "/m/tmp/own/below"}))
+	must(t, owner.Flush(ctx, "/", func(client.Backlog) {}))
+	if left, err := os.ReadDir(folder + "/tmp"); len(left) != 1 || err != nil {
+		t.Errorf("the folder has %v, %v", left, err)
+	}
+}
+
 // Without permissions, what is no file of the host is everybody's, as before.
 func TestNeighborKeepsOtherFiles(t *testing.T) {
 	_, _, owner, neighbor := oneHost(t, false)

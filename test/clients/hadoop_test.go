@@ -115,7 +115,8 @@ func TestHadoopSecured(t *testing.T) {
 	}
 	tls("master", "issue", "--role", "worker", "--out", filepath.Join(keys, "worker"), "w")
 	c := start(t, 1, 0, "goosefs.security.tls.mode=REQUIRED", "goosefs.security.tls.folder="+filepath.Join(keys, "master"),
-		"goosefs.security.authorization.permission.enabled=true", "goosefs.security.authentication.kernel.enabled=false")
+		"goosefs.security.authorization.permission.enabled=true", "goosefs.security.authentication.kernel.enabled=false",
+		"goosefs.master.limits.user.calls.per.second=50")
 	c.workers = make([]*process, 1)
 	c.startWorker(0, "goosefs.security.tls.folder="+filepath.Join(keys, "worker"))
 	c.awaitReport("report summary", "Live Workers: 1", 1)

@@ -1,8 +1,10 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.Assert.*;
 
+import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.net.ServerSocket;
 import java.net.URI;
 import java.nio.file.Files;
@@ -81,6 +83,11 @@ public class Names extends Harness {
     assertEquals(2 * BLOCK, last[0].getOffset());
     assertEquals(1, last[0].getLength());
     assertTrue(last[0].getHosts()[0].startsWith("127.0.0."));
+    try (RandomAccessFile sparse = new RandomAccessFile(stored(path("sparse")).toFile(), "rw")) {
+      sparse.setLength(30_000L * BLOCK);
+    }
+    BlockLocation[] one = connect("goosefs.user.file.metadata.sync.interval=0").getFileBlockLocations(path("sparse"), 0, Long.MAX_VALUE);
+    assertEquals(30_000L * BLOCK, one[0].getLength());
     assertEquals(3 * (2L << 30), fs.getStatus().getCapacity());
   }
 
@@ -116,11 +123,11 @@ public class Names extends Harness {
 
   @Test
   public void fileContextsShareTheirConnections() throws IOException {
-    int before = new java.io.File("/proc/self/fd").list().length;
+    int before = new File("/proc/self/fd").list().length;
     for (int i = 0; i < 100; i++) {
       assertFalse(FileContext.getFileContext(URI.create(CLUSTER), configuration()).util().exists(path("f")));
     }
-    assertTrue(new java.io.File("/proc/self/fd").list().length < before + 50);
+    assertTrue(new File("/proc/self/fd").list().length < before + 50);
   }
 
   /** The namespace cos has the folder below of the bucket. */

@@ -5,6 +5,8 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Paths;
 import java.security.PrivilegedExceptionAction;
+import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.util.Arrays;
 import java.util.Base64;
 import org.apache.hadoop.fs.FileSystem;
@@ -47,6 +49,15 @@ public class Secured extends Harness {
     assertArrayEquals(bytes(BLOCK + 1), Files.readAllBytes(stored(path("f"))));
   }
 
+  /** The master takes 50 calls a second from one user. */
+  @Test
+  public void aCallWaitsForItsTurn() throws IOException {
+    FileSystem bob = as("bob");
+    for (int i = 0; i < 150; i++) {
+      assertFalse(bob.exists(path("f")));
+    }
+  }
+
   @Test
   public void aProxyUserNeedsTheMastersConsent() throws Exception {
     UserGroupInformation bob = UserGroupInformation.createProxyUser("bob", UserGroupInformation.createRemoteUser("alice"));
@@ -69,7 +80,7 @@ public class Secured extends Harness {
   @Test
   public void aRevokedServerIsNotTrusted() throws Exception {
     String folder = folderOf("alice/ca.crt", "alice/tls.crt", "alice/tls.key");
-    String subject = ((java.security.cert.X509Certificate) java.security.cert.CertificateFactory.getInstance("X.509")
+    String subject = ((X509Certificate) CertificateFactory.getInstance("X.509")
         .generateCertificate(Files.newInputStream(KEYS.resolve("master/tls.crt")))).getSubjectX500Principal().getName();
     Files.write(KEYS.resolve(folder).resolve("revoked"), ("master " + subject.replaceAll(".*CN=([^,]+).*", "$1") + " 2999-01-01T00:00:00Z\n").getBytes(UTF_8));
     fails(IOException.class, "it is revoked", () -> as(folder).exists(path("f")));

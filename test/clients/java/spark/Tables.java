@@ -2,6 +2,7 @@ import java.util.Arrays;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.LongUnaryOperator;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerJobEnd;
@@ -84,7 +85,7 @@ public class Tables {
     }
     Cluster.ask("kill " + victim);
     HEALING.add(CompletableFuture.runAsync(() -> {
-      java.util.concurrent.locks.LockSupport.parkNanos(2_000_000_000L);
+      LockSupport.parkNanos(2_000_000_000L);
       Cluster.ask("heal");
     }));
   }

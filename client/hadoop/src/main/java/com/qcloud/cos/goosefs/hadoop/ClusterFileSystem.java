@@ -158,6 +158,9 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
 
   /** For each block the workers that hold it, or the one that will. */
   private static BlockLocation[] locations(FileInfo info) {
+    if (info.getLength() > 0 && info.getFileBlockInfosCount() == 0) { // too many to be listed
+      return new BlockLocation[] {new BlockLocation(null, null, 0, info.getLength())};
+    }
     List<BlockLocation> all = new ArrayList<>();
     for (long at = 0; at < info.getLength(); ) {
       Block block = new Block(info, at);

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -28,6 +30,9 @@ import (
 	"goosefs/ufs/cosn/costest"
 	"goosefs/wire"
 	"goosefs/wire/auth"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // Hadoop's contract tests: by gfs:// over a folder, with reads from the worker's disk, and by cosn:// over a bucket, with streams.
@@ -96,6 +101,40 @@ func TestHadoopNeighbors(t *testing.T) {
 	slices.Sort(files)
 	if want := []string{"below/.Trash/carol/Current/below/by-cosn", "below/.Trash/carol/Current/cos/by-gfs"}; !slices.Equal(files, want) {
 		t.Errorf("the bucket has %q, want %q", files, want)
+	}
+}
+
+// Hadoop copies what came through the S3 proxy, whole and in parts (java/hadoop/Copy.java). The proxy and a mount read the copies.
+func TestHadoopAndS3(t *testing.T) {
+	c := start(t, 1, 2)
+	key := c.accessKey()
+	_, id, _ := strings.Cut(key[0], "=")
+	_, secret, _ := strings.Cut(key[1], "=")
+	s3, err := minio.New(c.startProxy(0), &minio.Options{Creds: credentials.NewStaticV4(id, secret, ""), Region: "us-east-1", Transport: &http.Transport{}})
+	must(t, err)
+	must(t, s3.MakeBucket(t.Context(), "data", minio.MakeBucketOptions{}))
+	objects := map[string][]byte{"empty": {}, "small": make([]byte, 100), "blocks": make([]byte, blockSize+1), "parts": make([]byte, 11<<20)}
+	random := rand.NewChaCha8([32]byte{})
+	for _, name := range slices.Sorted(maps.Keys(objects)) {
+		data := objects[name]
+		random.Read(data)
+		_, err := s3.PutObject(t.Context(), "data", "in/"+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{PartSize: 5 << 20})
+		must(t, err)
+	}
+
+	data := "gfs://" + c.addresses(c.ports.master) + "/data"
+	c.java(t, engines.Hadoop, "Copy", "Copy", data+"/in", data+"/out")
+
+	for name, want := range objects {
+		object, err := s3.GetObject(t.Context(), "data", "out/"+name, minio.GetObjectOptions{})
+		must(t, err)
+		got, err := io.ReadAll(object)
+		if err := errors.Join(err, object.Close()); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("the proxy gives %d other bytes of %s: %v", len(got), name, err)
+		}
+	}
+	if !maps.EqualFunc(treeOf(t, filepath.Join(c.mountPoint(), "data", "out")), objects, bytes.Equal) {
+		t.Error("the mount shows other copies")
 	}
 }
 

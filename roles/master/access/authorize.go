@@ -125,6 +125,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 	if !k.exempt(c) && !k.Disabled || c.id.Limited && !c.id.Verified() {
 		removeMountOptions(reply)
 	}
+	k.hideNames(c, req, reply)
 	return reply, err
 }
 

@@ -9,6 +9,8 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // ConsoleLink opens the console of one master with the rights of a user, once.
@@ -25,6 +27,7 @@ func (f *FS) ConsoleLink(ctx context.Context, master string) (ConsoleLink, error
 		masters = []string{master}
 	}
 	var failure error
+	var silent []string
 	for _, addr := range masters {
 		within, cancel := context.WithTimeout(ctx, anyMasterTimeout)
 		link, err := callMaster(within, f.masters, addr, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ConsoleLink, error) {
@@ -34,9 +37,14 @@ func (f *FS) ConsoleLink(ctx context.Context, master string) (ConsoleLink, error
 		if err == nil {
 			return ConsoleLink{link.GetUrl(), link.GetUser(), time.Duration(link.GetValidMs()) * time.Millisecond}, nil
 		}
-		if failure == nil || !wire.Unreached(err) { // a refusal explains more
+		if wire.Unreached(err) || status.Code(err) == codes.DeadlineExceeded {
+			silent = append(silent, addr+" ("+wire.Reason(err)+")")
+		} else { // a refusal explains more
 			failure = wire.FromStatus("console", addr, err)
 		}
+	}
+	if failure == nil {
+		failure = wire.FromStatus("console", "/", status.Error(codes.Unavailable, "No master answers at "+strings.Join(silent, ", ")+". Start one, or check the network."))
 	}
 	return ConsoleLink{}, failure
 }

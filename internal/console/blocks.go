@@ -13,6 +13,8 @@ type file struct {
 	shell.Explanation
 	Count int // of blocks
 	Lanes []lane
+
+	Parked bool // its write, or a change that it waits for
 }
 
 type lane struct {
@@ -37,8 +39,8 @@ func (f file) Rules() (edges []int) {
 }
 
 func fileOf(info client.Info, workers int) *file {
-	if info.Path = shellWord(info.Path); info.Symlink != "" { // both are put into commands
-		info.Symlink = shellWord(info.Symlink)
+	if info.Path = shellPattern(info.Path); info.Symlink != "" { // both are put into commands
+		info.Symlink = shellPattern(info.Symlink)
 	}
 	f := &file{Explanation: shell.Explain(info, workers), Count: len(info.Blocks)}
 	uncached := lane{Name: "Not cached", Kind: "source"}
@@ -66,6 +68,16 @@ func fileOf(info client.Info, workers int) *file {
 		f.Lanes = append(f.Lanes, uncached)
 	}
 	return f
+}
+
+// park takes back the advice to persist the file: that fails until somebody decides.
+func (f *file) park() {
+	f.Parked = true
+	for i := len(f.Why) - 1; i >= 0; i-- {
+		if strings.Contains(f.Why[i].Remedy, ": goosefs fs persist ") {
+			f.Why = slices.Delete(f.Why, i, i+1)
+		}
+	}
 }
 
 func (l *lane) add(r run, bytes int64) { l.Runs, l.Bytes = append(l.Runs, r), l.Bytes+bytes }

@@ -14,6 +14,7 @@ import (
 	"hash/crc32"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"goosefs/client"
@@ -39,6 +40,7 @@ type Console struct {
 	options   Options
 	own       *client.FS // calls as the master
 	history   *history
+	watch     *sourceWatch
 	doctor    *doctor
 	templates templates
 	assets    string        // their version
@@ -59,11 +61,15 @@ func Start(ctx context.Context, o Options) (*Console, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Console{options: o, own: own, assets: assetsVersion(), history: &history{}, doctor: newDoctor(ctx, own, o.Conf), turns: make(chan struct{}, pagesAtOnce)}
+	watch := &sourceWatch{}
+	c := &Console{options: o, own: own, assets: assetsVersion(), history: &history{}, watch: watch, doctor: newDoctor(ctx, own, o.Conf, watch), turns: make(chan struct{}, pagesAtOnce)}
 	c.handler = http.NewCrossOriginProtection().Handler(c.routes())
 	go func() {
 		defer own.Close()
+		var recording sync.WaitGroup
+		recording.Go(func() { watch.record(ctx, own) })
 		c.history.record(ctx, own)
+		recording.Wait()
 	}()
 	return c, nil
 }

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,6 +179,18 @@ func TestNamesAreForThoseWhoMayListThem(t *testing.T) {
 			t.Errorf("%s without a login:\n%s", page, got)
 		}
 	}
+
+	const conflict = "/open/closed/hidden-mount/hidden-conflict"
+	all.await("/sources", "goosefs fs cp "+conflict+" NEW_PATH")
+	all.await("/files?path=/open/closed/hidden-mount", ">parked<")
+	if page := all.await("/files?path="+conflict, ">parked<", "goosefs fs resolve "+conflict); strings.Contains(page, "fs persist") {
+		t.Errorf("a parked file is to be persisted:\n%s", page)
+	}
+	s.as("carol").await("/jobs", "No jobs that you may see")
+	backlog, err := bob.Backlog(ctx, "/", 0)
+	if total := backlog.Total(); err != nil || total.Parked != 1 || !strings.Contains(total.Reason, "only superusers") {
+		t.Errorf("the masters tell bob %+v, %v", total, err)
+	}
 }
 
 func TestLoginAndLogout(t *testing.T) {
@@ -211,6 +224,9 @@ func TestWithoutLeader(t *testing.T) {
 	c.StopMaster(1)
 	c.StopMaster(2)
 	s.browser().await("/", "Log in", "No master leads")
+	if _, err := c.Client().ConsoleLink(t.Context(), c.Addresses()[1]); !strings.Contains(fmt.Sprint(err), "No master answers at master-1:9200") {
+		t.Errorf("a link of a dead master: %v", err)
+	}
 	b := s.as("bob")
 	b.await("/", "1 of 3 masters can be reached, and a leader needs 2", "Start master-1:9200 or master-2:9200")
 	b.await("/files", "Waiting for a leader")
@@ -266,6 +282,33 @@ func TestOpenConsole(t *testing.T) {
 			t.Errorf("POST %s: %s", path, answer.Status)
 		}
 	}
+}
+
+func TestFailingSource(t *testing.T) {
+	var down atomic.Bool
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "f"), []byte("123"), 0o644))
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			http.Error(w, "down", http.StatusInternalServerError)
+			return
+		}
+		http.FileServer(http.Dir(dir)).ServeHTTP(w, r)
+	}))
+	t.Cleanup(source.Close)
+	c, ctx := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), t.Context()
+	admin := c.Client()
+	must(t, admin.Mount(ctx, "/w*b", source.URL+"/", client.MountOptions{ReadOnly: true}))
+	b := serve(t, c, 0).browser()
+	down.Store(true)
+	const remedy = `goosefs fs ls -f '/w\*b'`
+	for end, page := time.Now().Add(3*rolestest.Patience), ""; !strings.Contains(page, remedy); time.Sleep(20 * time.Millisecond) {
+		if _, _, err := admin.ListPage(ctx, "/w*b", client.PageOptions{StatOptions: client.StatOptions{Sync: true, MaxAge: time.Millisecond}, Most: 1}); err == nil || time.Now().After(end) {
+			t.Fatalf("%v\n%s", err, page)
+		}
+		_, page = b.do("GET", "/sources", "")
+	}
+	b.await("/", "The source of /w*b has failed", remedy)
 }
 
 type deaf struct{}

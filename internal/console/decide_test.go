@@ -192,3 +192,46 @@ func TestCommandsInRemedies(t *testing.T) {
 		}
 	}
 }
+
+func TestSourceWatch(t *testing.T) {
+	var w sourceWatch
+	now := time.Unix(1e9, 0)
+	for _, c := range []struct {
+		name                   string
+		after                  time.Duration
+		workers                int
+		gets, received, errors int64
+		failed, mean           int64
+	}{
+		{"it works", 0, 1, 10, 1000, 0, 0, 100},
+		{"a mishap", time.Second, 1, 11, 1000, 1, 0, 100},
+		{"an outage", time.Second, 1, 20, 1000, 10, 10, 100},
+		{"an overtaken report", time.Second, 1, 11, 1000, 1, 10, 100},
+		{"nobody asks", time.Minute, 1, 20, 1000, 10, 10, 100},
+		{"it is back", time.Second, 1, 30, 4000, 10, 0, 200},
+		{"few of many fail", time.Second, 1, 1030, 9000, 15, 0, 200},
+		{"a worker is counted again", time.Second, 2, 1130, 9000, 115, 0, 200},
+		{"another outage", time.Second, 2, 1135, 9000, 120, 5, 200},
+		{"long ago", time.Hour, 2, 1135, 9000, 120, 0, 200},
+	} {
+		now = now.Add(c.after)
+		w.observe(client.SourceReport{Workers: c.workers, Requests: map[int64]client.SourceRequests{7: {Get: c.gets, Received: c.received, Errors: c.errors}}}, now)
+		if failed, mean := w.failing(now)[7], w.meanGet(); failed != c.failed || mean != c.mean {
+			t.Errorf("%s: %d failed, %d bytes per GET; want %d, %d", c.name, failed, mean, c.failed, c.mean)
+		}
+	}
+}
+
+func TestAMasterHasOneAddress(t *testing.T) {
+	found := byClientAddress([]shell.Finding{{Problem: "Master m:9202 does not answer"}}, []client.Master{{Address: "m:9200", JournalAddress: "m:9202"}})
+	if found[0].Problem != "Master m:9200 does not answer" {
+		t.Error(found)
+	}
+}
+
+func TestAStarInANameIsNoPattern(t *testing.T) {
+	f := fileOf(client.Info{Path: "/st*r", Length: 1, Persistence: "PERSISTED", Blocks: []client.Block{{Length: 1}}}, 1)
+	if len(f.Why) != 1 || !strings.HasSuffix(f.Why[0].Remedy, `goosefs fs load '/st\*r'`) {
+		t.Error(f.Why)
+	}
+}

@@ -37,19 +37,15 @@ type doctor struct {
 	running chan struct{} // closed when the checkup under way has ended; nil: there is none
 }
 
-func newDoctor(ctx context.Context, f *client.FS, cfg *conf.Conf) *doctor {
+func newDoctor(ctx context.Context, f *client.FS, cfg *conf.Conf, watch *sourceWatch) *doctor {
 	return &doctor{check: func() (c checkup) {
 		ctx, cancel := context.WithTimeout(ctx, checkupWithin)
 		defer cancel()
 		c.findings, c.failure = shell.Diagnose(ctx, f, cfg)
-		report, _ := f.SourceReport(ctx) // it is for an estimate
-		var all client.SourceRequests
-		for _, requests := range report.Requests {
-			all = all.Plus(requests)
+		if report, err := f.SourceReport(ctx); err == nil { // else the doctor has failed, too
+			watch.observe(report, time.Now())
 		}
-		if all.Get > 0 {
-			c.meanGet = all.Received / all.Get
-		}
+		c.meanGet = watch.meanGet()
 		return c
 	}}
 }

@@ -36,7 +36,8 @@ type link struct{ Name, URL string }
 // entry is a row of a directory. Bytes and Cached are those of a file, too.
 type entry struct {
 	client.PageEntry
-	URL string
+	URL    string
+	Parked bool // only superusers are told
 }
 
 func filesPage(ctx context.Context, v *visit) (any, error) {
@@ -63,6 +64,13 @@ func filesPage(ctx context.Context, v *visit) (any, error) {
 	case !info.Dir:
 		workers, err := v.fs.Workers(ctx)
 		f.File = fileOf(info, int(sumOf(workers).Live))
+		if err != nil || info.Persistence != "TO_BE_PERSISTED" {
+			return f, err
+		}
+		backlog, err := v.fs.Backlog(ctx, f.Path, 0)
+		if backlog.Total().Parked > 0 {
+			f.File.park()
+		}
 		return f, err
 	case o.Before != "" && more: // such a page takes longer, so it is not the one that the script asks for again
 		return redirect(f.url(f.Path, "after", entries[0].Name)), nil
@@ -75,13 +83,18 @@ func filesPage(ctx context.Context, v *visit) (any, error) {
 	if o.After != "" {
 		f.First, f.Previous = f.url(f.Path, "", ""), f.url(f.Path, "before", o.After+"\x00")
 	}
+	var backlog client.Backlog
+	if v.SeesAll && slices.ContainsFunc(entries, func(e client.PageEntry) bool { return e.Persistence == "TO_BE_PERSISTED" }) {
+		backlog, err = v.fs.Backlog(ctx, f.Path, f.Size) // parked changes come first
+	}
 	for _, e := range entries {
+		parked := slices.ContainsFunc(backlog.Changes, func(c client.LoggedChange) bool { return c.Parked != "" && c.Path == e.Path })
 		if !e.Dir {
 			e.Bytes, e.Cached = e.Length, cachedOf(e.Info)
 		}
-		f.Entries = append(f.Entries, entry{e, f.url(e.Path, "", "")})
+		f.Entries = append(f.Entries, entry{e, f.url(e.Path, "", ""), parked})
 	}
-	return f, nil
+	return f, err
 }
 
 // cachedOf is in bytes, rounded up so that it gives the same percentage again.

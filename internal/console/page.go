@@ -29,7 +29,7 @@ func (c *Console) pages() []page {
 		{"/", "Overview", true, c.overview},
 		{"/workers", "Workers", false, workersPage},
 		{"/files", "Files", false, filesPage},
-		{"/sources", "Sources", false, sourcesPage},
+		{"/sources", "Sources", false, c.sources},
 		{"/jobs", "Jobs", false, jobsPage},
 		{"/configuration", "Configuration", true, c.configuration},
 	}

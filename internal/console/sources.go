@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"slices"
+	"time"
 
 	"goosefs/client"
 	"goosefs/secrets"
@@ -26,10 +27,11 @@ type source struct {
 	Path, UFS, Type string
 	ReadOnly        bool
 	Pending         client.MountBacklog
+	Failed          int64                  // recent requests, if the source fails
 	Requests        *client.SourceRequests // nil: this kind counts none
 }
 
-func sourcesPage(ctx context.Context, v *visit) (any, error) {
+func (c *Console) sources(ctx context.Context, v *visit) (any, error) {
 	mounts, err := v.fs.Mounts(ctx)
 	if err != nil {
 		return nil, err
@@ -42,6 +44,8 @@ func sourcesPage(ctx context.Context, v *visit) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.watch.observe(report, time.Now())
+	failing := c.watch.failing(time.Now())
 	page := sources{Total: backlog.Total(), Missing: report.Missing}
 	page.Total.Path, page.Total.Reason, page.Unnamed = "", "", page.Total.Changes-int64(len(backlog.Changes))
 	for _, m := range mounts {
@@ -49,7 +53,7 @@ func sourcesPage(ctx context.Context, v *visit) (any, error) {
 			page.Hidden++
 			continue
 		}
-		s := source{Path: m.Path, UFS: secrets.MaskURI(m.UFS), Type: m.Type, ReadOnly: m.ReadOnly}
+		s := source{Path: m.Path, UFS: secrets.MaskURI(m.UFS), Type: m.Type, ReadOnly: m.ReadOnly, Failed: failing[m.ID]}
 		if i := slices.IndexFunc(backlog.Mounts, func(b client.MountBacklog) bool { return b.Path == m.Path }); i >= 0 {
 			s.Pending = backlog.Mounts[i]
 		}

@@ -19,7 +19,7 @@ import (
 func formats() template.FuncMap {
 	code := regexp.MustCompile(codePattern)
 	return template.FuncMap{
-		"size": size, "count": count, "counted": counted, "span": span, "percent": percent, "share": share, "name": shell.Shown, "word": shellWord,
+		"size": size, "count": count, "counted": counted, "span": span, "percent": percent, "share": share, "name": shell.Shown, "word": shellWord, "pattern": shellPattern,
 		"sentence": sentence, "join": strings.Join, "lower": strings.ToLower,
 		"ratio":   func(r float64) float64 { return math.Round(r*1000) / 10 },
 		"utc":     func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04") },
@@ -120,6 +120,9 @@ func shellWord(name string) string {
 	}
 	return "$'" + word.String() + "'"
 }
+
+// shellPattern is [shellWord] for the commands that expand a star in a path.
+func shellPattern(path string) string { return shellWord(strings.ReplaceAll(path, "*", `\*`)) }
 
 // piece is a part of a remedy.
 type piece struct {

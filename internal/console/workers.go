@@ -12,6 +12,7 @@ import (
 type workers struct {
 	Workers []workerRow
 	Sum     workerSum
+	Direct  int64 // bytes that clients have read from the disks of workers, by their estimate
 
 	Mounts       []client.MountSession
 	OlderMounts  int64
@@ -54,6 +55,9 @@ func workersPage(ctx context.Context, v *visit) (any, error) {
 	page := workers{Sum: sumOf(list)}
 	for _, w := range list {
 		page.Workers = append(page.Workers, workerRow{w, addressOf(w), v.quorum.state.Now.Sub(w.Started)})
+	}
+	if page.Direct, err = v.fs.LocalReads(ctx); err != nil {
+		return page, err
 	}
 	page.Mounts, page.OlderMounts, err = v.fs.MountSessions(ctx)
 	if page.MountsHidden = isDenied(err); page.MountsHidden {

@@ -260,7 +260,7 @@ func (r *tour) failover() {
 		return r.check(script(`window.same && text('[data-role="leader"]').includes(%s)`, r.c.leader()))
 	})
 	r.everyPage("broken", map[string][]string{
-		"overview": {leader + ":9202 does not answer", "parked"}, "workers": {"worker-0"}, "files": {"many"}, "sources": {"1 parked", leader},
+		"overview": {leader + ":9200 does not answer", "parked"}, "workers": {"worker-0"}, "files": {"many"}, "sources": {"1 parked", leader},
 		"jobs": {"completed"}, "configuration": {"goosefs.master.hostname"},
 	})
 }
@@ -281,10 +281,12 @@ func (r *tour) noLeader() {
 	r.await(`!$("#leaderless") && $('[data-role="leader"]') && $("#lost a")`)
 }
 
-// ownDeath kills the master whose page is open, and starts it again.
+// ownDeath stops and kills the master whose page is open, and starts it again.
 func (r *tour) ownDeath() {
 	r.await(`window.same = true`)
 	r.expectDeath(r.c.console(r.home))
+	must(r.t, r.c.running[r.home].Process.Signal(syscall.SIGSTOP))
+	r.sees("#late", "No answer for")
 	r.c.kill(r.home)
 	r.sees("#lost", "This master does not answer", r.home)
 	r.look("overview-dead")

@@ -3,6 +3,7 @@
 "use strict";
 
 const pause = 2000; // ms between two updates, at least
+const late = 4000; // ms that an update may take before the page says so
 const patience = 15000; // ms; the master gives up on the cluster sooner
 
 // What tells a node from its siblings. Siblings with the same key are matched in order.
@@ -73,15 +74,28 @@ function visible() {
   return new Promise((resolve) => (document.hidden ? document.addEventListener("visibilitychange", resolve, { once: true }) : resolve()));
 }
 
+// Says for how long nothing has come, once the request under way is late.
+function sayIfLate(began, answered) {
+  const now = performance.now();
+  const waited = document.getElementById("waited");
+  if (!waited || now - began < late) return;
+  waited.textContent = Math.round((now - answered) / 1000);
+  document.documentElement.classList.add("late");
+}
+
 async function follow() {
-  for (let took = 0; document.body.dataset.console === "live"; ) {
+  for (let took = 0, answered = performance.now(); document.body.dataset.console === "live"; ) {
     await sleep(Math.min(patience, Math.max(pause, 2 * took))); // a slow page is asked for less often
     await visible();
     const began = performance.now();
+    const clock = setInterval(sayIfLate, 500, began, answered);
     const fresh = await ask();
+    clearInterval(clock);
+    document.documentElement.classList.remove("late");
     took = fresh ? performance.now() - began : 0;
     document.documentElement.classList.toggle("lost", !fresh);
     if (fresh) {
+      answered = performance.now();
       document.title = fresh.title;
       update(document.body, fresh.body);
     }

@@ -209,10 +209,10 @@ func TestSourceWatch(t *testing.T) {
 		{"an overtaken report", time.Second, 1, 11, 1000, 1, 10, 100},
 		{"nobody asks", time.Minute, 1, 20, 1000, 10, 10, 100},
 		{"it is back", time.Second, 1, 30, 4000, 10, 0, 200},
-		{"few of many fail", time.Second, 1, 1030, 9000, 15, 0, 200},
-		{"a worker is counted again", time.Second, 2, 1130, 9000, 115, 0, 200},
-		{"another outage", time.Second, 2, 1135, 9000, 120, 5, 200},
-		{"long ago", time.Hour, 2, 1135, 9000, 120, 0, 200},
+		{"few of many fail", time.Second, 1, 1035, 204000, 15, 0, 200},
+		{"a worker is counted again", time.Second, 2, 1130, 204000, 115, 0, 200},
+		{"another outage", time.Second, 2, 1135, 204000, 120, 5, 200},
+		{"long ago", time.Hour, 2, 1135, 204000, 120, 0, 200},
 	} {
 		now = now.Add(c.after)
 		w.observe(client.SourceReport{Workers: c.workers, Requests: map[int64]client.SourceRequests{7: {Get: c.gets, Received: c.received, Errors: c.errors}}}, now)

@@ -24,7 +24,7 @@ type sourceWatch struct {
 
 type sourceTrend struct {
 	last          client.SourceRequests
-	gets, fetched int64 // GETs and their bytes, of times without errors
+	gets, fetched int64 // GETs that have not failed, and their bytes
 	errors        int64 // since requests began to fail
 	failed        time.Time
 }
@@ -77,10 +77,10 @@ func (t sourceTrend) next(r client.SourceRequests, now time.Time) sourceTrend {
 	case requests > 0:
 		t.errors = 0
 	}
-	if r.Errors == 0 {
-		t.gets, t.fetched = r.Get, r.Received
-	} else if errors == 0 && r.Received > t.last.Received {
-		t.gets, t.fetched = t.gets+r.Get-t.last.Get, t.fetched+r.Received-t.last.Received
+	if r.Errors == 0 || t.gets == 0 {
+		t.gets, t.fetched = max(0, r.Get-r.Errors), r.Received
+	} else if r.Received > t.last.Received { // any error may be that of a GET
+		t.gets, t.fetched = t.gets+max(0, r.Get-t.last.Get-errors), t.fetched+r.Received-t.last.Received
 	}
 	t.last = r
 	return t

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,11 +29,7 @@ func (o *omittedEntries) add(info ufs.Info) {
 	if len(o.examples) == maxExamples {
 		return
 	}
-	why := reasonOf(info.Omitted)
-	if info.Name != "" {
-		why = info.Name + ": " + why
-	}
-	o.examples = append(o.examples, why)
+	o.examples = append(o.examples, cmp.Or(info.Name, "(unprintable name)")+": "+reasonOf(info.Omitted))
 }
 
 // reasonOf is an error without the path that it is about.

@@ -230,7 +230,8 @@ func (src *source) acquire() (*source, error) {
 	}
 	if cause := src.breaker.Allow(); cause != nil {
 		src.shared.Release()
-		return nil, src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %w", src.mount.Path, tripFor, cause))
+		return nil, src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %s: %w",
+			src.mount.Path, tripFor, secrets.MaskURI(src.mount.UFS), limit.WithoutPath(cause)))
 	}
 	return src, nil
 }

@@ -265,3 +265,26 @@ func TestSetOptions(t *testing.T) {
 		t.Errorf("after the mount has gone: %v", err)
 	}
 }
+
+// The failure that has a source left alone is told to all callers, so it has no name of a file in it.
+func TestSickMountNamesNoFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sick := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "stat", Err: outage("http://sick/SECRET")})
+		bad := mustSource(t, sourcesOver(map[string]ufs.UFS{"http://sick/": sick}), metastore.Mount{ID: 1, Path: "/sick", UFS: "http://sick/"})
+		for range tripAfter {
+			bad.call(t.Context(), statRoot)
+		}
+		if text := bad.call(t.Context(), statRoot).Error(); !strings.Contains(text, "keeps failing") || strings.Contains(text, "SECRET") {
+			t.Error(text)
+		}
+	})
+}
+
+func TestOmittedEntryWithoutName(t *testing.T) {
+	var o omittedEntries
+	o.add(ufs.Info{Name: "a", Omitted: &ufs.Reason{Text: "it leads nowhere"}})
+	o.add(ufs.Info{Omitted: &ufs.Reason{Text: "its name has control characters"}})
+	if got, want := o.String(), "2 entries are not shown: a: it leads nowhere; (unprintable name): its name has control characters"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

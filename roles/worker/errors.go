@@ -11,6 +11,7 @@ import (
 
 	"goosefs/secrets"
 	"goosefs/ufs"
+	"goosefs/ufs/limit"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -60,7 +61,7 @@ func sourceLeftAlone(src *source, cause error) error {
 	errno := cmp.Or(errnoOf(cause), syscall.EIO)
 	where := strings.TrimSuffix(secrets.MaskURI(src.uri), "/") + "/" + src.GetName()
 	return &fs.PathError{Op: "read", Path: where, Err: &ufs.Reason{
-		Errno: errno, Text: fmt.Sprintf("the source keeps failing, and is tried again every %v: %s", src.breaker.Pause, strings.TrimSuffix(cause.Error(), ": "+errno.Error())),
+		Errno: errno, Text: fmt.Sprintf("the source keeps failing, and is tried again every %v: %s", src.breaker.Pause, strings.TrimSuffix(limit.WithoutPath(cause).Error(), ": "+errno.Error())),
 	}}
 }
 

@@ -120,6 +120,14 @@ func (b *Breaker) Note(err error) {
 	}
 }
 
+// WithoutPath is the cause of an outage as other callers may be told it: they may not know of the object that it came from.
+func WithoutPath(cause error) error {
+	if at, is := errors.AsType[*fs.PathError](cause); is {
+		return at.Err
+	}
+	return cause
+}
+
 // verdict is what the end of a call says of the source.
 type verdict int
 

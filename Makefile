@@ -13,7 +13,7 @@ TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # What also runs under the race detector, which takes five times as long: the packages that share state between goroutines. The longest
 # first, so that none is left alone at the end. make race RACE=./... runs all.
 RACE := ./roles/master ./test/mount ./raftlog/... ./client/... ./blockcache/... ./fuse/... ./metastore/... ./roles/worker ./roles/master/... \
-	./roles/csi ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
+	./roles/csi ./roles/proxy ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
 
 .PHONY: build jar packages image test quick clients check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 

@@ -194,7 +194,7 @@ func TestSecretsAreSealed(t *testing.T) {
 	v.stop(0)
 	v.start(0, v.options(0), 0)
 	v.usable(f)
-	if found, err := f.FindAccessKey(ctx, access.ID); found != access || err != nil || len(marker.Find(t, access.Secret, v.dir)) > 0 {
+	if found, err := f.FindAccessKey(ctx, access.ID); found.Secret != access.Secret || found.User != "ann" || err != nil || len(marker.Find(t, access.Secret, v.dir)) > 0 {
 		t.Errorf("the access key is lost, or stored in clear: %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"path"
 	"syscall"
 
 	"goosefs/metastore"
@@ -58,7 +59,11 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		if err != nil {
 			return err
 		}
-		dst, err := s.metadata.stat(ctx, c.Dst, anyAge)
+		look := c.Dst
+		if src.Inode != nil && !src.Inode.Dir && !c.Replace && s.storeGoesFirst(ctx) {
+			look = path.Dir(clean(c.Dst)) // the target may be the work of this call's first try, which the store recognizes
+		}
+		dst, err := s.metadata.stat(ctx, look, anyAge)
 		if err == nil && c.Replace && src.Inode != nil && src.Inode.Dir {
 			_, err = s.metadata.list(ctx, dst, anyAge) // only an empty directory is replaced
 		}
@@ -83,6 +88,13 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
+}
+
+// storeGoesFirst says whether a master is too old for the write-back log. Then the under file system is changed before the journal,
+// and a leader may have failed between the two.
+func (s *fileService) storeGoesFirst(ctx context.Context) bool {
+	open, _ := s.store.LogState()
+	return !open && s.meetFormat(ctx, metastore.LogFormat).refusal != ""
 }
 
 // idAt is the id of what the namespace has at a path; 0: nothing.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/ufs"
+	"goosefs/ufs/file"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
 )
@@ -266,5 +269,28 @@ func TestChangesWithAClosedLog(t *testing.T) {
 	must(t, m.Remove(ctx, "/n", client.RemoveOptions{Recursive: true}))
 	if has(t, src, "n") || content(t, src, "a") != "ours" || content(t, src, "b") != "theirs" {
 		t.Error("the store has not followed, or has lost a file")
+	}
+}
+
+// An older leader renames in the store first. If it stops there, the client's next try finishes the rename. What another program has
+// put at the target still refuses it.
+func TestRenameThatAnOlderLeaderHasBegun(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	src, err := file.New(dir, file.Options{})
+	must(t, err)
+	t.Cleanup(func() { src.Close() })
+	put(t, src, "a", "first")
+	put(t, src, "b", "second")
+	m := alone(t, func(o *master.Options) { quickRetries(o); o.Format = 7 }, map[string]ufs.UFS{"mem://root": keptOpen{src}})
+	stat(t, m.FS, "/a")
+	stat(t, m.FS, "/b")
+	must(t, os.Rename(filepath.Join(dir, "a"), filepath.Join(dir, "moved")))
+	put(t, src, "taken", "theirs")
+	must(t, m.Rename(t.Context(), "/a", "/moved"))
+	want(t, m.Rename(t.Context(), "/b", "/taken"), syscall.EEXIST, "")
+	wantNames(t, m.FS, "/", false, "b", "moved", "taken")
+	if content(t, src, "moved") != "first" || content(t, src, "b") != "second" || content(t, src, "taken") != "theirs" {
+		t.Error("the store has lost a file")
 	}
 }

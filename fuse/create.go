@@ -9,23 +9,78 @@ import (
 	"goosefs/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // Create makes a file and opens it. Others soon see it, empty, and what is written when it is closed.
 func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
-	f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
-	if errno == syscall.EEXIST && in.Flags&syscall.O_EXCL == 0 {
-		s.m.retries.set(in.Pid, node{}, false)
-		errno = syscall.ESTALE // another host was faster: the kernel looks again, and opens that file if it may
+	dir, lastTry := node{s.m, in.NodeId}, s.m.retries.of(in.Pid) != nil
+	for range lookupTries {
+		f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
+		if errno == 0 {
+			s.m.retries.end(in.Pid)
+			node{s.m, out.NodeId}.hold(ctx)
+			s.openWriter(f, in.Flags, &out.OpenOut)
+		}
+		if errno != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
+			return status(errno)
+		}
+		if !lastTry { // another host was faster: the kernel looks again, and opens that file if it may
+			break
+		}
+		if errno := s.openInstead(ctx, in, name, out); errno != syscall.ENOENT {
+			return status(errno)
+		}
+	}
+	s.m.retries.begin(in.Pid, dir)
+	return status(syscall.ESTALE)
+}
+
+// openInstead opens the file that another host has made at a name, if the kernel cannot be asked to. ENOENT says that it is gone again.
+func (s *fileSystem) openInstead(ctx context.Context, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) syscall.Errno {
+	dir, open := node{s.m, in.NodeId}, gofuse.OpenIn{InHeader: in.InHeader, Flags: in.Flags}
+	errno := dir.lookupAgain(ctx, in.Pid, name, &out.EntryOut)
+	if errno != 0 {
+		return errno
+	}
+	last := dir.last()
+	sticky := last == nil || last.info.Mode&syscall.S_ISVTX != 0
+	if errno, open.NodeId = syscall.ESTALE, out.NodeId; surelyMayOpen(in.Caller, in.Flags, out.Attr, sticky || s.m.opts.ACL) {
+		errno = s.openForWriting(ctx, &open, &out.OpenOut)
 	}
 	if errno != 0 {
-		return status(errno)
+		s.m.untell(&out.EntryOut)
+		return errno
 	}
-	node{s.m, out.NodeId}.hold(ctx)
-	s.openWriter(f, in.Flags, &out.OpenOut)
-	return gofuse.OK
+	if out.SetAttrTimeout(0); in.Flags&syscall.O_TRUNC != 0 {
+		out.Size, out.Blocks = 0, 0
+	}
+	return 0
+}
+
+// surelyMayOpen says whether a file is a regular one that the kernel would let a caller open. The kernel checks nothing of a file that it
+// takes for new, and tells only one of the caller's groups. With ownerOnly, more than the mode decides about all but the owner.
+func surelyMayOpen(caller gofuse.Caller, flags uint32, file gofuse.Attr, ownerOnly bool) bool {
+	var need, granted uint32
+	if flags&syscall.O_ACCMODE != syscall.O_WRONLY {
+		need |= unix.R_OK
+	}
+	if flags&syscall.O_ACCMODE != syscall.O_RDONLY || flags&syscall.O_TRUNC != 0 {
+		need |= unix.W_OK
+	}
+	switch {
+	case file.Mode&syscall.S_IFMT != syscall.S_IFREG:
+	case caller.Uid == file.Uid:
+		granted = file.Mode >> 6
+	case ownerOnly:
+	case caller.Gid == file.Gid:
+		granted = file.Mode >> 3
+	default:
+		granted = file.Mode >> 3 & file.Mode
+	}
+	return granted&need == need
 }
 
 // Tmpfile refuses: programs make a file and remove its name instead.
@@ -55,7 +110,7 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 }
 
 func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode, flags uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {
-	dir, at, errno := s.place(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -68,7 +123,11 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 		s.m.changes.files.Announce(ctx)
 	}
 	asked := s.m.trust.now()
-	f, err := s.m.changes.files.CreateAs(ctx, at, as)
+	var f *draft.File
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		f, err = s.m.changes.files.CreateAs(ctx, at, as)
+		return err
+	})
 	if errnoOf(err) == syscall.EEXIST && repeated(header) {
 		var info client.Info
 		if info, err = s.m.tree.Stat(ctx, at, client.StatOptions{}); err == nil {
@@ -76,12 +135,11 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 		}
 	}
 	if err != nil {
-		dir.changed(at)
-		return nil, s.m.failed("create", at, err)
+		return nil, dir.refuseChange("create", header.Pid, at, err)
 	}
 	dir.created(at, f.Info().Created)
 	s.m.kept.carryOut(header.Unique)
-	info := dir.owned(ctx, at, f.Info(), header.Caller, mode&modeBits)
+	info := dir.owned(ctx, name, f.Info(), header.Caller, mode&modeBits)
 	if errno := dir.tell(info, name, asked, time.Now(), out); errno != 0 {
 		f.Close()
 		return nil, errno

@@ -24,6 +24,7 @@
 // the file has a later revision: follow.go has them dropped before the kernel hears of that. What is open has one record, see
 // open_nodes.go, which also states the order of locks. A request for a file that its name no longer means fails with ESTALE, unless it is
 // open. The kernel then looks the name up again, so programs do not notice; retries.go sees to it that once is enough.
+// Most calls to the masters take paths: by_path.go follows a node that is moved meanwhile.
 //
 // # How long an answer is used
 //

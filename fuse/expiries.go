@@ -26,7 +26,6 @@ type expiries struct {
 
 	mu   sync.Mutex
 	dirs map[uint64]*expiry
-	sent map[uint32]bool // threads that look up their path again now
 }
 
 // expiry is the work in one directory.
@@ -40,7 +39,7 @@ type expiry struct {
 }
 
 func newExpiries(expire func(dir uint64, name string)) *expiries {
-	return &expiries{expire: expire, dirs: map[uint64]*expiry{}, sent: map[uint32]bool{}}
+	return &expiries{expire: expire, dirs: map[uint64]*expiry{}}
 }
 
 func (x *expiries) add(dir uint64, name string) {
@@ -111,32 +110,8 @@ func (x *expiries) giveUp(done <-chan struct{}) {
 	x.overdue.Add(1)
 	go func() {
 		<-done
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		if x.overdue.Add(-1) == 0 {
-			clear(x.sent)
-		}
+		x.overdue.Add(-1)
 	}()
-}
-
-// sendsBack says whether an open has to look up its path again: the kernel may believe a name whose change has returned on another host.
-// The kernel tries only twice, so the next open of the thread goes on, however late it comes. retried says that this one is a second try.
-// Thread 0 stands for all threads of other PID namespaces, which cannot be told apart.
-func (x *expiries) sendsBack(thread uint32, retried bool) bool {
-	if x.overdue.Load() == 0 || thread == 0 {
-		return false
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.sent[thread] = !x.sent[thread] && !retried && x.overdue.Load() > 0
-	return x.sent[thread]
-}
-
-// notFound is for a thread whose second try ends without an open.
-func (x *expiries) notFound(thread uint32) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	delete(x.sent, thread)
 }
 
 // blocked says whether the thread waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.

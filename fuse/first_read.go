@@ -63,13 +63,13 @@ const (
 // firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
 // only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
 // during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
-func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno {
+func (h *handle) firstRead(ctx context.Context, info client.Info) error {
 	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
-		return 0
+		return nil
 	}
 	if file, able := h.file.(interface{ Packed() bool }); able && file.Packed() { // the answer about it is older than that
 		h.n.m.firstReads.note(h.n.id)
-		return 0
+		return nil
 	}
 	look := info.Length
 	if look > smallFile {
@@ -83,20 +83,21 @@ func (h *handle) firstRead(ctx context.Context, info client.Info) syscall.Errno 
 	m.firstReads.buffers.Put(buf)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.note(h.n.id)
-		return 0
+		return nil
 	}
 	if errnoOf(err) != syscall.ESTALE {
-		return m.failed("open", p, err)
+		return err
+	}
+	if m.follows() { // the tree would show the version of a draft, which is the old one until its publication has returned
+		if now, findErr := m.sharer.Find(ctx, h.inode.number); findErr == nil && now.ID != info.ID {
+			return nil // a client has written it, and reads follow that
+		}
 	}
 	if p != "" {
-		now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true})
-		if statErr == nil && now.ID != info.ID && now.FileNumber() == info.FileNumber() {
-			return 0 // a client has written it, and reads follow that
-		}
-		if statErr == nil && now.ID != info.ID {
+		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
 			m.dirs.forget(p)
 			m.staleInodes.add(h.n.id)
 		}
 	}
-	return m.failed("open", p, err)
+	return err
 }

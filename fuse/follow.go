@@ -65,6 +65,9 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 	for try := 1; ; try++ {
 		asked, before := n.m.trust.now(), n.path()
 		info, err := n.m.sharer.Find(ctx, n.number())
+		if errors.Is(err, syscall.ENOENT) && n.kind() == syscall.S_IFDIR {
+			n.m.nodes.unname(n.id) // or calls in it would reach the next directory of that name
+		}
 		if errors.Is(err, syscall.ENOENT) || errors.Is(err, errors.ErrUnsupported) {
 			err = syscall.ESTALE
 		}
@@ -88,7 +91,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 	if !info.Gone && at == info.Path {
 		return
 	}
-	if info.Gone || info.Path == m.opts.Root || !below(info.Path, m.opts.Root) {
+	if !m.shows(info) {
 		m.nodes.unname(n.id)
 		return
 	}
@@ -123,13 +126,9 @@ func (n node) wherever(ctx context.Context) (client.Info, time.Duration, error) 
 	return info, max(left, 0), err
 }
 
-// placed is the node's path, which is asked for if it is not known; empty if it has none.
-func (n node) placed(ctx context.Context) string {
-	if at := n.path(); at != "" {
-		return at
-	}
-	_, _ = n.locate(ctx) // then it has none
-	return n.path()
+// outlivesName says whether a thread's request is about the node itself, not about a name that may mean another one by now.
+func (n node) outlivesName(thread uint32) bool {
+	return n.isOpen() || n.kind() == syscall.S_IFDIR || n.retried(thread)
 }
 
 // show is called before the kernel is told what a file is, and gives what it is to be told. It has those who have the file open read that

@@ -37,10 +37,15 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 		return last.info, left, nil
 	case open || n.isOpen():
 		return n.attributesOfOpen(ctx, last)
-	case n.kind() == syscall.S_IFDIR || n.retried(thread):
-		return n.wherever(ctx)
+	case !n.outlivesName(thread):
+		return n.current(ctx)
 	}
-	return n.current(ctx)
+	info, left, err := n.wherever(ctx)
+	if err == syscall.ESTALE && last != nil && n.m.follows() && (n.retried(thread) || n.m.handles.hasDir(n)) {
+		info, err = last.info, nil
+		info.Gone = true
+	}
+	return info, left, err
 }
 
 // attributesOfOpen does without the masters if it has to: reads at the end of a file need its attributes, also while no master answers.

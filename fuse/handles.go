@@ -76,6 +76,18 @@ func (h *handles) dir(number uint64, open func() *dirHandle) *dirHandle {
 	return h.dirs[number]
 }
 
+// hasDir says whether a directory is open.
+func (h *handles) hasDir(n node) bool {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for _, d := range h.dirs {
+		if d.n == n {
+			return true
+		}
+	}
+	return false
+}
+
 func (h *handles) removeDir(number uint64) *dirHandle {
 	h.mu.Lock()
 	defer h.mu.Unlock()

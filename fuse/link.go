@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"errors"
 	"syscall"
 	"time"
@@ -12,7 +13,7 @@ import (
 
 // Link gives a file another name. The under file system gets a copy of it.
 func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, at, errno := s.place(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name)
 	if errno != 0 {
 		return status(errno)
 	}
@@ -22,22 +23,27 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	s.m.changes.files.Announce(ctx)
 	if f := n.draft(); f != nil {
 		if err := n.publish(f, f.Share); err != nil {
-			return status(s.m.failed("link", at, err))
+			return status(s.m.failed("link", n.path(), err))
 		}
 	}
 	asked := s.m.trust.now()
-	info, err := s.m.changes.files.Link(ctx, n.number(), at)
+	var info client.Info
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		info, err = s.m.changes.files.Link(ctx, n.number(), at)
+		return err
+	})
 	if errnoOf(err) == syscall.EEXIST && repeated(&in.InHeader) {
 		info, err = s.m.changes.fs.Stat(ctx, at, client.StatOptions{})
 	}
-	switch dir.changed(at); {
+	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		return gofuse.EPERM // of an older cluster: programs copy instead
 	case errors.Is(err, syscall.EIDRM):
 		return gofuse.ENOENT
 	case err != nil:
-		return status(s.m.failed("link", at, err))
+		return status(dir.refuseChange("link", in.Pid, at, err))
 	}
+	dir.changed(at)
 	s.m.pushes.note(n.id, s.m.trust.tick(), false)
 	if old := n.path(); old != "" {
 		s.m.dirs.forget(old)

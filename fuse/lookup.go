@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"context"
+	"path"
 	"syscall"
 	"time"
 
@@ -17,16 +18,17 @@ const nameMax = 255
 func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
 	dir, ctx, asked := node{s.m, header.NodeId}, request(cancel, header), s.m.trust.now()
 	var errno syscall.Errno
-	if _, again := s.m.retries.of(header.Pid); again {
-		if errno = dir.lookupAgain(ctx, header.Pid, name, out); errno != 0 {
-			s.m.invalidator.expiries.notFound(header.Pid)
-		}
+	if s.m.retries.of(header.Pid) != nil {
+		errno = dir.lookupAgain(ctx, header.Pid, name, out)
 	} else {
 		errno = dir.lookup(ctx, name, out)
 	}
 	if errno == syscall.ENOENT && s.m.opts.NegativeTimeout > 0 && s.m.changes == nil && !dir.overtaken(asked) {
 		out.SetEntryTimeout(s.m.opts.NegativeTimeout) // without a node: there is none
 		return gofuse.OK
+	}
+	if errno == syscall.ESTALE {
+		errno = dir.again(header.Pid, errno, dir.path() == "")
 	}
 	return status(errno)
 }
@@ -52,18 +54,14 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 	n.m.stats.lookups.Add(1)
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
-	asked, dir := n.m.trust.now(), n.placed(ctx)
-	if dir == "" {
-		return syscall.ESTALE
-	}
-	at := childPath(dir, name)
-	info, err := n.m.tree.Stat(ctx, at, client.StatOptions{})
+	asked := n.m.trust.now()
+	info, at, err := n.statName(ctx, name)
 	if err != nil {
 		errno := errnoOf(err)
 		if errno != syscall.ENOENT {
 			return n.m.failed("lookup", at, err)
 		}
-		if n.path() != dir && n.path() != "" { // the directory has been moved meanwhile
+		if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile, and the masters are too old to say so
 			return n.lookup(ctx, name, out)
 		}
 		if n.m.nodes.loseName(n.id, name); n.m.changes != nil {
@@ -123,6 +121,8 @@ func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *g
 	switch {
 	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.staleInodes.current(n.id):
 		name = 0 // the kernel could not be told when the name goes
+	case n.inRetry():
+		name = 0 // see retries.go
 	case info.Dir:
 		name = min(name, unconfirmed)
 	}

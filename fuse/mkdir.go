@@ -5,29 +5,34 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/client"
+
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // Mkdir makes a directory.
 func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, at, errno := s.place(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name)
 	if errno != 0 {
 		return status(errno)
 	}
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	mode, asked := in.Mode&modeBits, s.m.trust.now()
-	info, err := s.m.changes.fs.NewDirectory(ctx, at, mode)
+	var info client.Info
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		info, err = s.m.changes.fs.NewDirectory(ctx, at, mode)
+		return err
+	})
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
-		dir.changed(at) // it may be there, and nothing is pushed about that
-		return status(s.m.failed("mkdir", at, err))
+		return status(dir.refuseChange("mkdir", in.Pid, at, err))
 	}
 	if !info.Dir {
 		return status(dir.tellNewDirectory(ctx, at, name, in.Caller, mode, out))
 	}
 	s.m.changes.files.MadeDirectory(at)
 	dir.created(at, info.Created)
-	if errno := dir.tell(dir.owned(ctx, at, info, in.Caller, mode), name, asked, time.Now(), out); errno != 0 {
+	if errno := dir.tell(dir.owned(ctx, name, info, in.Caller, mode), name, asked, time.Now(), out); errno != 0 {
 		return status(errno)
 	}
 	if info.Persistence == "PERSISTED" { // the masters may not know that it is empty there

@@ -34,10 +34,12 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}
-	h, errno := node{s.m, in.NodeId}.open(request(cancel, &in.InHeader), in)
-	if errno != 0 {
-		return status(errno)
+	n := node{s.m, in.NodeId}
+	h, err := n.open(request(cancel, &in.InHeader), in)
+	if err != nil {
+		return status(n.refuse("open", in.Pid, err))
 	}
+	s.m.retries.end(in.Pid)
 	// Nothing is ever written, so close needs no FLUSH request.
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
 	if s.m.opts.DirectIO {
@@ -50,11 +52,14 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	return gofuse.OK
 }
 
+// needsLookup says whether an open has to look up its path again: the kernel may believe a name whose change has returned on another
+// host. The kernel tries only twice, and of anyThread the mount cannot be sure which try it is.
+func (n node) needsLookup(thread uint32) bool {
+	return n.m.follows() && n.m.invalidator.expiries.overdue.Load() > 0 && thread != anyThread && !n.retried(thread)
+}
+
 // enter holds a file for an open, and says what it is. Unless it fails, the caller releases the node.
 func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info client.Info, err error) {
-	if n.m.follows() && n.m.invalidator.expiries.sendsBack(in.Pid, n.retried(in.Pid)) {
-		return nil, info, syscall.ESTALE
-	}
 	o = n.hold(ctx)
 	if info, _, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
 		info, err = n.locate(ctx)
@@ -73,14 +78,14 @@ func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info c
 		n.release()
 		return nil, info, err
 	}
-	n.m.retries.end(in.Pid, nil)
 	return o, info, nil
 }
 
-func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, syscall.Errno) {
+func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
+	needsLookup := n.needsLookup(in.Pid)
 	o, _, err := n.enter(ctx, in)
 	if err != nil {
-		return nil, n.refuse("open", in.Pid, err)
+		return nil, err
 	}
 	n.m.stats.opens.Add(1)
 	n.m.stats.openNow.Add(1)
@@ -92,14 +97,18 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, syscall.Err
 		return nil, syscall.ESTALE
 	}
 	if h.direct == nil && !firstBlockCached(h.opened) && !h.opened.Patched && n.draft() == nil {
-		if errno := h.firstRead(ctx, h.opened); errno != 0 {
-			h.inode.mode.close(false)
-			h.end()
-			h.file.Close()
-			return nil, errno
-		}
+		err = h.firstRead(ctx, h.opened)
 	}
-	return h, 0
+	if err == nil && needsLookup { // only now: a change in the source must not be found by the last try
+		err = syscall.ESTALE
+	}
+	if err != nil {
+		h.inode.mode.close(h.direct != nil)
+		h.end()
+		h.file.Close()
+		return nil, err
+	}
+	return h, nil
 }
 
 // givenUp says whether the file has to be opened by another inode. One that the kernel reads directly is given up when the file is written.

@@ -42,8 +42,12 @@ type listed struct {
 const dots = 2
 
 // OpenDir opens a directory. The listing begins when it is read: the kernel may know it already.
-func (s *fileSystem) OpenDir(_ <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
+func (s *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	h := &dirHandle{n: node{s.m, in.NodeId}}
+	if _, err := h.n.placed(request(cancel, &in.InHeader)); err != nil && !h.n.retried(in.Pid) {
+		return status(h.n.refuse("list", in.Pid, err))
+	}
+	s.m.retries.end(in.Pid)
 	out.OpenFlags = h.n.beginListing()
 	h.fills = out.OpenFlags != 0
 	out.Fh = s.m.handles.addDir(h)
@@ -197,7 +201,7 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 // begin takes the listing from the directory cache. Else it lists the directory on a goroutine of its own, which runs a little
 // ahead and ends with stop, the end or the first error.
 func (h *dirHandle) begin() {
-	m, at, ino := h.n.m, h.n.placed(h.n.m.serving), h.n.ino()
+	m := h.n.m
 	m.prefetcher.listing(h.n)
 	if e := h.n.cachedListing(); e != nil {
 		h.asked, h.learned, h.known = e.asked, e.learned, e.list.read()
@@ -208,22 +212,39 @@ func (h *dirHandle) begin() {
 	h.asked, h.learned, h.stop = m.trust.now(), time.Now(), cancel
 	list := make(chan listed, 128)
 	h.list = list
-	if at == "" {
-		list <- listed{err: syscall.ESTALE}
-		close(list)
-		return
-	}
 	go func() {
 		defer close(list)
-		m.listAndCache(ctx, at, ino, func(info client.Info, err error) bool {
+		h.n.list(ctx, func(one listed) bool {
 			select {
-			case list <- listed{info, err}:
+			case list <- one:
 				return true
 			case <-ctx.Done():
 				return false
 			}
 		})
 	}()
+}
+
+// list tells each entry of directory n, or the error that ends the listing, until each returns false.
+func (n node) list(ctx context.Context, each func(listed) bool) {
+	last := ""
+	err := n.byPath(ctx, func(ctx context.Context, at string) (failed error) {
+		before := last // it has been moved while it was listed
+		n.m.listAndCache(ctx, at, n.ino(), func(info client.Info, err error) bool {
+			if failed = err; err != nil || info.Name <= before {
+				return err == nil
+			}
+			last = info.Name
+			return each(listed{info: info})
+		})
+		return failed
+	})
+	if err == syscall.ESTALE && n.m.follows() && n.path() == "" {
+		err = syscall.ENOENT // as of any directory that has been removed while it is open
+	}
+	if err != nil {
+		each(listed{err: err})
+	}
 }
 
 // listTries is how often a listing is begun that breaks because the directory changed.

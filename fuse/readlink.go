@@ -1,13 +1,20 @@
 package fuse
 
-import gofuse "github.com/hanwen/go-fuse/v2/fuse"
+import (
+	"syscall"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+)
 
 // Readlink gives what a link leads to. The kernel follows it: an absolute target is a path of this host, not of the cluster.
 func (s *fileSystem) Readlink(cancel <-chan struct{}, header *gofuse.InHeader) ([]byte, gofuse.Status) {
 	n := node{s.m, header.NodeId}
 	info, _, err := n.current(request(cancel, header))
+	if last := n.last(); errnoOf(err) == syscall.ESTALE && last != nil && n.retried(header.Pid) {
+		info, err = last.info, nil
+	}
 	if err != nil {
-		return nil, status(s.m.failed("readlink", n.path(), err))
+		return nil, status(n.refuse("readlink", header.Pid, err))
 	}
 	return []byte(info.Symlink), gofuse.OK
 }

@@ -23,19 +23,22 @@ func (s *fileSystem) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name
 func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, name string) syscall.Errno {
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
-	dir, at, errno := s.place(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name)
 	if errno != 0 {
 		return errno
 	}
 	ctx, done, err := s.losingName(ctx, dir, name)
 	lost := false
 	defer func() { done(lost) }()
-	if err == nil {
-		err = s.m.changes.masters(ctx).Remove(ctx, at, client.RemoveOptions{Quiet: true})
+	if err != nil {
+		return s.m.failed("remove", childPath(dir.path(), name), err)
 	}
+	masters := s.m.changes.masters(ctx)
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) error {
+		return masters.Remove(ctx, at, client.RemoveOptions{Quiet: true})
+	})
 	if err != nil && !(repeated(header) && errnoOf(err) == syscall.ENOENT) {
-		dir.changed(at) // it may be gone, and nothing is pushed about that
-		return s.m.failed("remove", at, err)
+		return dir.refuseChange("remove", header.Pid, at, err)
 	}
 	lost = true
 	if known, ok := s.m.nodes.child(dir.id, name); ok {

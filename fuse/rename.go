@@ -14,11 +14,11 @@ import (
 
 // Rename gives a name in one directory to another, over what has that. The two cannot be exchanged.
 func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, newName string) gofuse.Status {
-	from, src, errno := s.place(in.NodeId, oldName)
+	from, errno := s.changeable(in.NodeId, oldName)
 	if errno != 0 {
 		return status(errno)
 	}
-	to, dst, errno := s.place(in.Newdir, newName)
+	to, errno := s.changeable(in.Newdir, newName)
 	if errno != 0 {
 		return status(errno)
 	}
@@ -36,14 +36,19 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	}
 	moved, _ := s.m.nodes.child(from.id, oldName)
 	asked, info := s.m.trust.now(), client.Info{}
+	var src, dst string
 	if err == nil {
-		info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
+		err = s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) (err error) {
+			src, dst = childPath(dirs[0], oldName), childPath(dirs[1], newName)
+			info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
+			return err
+		})
 	}
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.ENOENT) {
-		if moved.kind == syscall.S_IFREG {
+		if moved.kind == syscall.S_IFREG && src != "" {
 			s.m.mayHaveChanged(src, dst)
 		}
-		return status(s.m.failed("rename", src, err))
+		return status(from.again(in.Pid, s.m.failed("rename", src, err), err == syscall.ESTALE))
 	}
 	lost = true
 	s.m.absent.drop(to.id, newName)

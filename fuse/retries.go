@@ -10,101 +10,180 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// A file may be replaced between the kernel's lookup of a name and its open. The mount then answers ESTALE, and the kernel tries again,
-// but only once. So the file that this second lookup finds is held like an open one, and is opened whatever has become of its name.
+// A name may be replaced or removed between the kernel's lookup and its request about the node. The mount then answers ESTALE, and the
+// kernel looks the whole path up again, but only once. So what that second try finds is used whatever becomes of its name: a file is held
+// like an open one, and a directory or a link is what it was last.
+//
+// The mount does not hear when a call ends, so a retry may outlast it. Meanwhile the kernel is told to believe no name of the retry's
+// nodes: a later call that reaches one of them has just looked it up.
 
 const (
-	retryWithin = time.Second
-	lookupTries = 100 // for a file that is still there when it is held
+	// anyThread stands for all threads outside the mount's PID namespace, such as those of other pods. They cannot be told apart.
+	anyThread = 0
+
+	retryWithin    = 10 * time.Second // which outlasts an election, or a process that is held up
+	anyRetryWithin = 2 * time.Second  // shorter, as the lookups of many programs pay for it
+	lookupTries    = 100              // for a file that is still there when it is held
 )
 
-// retries are the threads that have just been answered ESTALE.
+// retries are the calls that have just been answered ESTALE. A thread has one at most, and anyThread has many.
 type retries struct {
-	count   atomic.Int64
-	mu      sync.Mutex
-	threads map[uint32]*retry
+	count atomic.Int64 // of latest
+
+	mu     sync.Mutex
+	latest map[uint32]*retry         // by thread. It ends after all others of anyThread
+	users  map[uint64]map[uint32]int // by node and thread: how many retries have the node
 }
 
+// retry is guarded by the lock of the retries.
 type retry struct {
-	node node // that the thread may use without a name
-	held bool
-	end  *time.Timer
+	thread uint32
+	nodes  map[node]bool // true: it is held
+	file   node          // that was found last
+	end    *time.Timer
 }
 
-// set notes the node that a thread may use.
-func (t *retries) set(thread uint32, n node, held bool) {
-	r := &retry{node: n, held: held}
-	t.mu.Lock()
-	old := t.threads[thread]
-	if t.threads == nil {
-		t.threads = make(map[uint32]*retry)
-	}
-	t.threads[thread], r.end = r, time.AfterFunc(retryWithin, func() { t.end(thread, r) })
-	t.count.Store(int64(len(t.threads)))
-	t.mu.Unlock()
-	old.release()
-}
-
-// forgetNode is for a thread that has looked up something else. Its retry ends when it would have.
-func (t *retries) forgetNode(thread uint32) {
+// begin notes that a thread is answered ESTALE about a node. It may come with the same node again: it has no name to look up for its
+// working directory, or if it opens /proc/self/fd/N.
+func (t *retries) begin(thread uint32, n node) {
+	t.end(thread)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r := t.threads[thread]; r != nil && !r.held {
-		r.node = node{}
-	}
+	t.addLocked(t.beginLocked(thread), n)
 }
 
-// end ends the retry of a thread, if it is this one or that is nil.
-func (t *retries) end(thread uint32, only *retry) {
-	if t.count.Load() == 0 {
+func (t *retries) beginLocked(thread uint32) *retry {
+	if t.latest == nil {
+		t.latest, t.users = map[uint32]*retry{}, map[uint64]map[uint32]int{}
+	}
+	r, within := &retry{thread: thread, nodes: map[node]bool{}}, retryWithin
+	if thread == anyThread {
+		within = anyRetryWithin
+	}
+	t.latest[thread], r.end = r, time.AfterFunc(within, func() { t.drop(r) })
+	t.count.Store(int64(len(t.latest)))
+	return r
+}
+
+func (t *retries) addLocked(r *retry, n node) {
+	if _, has := r.nodes[n]; has {
 		return
 	}
+	if t.users[n.id] == nil {
+		t.users[n.id] = map[uint32]int{}
+	}
+	t.users[n.id][r.thread]++
+	r.nodes[n] = false
+}
+
+// removeLocked says whether the caller has to release the node.
+func (t *retries) removeLocked(r *retry, n node) (held bool) {
+	held, users := r.nodes[n], t.users[n.id]
+	if users[r.thread]--; users[r.thread] == 0 {
+		delete(users, r.thread)
+	}
+	if len(users) == 0 {
+		delete(t.users, n.id)
+	}
+	delete(r.nodes, n)
+	return held
+}
+
+// found notes what a lookup of a thread has found. If that is held, the retry takes the hold over. A known thread needs only its last file.
+func (t *retries) found(thread uint32, n node, held bool) {
+	var spare node
 	t.mu.Lock()
-	r := t.threads[thread]
-	if only != nil && r != only {
-		r = nil
-	} else {
-		delete(t.threads, thread)
+	r := t.latest[thread]
+	if r == nil { // the lookup has taken long
+		r = t.beginLocked(thread)
 	}
-	t.count.Store(int64(len(t.threads)))
+	switch t.addLocked(r, n); {
+	case !held:
+	case r.nodes[n]:
+		spare = n
+	default:
+		if thread != anyThread && r.nodes[r.file] {
+			t.removeLocked(r, r.file)
+			spare = r.file
+		}
+		r.nodes[n], r.file = true, n
+	}
+	if t.mu.Unlock(); spare != (node{}) {
+		spare.release()
+	}
+}
+
+// end is for a thread whose call is over.
+func (t *retries) end(thread uint32) {
+	if r := t.of(thread); r != nil && thread != anyThread {
+		t.drop(r)
+	}
+}
+
+func (t *retries) drop(r *retry) {
+	var held []node
+	t.mu.Lock()
+	r.end.Stop()
+	for n := range r.nodes {
+		if t.removeLocked(r, n) {
+			held = append(held, n)
+		}
+	}
+	if t.latest[r.thread] == r {
+		delete(t.latest, r.thread)
+		t.count.Store(int64(len(t.latest)))
+	}
 	t.mu.Unlock()
-	r.release()
-}
-
-func (r *retry) release() {
-	if r == nil {
-		return
-	}
-	if r.end.Stop(); r.held {
-		r.node.release()
+	for _, n := range held {
+		n.release()
 	}
 }
 
-// of says whether a thread tries again, and gives the node that it may use.
-func (t *retries) of(thread uint32) (node uint64, retries bool) {
+// of gives the retry of a thread; nil: it is at its first try.
+func (t *retries) of(thread uint32) *retry {
 	if t.count.Load() == 0 {
-		return 0, false
+		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r := t.threads[thread]; r != nil {
-		return r.node.id, true
+	return t.latest[thread]
+}
+
+// have says whether a node is in a retry of some thread, and of this one.
+func (t *retries) have(node uint64, thread uint32) (some, this bool) {
+	if t.count.Load() == 0 {
+		return false, false
 	}
-	return 0, false
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.users[node]) > 0, t.users[node][thread] > 0
 }
 
 // retried says whether a thread may use the node without a name.
 func (n node) retried(thread uint32) bool {
-	id, _ := n.m.retries.of(thread)
-	return id == n.id
+	_, this := n.m.retries.have(n.id, thread)
+	return this
 }
 
-// refuse answers a request with an error. After ESTALE the thread may come with the same node again: it has no name to look up if it opens
-// /proc/self/fd/N.
+// inRetry says whether any thread may.
+func (n node) inRetry() bool {
+	some, _ := n.m.retries.have(n.id, anyThread)
+	return some
+}
+
+// refuse answers a request of a thread with an error. A bare ESTALE is the mount's own finding that the node is gone.
 func (n node) refuse(op string, thread uint32, err error) syscall.Errno {
-	errno := n.m.failed(op, n.path(), err)
-	if errno == syscall.ESTALE && n.m.follows() {
-		n.m.retries.set(thread, n, false)
+	return n.again(thread, n.m.failed(op, n.path(), err), err == syscall.ESTALE)
+}
+
+// again sees each ESTALE that the kernel is answered, so that the second try is known as one.
+func (n node) again(thread uint32, errno syscall.Errno, gone bool) syscall.Errno {
+	switch {
+	case errno != syscall.ESTALE || !n.m.follows():
+	case gone && n.kind() != syscall.S_IFREG && n.retried(thread):
+		return syscall.ENOENT // a directory or a link, which is not held
+	default:
+		n.m.retries.begin(thread, n)
 	}
 	return errno
 }
@@ -112,19 +191,28 @@ func (n node) refuse(op string, thread uint32, err error) syscall.Errno {
 // lookupAgain is lookup for a thread that tries again.
 func (n node) lookupAgain(ctx context.Context, thread uint32, name string, out *gofuse.EntryOut) syscall.Errno {
 	for try := 1; ; try++ {
-		if errno := n.lookup(ctx, name, out); errno != 0 || out.Attr.Mode&syscall.S_IFMT != syscall.S_IFREG {
-			n.m.retries.forgetNode(thread)
+		if errno := n.lookup(ctx, name, out); errno != 0 {
 			return errno
 		}
-		file := node{n.m, out.NodeId}
-		file.hold(ctx)
-		if _, _, err := file.verified(ctx); err != syscall.ESTALE || try == lookupTries {
-			n.m.retries.set(thread, file, true)
-			return 0
+		found, isFile := node{n.m, out.NodeId}, out.Attr.Mode&syscall.S_IFMT == syscall.S_IFREG
+		if isFile {
+			found.hold(ctx)
+			if _, _, err := found.verified(ctx); err == syscall.ESTALE && try < lookupTries {
+				found.release()
+				n.m.untell(out)
+				continue
+			}
 		}
-		file.release()
-		if *out = (gofuse.EntryOut{}); n.m.nodes.forget(file.id, 1) { // the kernel does not hear of it
-			n.m.forgotten(file.id)
-		}
+		n.m.retries.found(thread, found, isFile)
+		out.SetEntryTimeout(0)
+		return 0
 	}
+}
+
+// untell takes back an entry that the kernel does not get.
+func (m *Mounted) untell(out *gofuse.EntryOut) {
+	if m.nodes.forget(out.NodeId, 1) {
+		m.forgotten(out.NodeId)
+	}
+	*out = gofuse.EntryOut{}
 }

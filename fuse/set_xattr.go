@@ -48,14 +48,14 @@ func (s *fileSystem) changeXattr(cancel <-chan struct{}, header *gofuse.InHeader
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
 	n := node{s.m, header.NodeId}
-	info, err := n.ask(ctx)
+	info, err := n.ask(ctx, header.Pid)
 	if err == nil {
-		err = do(ctx, n.path(), name, info)
+		err = n.changeByPath(ctx, func(ctx context.Context, at string) error { return do(ctx, at, name, info) })
 	}
 	switch errno := errnoOf(err); errno {
 	case 0, syscall.ENODATA, syscall.EEXIST:
 		return errno
 	default:
-		return s.m.failed("setxattr", n.path(), err)
+		return n.refuse("setxattr", header.Pid, err)
 	}
 }

@@ -25,7 +25,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		}
 	}
 	f, asked, ask := n.draft(), s.m.trust.now(), n.current
-	if n.isOpen() || n.kind() == syscall.S_IFDIR || n.retried(in.Pid) {
+	if n.outlivesName(in.Pid) {
 		ask = n.wherever
 	}
 	info, left, err := ask(ctx)
@@ -46,8 +46,8 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		// tar and cp -p give all that is new the owner and mode that it has
 	case f != nil && f.SetAttributes(change):
 	default:
-		if err := n.setAttributes(ctx, at, change); err != nil {
-			return status(s.m.failed("setattr", at, err))
+		if err := n.setAttributes(ctx, change); err != nil {
+			return status(n.refuse("setattr", in.Pid, err))
 		}
 		if info.Owner != before.Owner || info.Group != before.Group {
 			s.m.changes.files.Gave(info.Owner, info.Group)
@@ -60,6 +60,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 		now := f.Info()
 		info.Length, info.Modified = now.Length, now.Modified
 	}
+	s.m.retries.end(in.Pid)
 	n.learn(info, asked, time.Now())
 	n.fillAttr(info, &out.Attr)
 	if info.Gone {
@@ -70,9 +71,12 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 }
 
 // setAttributes has the masters change attributes, and forgets what was known of them.
-func (n node) setAttributes(ctx context.Context, at string, change client.Attributes) error {
-	err := n.m.changes.masters(ctx).SetAttributes(ctx, at, change)
-	n.m.dirs.forget(at)
+func (n node) setAttributes(ctx context.Context, change client.Attributes) error {
+	masters := n.m.changes.masters(ctx)
+	err := n.changeByPath(ctx, func(ctx context.Context, at string) error {
+		defer n.m.dirs.forget(at)
+		return masters.SetAttributes(ctx, at, change)
+	})
 	if change.Quiet && err == nil {
 		n.m.pushes.noteNames(n.m.nodes.parent(n.id), n.m.trust.tick())
 	} else {
@@ -96,17 +100,18 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 	if f != nil {
 		return n.resize(f, size)
 	}
-	info, _, err := n.current(ctx)
+	_, info, err := n.enter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
 	if err != nil {
-		return s.m.failed("truncate", n.path(), err)
+		return n.refuse("truncate", in.Pid, err)
 	}
+	defer n.release()
 	f = s.m.changes.files.Open(info)
 	defer f.Close()
 	if errno := n.resize(f, size); errno != 0 {
 		return errno
 	}
 	if err := f.Publish(ctx, n.path()); err != nil {
-		return s.m.failed("truncate", n.path(), err)
+		return n.refuse("truncate", in.Pid, err)
 	}
 	return 0
 }

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/client"
-
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
@@ -65,16 +63,12 @@ func specialOf(target string) (s special, ok bool) {
 }
 
 func (s *fileSystem) makeSpecial(cancel <-chan struct{}, in *gofuse.MknodIn, name string, out *gofuse.EntryOut) syscall.Errno {
-	dir, at, errno := s.place(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name)
 	if errno != 0 {
 		return errno
 	}
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	what := special{in.Mode & syscall.S_IFMT, in.Rdev}
-	err := s.m.changes.fs.Symlink(ctx, what.target(), at, client.SymlinkOptions{Mode: in.Mode & modeBits})
-	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
-		return s.m.failed("mknod", at, err)
-	}
-	return dir.tellNew(ctx, at, name, in.Caller, in.Mode&modeBits, out)
+	return dir.makeLink(ctx, "mknod", &in.InHeader, name, what.target(), in.Mode&modeBits, out)
 }

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"syscall"
 
 	"goosefs/client"
@@ -10,7 +11,7 @@ import (
 
 // Symlink makes a symbolic link.
 func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, target, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, at, errno := s.place(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name)
 	if errno != 0 {
 		return status(errno)
 	}
@@ -19,8 +20,16 @@ func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, ta
 	}
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
-	if err := s.m.changes.fs.Symlink(ctx, target, at, client.SymlinkOptions{}); err != nil && !(repeated(header) && errnoOf(err) == syscall.EEXIST) {
-		return status(s.m.failed("symlink", at, err))
+	return status(dir.makeLink(ctx, "symlink", header, name, target, 0, out))
+}
+
+// makeLink makes a symbolic link in directory n, which may stand for a special file with a mode.
+func (n node) makeLink(ctx context.Context, op string, header *gofuse.InHeader, name, target string, mode uint32, out *gofuse.EntryOut) syscall.Errno {
+	at, err := n.byName(ctx, name, func(ctx context.Context, at string) error {
+		return n.m.changes.fs.Symlink(ctx, target, at, client.SymlinkOptions{Mode: mode})
+	})
+	if err != nil && !(repeated(header) && errnoOf(err) == syscall.EEXIST) {
+		return n.refuseChange(op, header.Pid, at, err)
 	}
-	return status(dir.tellNew(ctx, at, name, header.Caller, 0, out))
+	return n.tellNew(ctx, at, name, header.Caller, mode, out)
 }

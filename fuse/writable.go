@@ -161,25 +161,29 @@ func (n node) learnDraft(f *draft.File) {
 	}
 }
 
-// place is where an operation on a name works: the directory's node, and the path of the name.
-func (s *fileSystem) place(dir uint64, name string) (node, string, syscall.Errno) {
-	n := node{s.m, dir}
-	at := n.placed(s.m.serving)
+// changeable is the directory of a name that is to be changed, or why that cannot be.
+func (s *fileSystem) changeable(dir uint64, name string) (node, syscall.Errno) {
 	switch {
 	case s.m.changes == nil:
-		return n, "", syscall.EROFS
+		return node{}, syscall.EROFS
 	case len(name) > nameMax:
-		return n, "", syscall.ENAMETOOLONG
-	case at == "":
-		return n, "", syscall.ENOENT
+		return node{}, syscall.ENAMETOOLONG
 	}
-	return n, childPath(at, name), 0
+	return node{s.m, dir}, 0
 }
 
 // changed notes that this mount has changed a name in directory n.
 func (n node) changed(at string) {
 	n.m.dirs.forget(at)
 	n.m.pushes.note(n.id, n.m.trust.tick(), false)
+}
+
+// refuseChange answers a change of a name in directory n that has failed. It may have happened, and nothing is pushed about that.
+func (n node) refuseChange(op string, thread uint32, at string, err error) syscall.Errno {
+	if at != "" {
+		n.changed(at)
+	}
+	return n.again(thread, n.m.failed(op, at, err), err == syscall.ESTALE)
 }
 
 // created notes that this mount has made a file or a directory in directory n. The masters push nothing about that, and need not be asked what the
@@ -205,11 +209,11 @@ func (n node) removed(at string, when time.Time) {
 func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
 	n.changed(at)
 	asked := n.m.trust.now()
-	info, err := n.m.tree.Stat(ctx, at, client.StatOptions{})
+	info, at, err := n.statName(ctx, name)
 	if err != nil {
 		return n.m.failed("stat", at, err)
 	}
-	return n.tell(n.owned(ctx, at, info, caller, mode), name, asked, time.Now(), out)
+	return n.tell(n.owned(ctx, name, info, caller, mode), name, asked, time.Now(), out)
 }
 
 // ownerFor is the owner and the group of what a caller makes in directory n. Empty is what the masters choose.
@@ -226,7 +230,7 @@ func (n node) ownerFor(caller gofuse.Caller) (owner, group string) {
 // owned gives what was made in directory n to who made it, where that is another than the user of the mount and the masters allow it. It
 // has the mode that was asked for, which masters take for none if it is 0. A directory with the set-group-ID bit hands on its group, and
 // to directories the bit.
-func (n node) owned(ctx context.Context, at string, info client.Info, caller gofuse.Caller, mode uint32) client.Info {
+func (n node) owned(ctx context.Context, name string, info client.Info, caller gofuse.Caller, mode uint32) client.Info {
 	var change client.Attributes
 	owner, group := n.ownerFor(caller)
 	if owner, group = cmp.Or(owner, info.Owner), cmp.Or(group, info.Group); owner != info.Owner || group != info.Group {
@@ -244,7 +248,8 @@ func (n node) owned(ctx context.Context, at string, info client.Info, caller gof
 	if change == (client.Attributes{}) {
 		return info
 	}
-	if err := n.m.changes.masters(ctx).SetAttributes(ctx, at, change); err != nil {
+	masters := n.m.changes.masters(ctx)
+	if at, err := n.byName(ctx, name, func(ctx context.Context, at string) error { return masters.SetAttributes(ctx, at, change) }); err != nil {
 		n.m.log.Debug("cannot set the owner and mode of a new file", "path", at, "err", err)
 		return info
 	}

@@ -20,6 +20,9 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return syscall.EROFS
 	}
 	n := node{s.m, in.NodeId}
+	if n.needsLookup(in.Pid) {
+		return n.refuse("open", in.Pid, syscall.ESTALE)
+	}
 	_, info, err := n.enter(ctx, in)
 	if err != nil {
 		return n.refuse("open", in.Pid, err)
@@ -30,6 +33,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		n.release()
 		return n.refuse("open", in.Pid, err)
 	}
+	s.m.retries.end(in.Pid)
 	s.openWriter(f, in.Flags, out)
 	return 0
 }
@@ -62,7 +66,7 @@ func (n node) touchEmpty(ctx context.Context, f *draft.File) {
 	if f.SetTime(now) {
 		return
 	}
-	if err := n.setAttributes(ctx, n.path(), client.Attributes{Modified: &now}); err != nil {
+	if err := n.setAttributes(ctx, client.Attributes{Modified: &now}); err != nil {
 		n.m.log.Debug("cannot set the time of an empty file", "path", n.path(), "err", err)
 	}
 }

@@ -80,11 +80,11 @@ func storedXattr(info client.Info, attr string) (value string, ok bool) {
 
 // GetXAttr asks the tree anew: what is cached changes all the time. Names that nobody can have cost no call.
 func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string, dest []byte) (uint32, gofuse.Status) {
-	size, errno := node{s.m, header.NodeId}.getXAttr(request(cancel, header), attr, dest)
+	size, errno := node{s.m, header.NodeId}.getXAttr(request(cancel, header), header.Pid, attr, dest)
 	return size, status(errno)
 }
 
-func (n node) getXAttr(ctx context.Context, attr string, dest []byte) (uint32, syscall.Errno) {
+func (n node) getXAttr(ctx context.Context, thread uint32, attr string, dest []byte) (uint32, syscall.Errno) {
 	acl := n.m.opts.ACL && (attr == aclAccess || attr == aclDefault)
 	if !acl && (!strings.HasPrefix(attr, userPrefix) || !n.m.opts.XAttrs) {
 		return 0, syscall.ENODATA
@@ -94,9 +94,9 @@ func (n node) getXAttr(ctx context.Context, attr string, dest []byte) (uint32, s
 	if ours {
 		_, ours = xattr(client.Info{Dir: kind == syscall.S_IFDIR}, name)
 	}
-	info, err := n.ask(ctx)
+	info, err := n.ask(ctx, thread)
 	if err != nil {
-		return 0, n.m.failed("getxattr", n.path(), err)
+		return 0, n.refuse("getxattr", thread, err)
 	}
 	if acl {
 		list := info.ACL
@@ -122,31 +122,29 @@ func (n node) getXAttr(ctx context.Context, attr string, dest []byte) (uint32, s
 	return fit(value, dest)
 }
 
-// ask asks the tree about the node.
-func (n node) ask(ctx context.Context) (client.Info, error) {
-	at := n.path()
-	if at == "" {
-		return client.Info{}, syscall.ESTALE
+// ask asks anew for all that is known of the node.
+func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
+	info, _, err := n.askByName(ctx)
+	if err == syscall.ESTALE && n.outlivesName(thread) {
+		return n.locate(ctx)
 	}
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
-	return n.m.tree.Stat(ctx, at, client.StatOptions{})
+	return info, err
 }
 
 // ListXAttr lists the names. Those that the masters keep are asked for.
 func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (uint32, gofuse.Status) {
-	size, errno := node{s.m, header.NodeId}.listXAttr(request(cancel, header), dest)
+	size, errno := node{s.m, header.NodeId}.listXAttr(request(cancel, header), header.Pid, dest)
 	return size, status(errno)
 }
 
-func (n node) listXAttr(ctx context.Context, dest []byte) (uint32, syscall.Errno) {
+func (n node) listXAttr(ctx context.Context, thread uint32, dest []byte) (uint32, syscall.Errno) {
 	kind := n.kind()
 	if kind == syscall.S_IFLNK {
 		return 0, 0 // the kernel lets links have no attributes of users
 	}
-	info, err := n.ask(ctx)
+	info, err := n.ask(ctx, thread)
 	if err != nil {
-		return 0, n.m.failed("listxattr", n.path(), err)
+		return 0, n.refuse("listxattr", thread, err)
 	}
 	var all strings.Builder
 	for _, name := range xattrNames(kind == syscall.S_IFDIR) {

@@ -181,7 +181,7 @@ func (m *Master) serveJournal() error {
 // serveClients listens on the address for clients and workers.
 func (m *Master) serveClients() error {
 	gate := auth.NewGate(m.gateOptions())
-	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), m.audited(gate.ServerOptions()), m.limiter.ServerOptions(), m.checker.ServerOptions())...)
+	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), m.audited(gate.ServerOptions()), m.limiter.ServerOptions(), m.checker.ServerOptions(), m.explainingMoves())...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)
 	pb.RegisterFileSystemMasterClientServiceServer(services, &fileService{Master: m})

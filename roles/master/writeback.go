@@ -100,6 +100,9 @@ func (m *Master) change(ctx context.Context, c writeback.Change) (result *metast
 		return nil, err
 	}
 	defer done()
+	if err := m.checkExpected(ctx); err != nil && !m.retryCache.applied(c.Header.OpID, m.now()) {
+		return nil, err
+	}
 	t := m.currentTerm()
 	err = m.withLog(func(l *writeback.Log) error {
 		result, err = l.Apply(ctx, c)

@@ -25,6 +25,11 @@ func show(t testing.TB, f *client.FS) (dir string, m *fuse.Mounted) {
 
 func showAs(t testing.TB, f *client.FS, o fuse.Options) (dir string, m *fuse.Mounted) {
 	t.Helper()
+	return showTree(t, fuse.FromClient(f), o)
+}
+
+func showTree(t testing.TB, tree fuse.Tree, o fuse.Options) (dir string, m *fuse.Mounted) {
+	t.Helper()
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
 		if os.Getenv("GOOSEFS_TEST_ALL") == "1" {
 			t.Fatal("only root can mount, and where there is /dev/fuse")
@@ -32,7 +37,7 @@ func showAs(t testing.TB, f *client.FS, o fuse.Options) (dir string, m *fuse.Mou
 		t.Skip("only root can mount, and where there is /dev/fuse")
 	}
 	dir = t.TempDir()
-	m, err := fuse.Mount(t.Context(), fuse.FromClient(f), dir, o)
+	m, err := fuse.Mount(t.Context(), tree, dir, o)
 	if err != nil {
 		t.Fatal(err)
 	}

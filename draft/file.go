@@ -41,6 +41,7 @@ type File struct {
 	endBase func()
 	newer   *client.Info // a later version, which cannot be used yet; nil: none
 	foreign int64        // see [File.Foreign]
+	cuts    uint32       // see [File.Cuts]
 
 	changes
 	data     *os.File  // what was written; nil: nothing
@@ -52,6 +53,11 @@ type File struct {
 	since    time.Time // of the first change that is not published
 	mapped   bool      // pages of a mapping were written, see [File.Mapped]
 	appended uint64    // the last request that has appended, see [File.Append]
+
+	// See read_placed.go.
+	shared    bool      // others have written to it since this mount began to
+	followers int       // reads during which nothing is appended
+	placed    time.Time // when one of them had it published last
 
 	upload *upload // under way; nil: none
 	piece  int64   // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go

@@ -43,7 +43,9 @@ func (f *File) catchUp() {
 
 // adopt uses a version. foreign says that it has other bytes than programs here have seen.
 func (f *File) adopt(info client.Info, foreign bool) {
+	defer f.countCut(f.size())
 	if f.useVersion(info); foreign {
+		f.shared = true
 		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Dirty
 	}
 	if !f.Dirty {
@@ -57,6 +59,20 @@ func (f *File) Foreign() int64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.foreign
+}
+
+// countCut follows a change of a file that was so long.
+func (f *File) countCut(was int64) {
+	if f.size() < was {
+		f.cuts++
+	}
+}
+
+// Cuts rises whenever the file becomes shorter.
+func (f *File) Cuts() uint32 {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.cuts
 }
 
 // CatchUp uses the latest version that [File.Observe] has heard of. Bytes that were appended here are published first, if they are in the way.

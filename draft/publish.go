@@ -118,6 +118,7 @@ func (f *File) finish(ctx context.Context, at string) (err error) {
 
 // settle makes the file be a version that has all changes below an offset.
 func (f *File) settle(info client.Info, upTo int64, foreign bool) {
+	defer f.countCut(f.size())
 	emptied := f.Anew && info.Length == 0
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
 	f.mapped = f.mapped && f.Dirty

@@ -40,11 +40,16 @@ func (x *Files) openFiles() []*File {
 	return slices.Collect(maps.Keys(x.mu.open))
 }
 
+// isLog says whether the file has only new bytes at its end, which may be published though no program has asked for it.
+func (f *File) isLog() bool {
+	streaming := f.upload != nil && time.Since(f.time) < publishAfter // it is written in one go, and is best published as a whole
+	return f.Dirty && !f.Edited && !f.replaces(f.info) && !streaming && f.stage != removed && f.piece == 0
+}
+
 func (f *File) publishIfDue(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	streaming := f.upload != nil && time.Since(f.time) < publishAfter // it is written in one go, and is best published as a whole
-	if !f.Dirty || f.Edited || f.replaces(f.info) || streaming || time.Since(f.since) < publishAfter || f.turn != nil || f.stage == removed || f.piece != 0 {
+	if !f.isLog() || time.Since(f.since) < publishAfter || f.turn != nil {
 		return nil
 	}
 	err := f.publish(ctx, "", timed)

@@ -72,7 +72,7 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 		}
 		inTail := at != nil && f.Tail != nil && off+n > *f.Tail
 		switch {
-		case f.turn != nil && (off < f.turn.frozen || inTail):
+		case f.turn != nil && (off < f.turn.frozen || inTail), at == nil && f.followers > 0:
 			f.changed.Wait()
 		case f.stage == removed:
 			return nil
@@ -131,6 +131,7 @@ func (f *File) Truncate(length int64) error {
 	}
 	f.touch()
 	f.resize(length, was)
+	f.countCut(was)
 	f.sums.cut(length)
 	f.sendAhead(length)
 	err := f.note()

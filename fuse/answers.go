@@ -30,17 +30,19 @@ func (a *answers) find(node uint64) *answer {
 	return a.files.find(node)
 }
 
-// add remembers an answer, unless there is one to a later question.
-func (a *answers) add(node uint64, one *answer) {
+// add remembers an answer, unless there is one to a later question. It gives the one that it replaces, if any.
+func (a *answers) add(node uint64, one *answer) (old *answer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	to := &a.files
 	if one.info.Dir {
 		to = &a.dirs
 	}
-	if known := to.find(node); known == nil || known.asked <= one.asked {
-		to.add(node, one)
+	if old = to.find(node); old != nil && old.asked > one.asked {
+		return nil
 	}
+	to.add(node, one)
+	return old
 }
 
 func (a *answers) drop(node uint64) {

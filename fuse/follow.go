@@ -143,9 +143,13 @@ func (n node) show(info client.Info) client.Info {
 	}
 	o.following.Lock()
 	defer o.following.Unlock()
-	changed, f := info.Revision, n.draft()
+	if known := o.version.Load(); known != nil && known.Revision > info.Revision && n.draft() == nil { // as from a listing under way
+		info = *known
+	}
+	changed, length, f := info.Revision, info.Length, n.draft()
 	if f != nil {
 		changed = f.Foreign()
+		length = f.Info().Length
 	}
 	outdated := n.m.pushes.of(n.id).pages < changed
 	if outdated && n.m.open.passed(n.id) { // the kernel reads the old bytes by itself, until they are closed
@@ -158,12 +162,13 @@ func (n node) show(info client.Info) client.Info {
 		return info
 	}
 	if !n.m.opts.NoOpen {
-		o.use(info, false)
+		n.use(o, info, false)
 	}
 	if o.misplaced.Swap(false) || outdated {
 		n.m.notifier.pages(n.id)
 		n.m.pushes.notePages(n.id, changed)
-		o.resized.Store(true)
+		n.lengthen(o, length)
+		n.dropPagesLater(o)
 	}
 	return info
 }
@@ -194,24 +199,6 @@ func (n node) catchUp(ctx context.Context) error {
 		}
 	}
 	n.showLast()
-	n.showLength()
+	n.showShorter()
 	return nil
-}
-
-// showLength has the kernel ask how long an open file is, if others have changed it. A read at the end would do that, but a page of a
-// mapping does not: the program would get SIGBUS. Only a stat makes the kernel ask.
-func (n node) showLength() {
-	o, at := n.m.openNodes.find(n.id), n.path()
-	if o == nil || at == "" || !o.resized.Swap(false) {
-		return
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		n.m.notifier.stat(path.Join(n.m.at.point, strings.TrimPrefix(at, n.m.opts.Root)))
-	}()
-	select {
-	case <-done:
-	case <-time.After(settleWait): // a directory on the way is locked
-	}
 }

@@ -21,7 +21,11 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	if s.m.opts.Writable {
 		s.m.writers.refresh(s.m.opts.WriterGroups)
 	}
-	n.fillAttr(n.show(info), &out.Attr)
+	info, shown := n.showAttributes(info, false)
+	if shown {
+		n.showWritten(info.Length)
+	}
+	n.fillAttr(info, &out.Attr)
 	if info.Gone || n.id != rootIno && info.Links == 0 && n.m.nodes.parent(n.id) == 0 {
 		out.Attr.Nlink = 0
 	}

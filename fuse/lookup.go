@@ -28,9 +28,19 @@ func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, nam
 		return gofuse.OK
 	}
 	if errno == syscall.ESTALE {
-		errno = dir.again(header.Pid, errno, dir.path() == "")
+		errno = dir.lookupStale(header.Pid)
 	}
 	return status(errno)
+}
+
+// lookupStale answers a lookup in directory n that has failed with ESTALE. The kernel does not try mkdir again after that. So a directory
+// that is gone is empty, unless the kernel may have found it by a name that it should have forgotten.
+func (n node) lookupStale(thread uint32) syscall.Errno {
+	gone := n.path() == ""
+	if gone && n.m.follows() && n.m.session.Leased() && n.m.invalidator.expiries.overdue.Load() == 0 {
+		return syscall.ENOENT
+	}
+	return n.again(thread, syscall.ESTALE, gone)
 }
 
 // overtaken says whether something has been pushed about directory n since a moment.
@@ -117,7 +127,8 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 // kernel asks again every second and is answered from memory; see the package doc.
 func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *gofuse.EntryOut) {
 	out.NodeId = n.id
-	n.fillAttr(n.show(info), &out.Attr)
+	info, _ = n.showAttributes(info, true)
+	n.fillAttr(info, &out.Attr)
 	switch {
 	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.staleInodes.current(n.id):
 		name = 0 // the kernel could not be told when the name goes

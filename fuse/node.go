@@ -32,7 +32,9 @@ func (n node) path() string { return n.m.nodes.path(n.m.opts.Root, n.id) }
 func (n node) learn(info client.Info, asked moment, learned time.Time) {
 	info.UFSPath, info.Fingerprint, info.Persistence, info.Xattr = "", "", "", nil // asked for anew when wanted
 	info.ACL, info.DefaultACL, info.Description = nil, nil, nil
-	n.m.answers.add(n.id, &answer{info, asked, learned})
+	if old := n.m.answers.add(n.id, &answer{info, asked, learned}); old != nil && !info.Dir && info.Length < old.info.Length {
+		n.m.pushes.noteCut(n.id)
+	}
 }
 
 // forgotten is the moment of the last push that makes older answers about the node void.

@@ -18,6 +18,8 @@ type notifier struct {
 	fd      int     // a copy of the connection, so that it cannot have become another file
 	backing Backing // nil: this process may do that itself
 
+	unreadable []byte // one byte of a mapping without access, see [notifier.lengthen]
+
 	busy sync.RWMutex // held for reading by a thread that may wait in the kernel for an answer of this mount
 }
 
@@ -26,10 +28,15 @@ func newNotifier(connection int, b Backing) (*notifier, error) {
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot duplicate the connection: %w", err)}
 	}
-	return &notifier{fd: fd, backing: b}, nil
+	unreadable, err := unix.Mmap(-1, 0, 1, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		unix.Close(fd)
+		return nil, &fs.PathError{Op: "mount", Path: "/dev/fuse", Err: fmt.Errorf("cannot map a page: %w", err)}
+	}
+	return &notifier{fd: fd, backing: b, unreadable: unreadable}, nil
 }
 
-// close is for when nobody tells the kernel anything any more.
+// close is for when nobody tells the kernel anything any more. The mapping stays: a late notice must never find its byte readable.
 func (n *notifier) close() { unix.Close(n.fd) }
 
 // attributes has the kernel ask again for those of a file or link, and for what is in a directory. Pages of a file stay: see
@@ -54,11 +61,52 @@ func (n *notifier) pages(node uint64) { n.invalidate(node, 0) }
 // pagesFrom has it drop those from an offset on.
 func (n *notifier) pagesFrom(node uint64, off int64) { n.invalidate(node, off) }
 
-// stat has the kernel ask for the attributes of what is at a path of this host. Errors say that it is no longer there.
-func (n *notifier) stat(path string) {
+// lengthen has the kernel take a file for at least so long. It drops attributes that cross a notice or a write, and yet gives them to stat:
+// a program would then get SIGBUS, or a short read, below the length that it was told. The only notice that sets a length is that of bytes
+// for the page cache. This one sets it and then fails, as its byte cannot be read, so no page changes. It waits for that of the last byte.
+func (n *notifier) lengthen(node uint64, length int64) {
 	n.busy.RLock()
-	defer n.busy.RUnlock()
-	_ = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_SIZE, &unix.Statx_t{})
+	_, _ = unix.Writev(n.fd, [][]byte{storing(node, length-1, 1), n.unreadable})
+	n.busy.RUnlock()
+	n.pagesFrom(node, length-1) // a reader would fill the empty page itself, and keep it while the file grows further
+}
+
+// askPause is how often the mount looks whether the kernel has taken a length.
+const askPause = 100 * time.Microsecond
+
+// askUntil has the kernel ask for the attributes of the file at a path of this host, until its length of it is good or ctx ends. A stat may
+// wait for pages after it has set the length, so good is called meanwhile. It returns when all stats have.
+func (n *notifier) askUntil(ctx context.Context, path string, ino uint64, good func(length int64) bool) {
+	n.busy.RLock()
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if n.busy.RUnlock(); err != nil {
+		return // it is no longer there
+	}
+	var asking sync.WaitGroup
+	defer unix.Close(fd)
+	defer asking.Wait()
+	var answered chan struct{} // of the last stat; nil: another is due
+	for last := uint64(0); ctx.Err() == nil; {
+		var st unix.Statx_t
+		if unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE|unix.STATX_INO, &st) != nil || st.Ino != ino || good(int64(st.Size)) {
+			return
+		}
+		if answered == nil || st.Size != last { // or it has set a length that is outdated by now
+			done := make(chan struct{})
+			answered, last = done, st.Size
+			asking.Go(func() {
+				defer close(done)
+				n.busy.RLock()
+				defer n.busy.RUnlock()
+				_ = unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_SIZE, &unix.Statx_t{})
+			})
+		}
+		select {
+		case <-answered:
+			answered = nil
+		case <-time.After(askPause):
+		}
+	}
 }
 
 // mapsDirect says whether the kernel maps files that bypass its pages.
@@ -116,4 +164,17 @@ func invalidation(parent uint64, name string, flags uint32) []byte {
 	b = binary.NativeEndian.AppendUint32(b, uint32(len(name)))
 	b = binary.NativeEndian.AppendUint32(b, flags)
 	return append(append(b, name...), 0)
+}
+
+// storing is fuse_out_header and fuse_notify_store_out, for so many bytes that follow.
+func storing(node uint64, off int64, size uint32) []byte {
+	const notifyStore = 4
+	b := make([]byte, 0, 16+24)
+	b = binary.NativeEndian.AppendUint32(b, uint32(cap(b))+size)
+	b = binary.NativeEndian.AppendUint32(b, notifyStore)
+	b = binary.NativeEndian.AppendUint64(b, 0)
+	b = binary.NativeEndian.AppendUint64(b, node)
+	b = binary.NativeEndian.AppendUint64(b, uint64(off))
+	b = binary.NativeEndian.AppendUint32(b, size)
+	return binary.NativeEndian.AppendUint32(b, 0)
 }

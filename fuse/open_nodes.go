@@ -13,7 +13,7 @@ import (
 
 // openNode is all that the mount knows of a file because programs have it open.
 //
-// Locks are taken in this order: following, that of a handle, that of mode, that of the file's draft, and last one of those of the tables
+// Locks are taken in this order: following, shortening, that of a handle, that of mode, that of the file's draft, and last one of those of the tables
 // (openNodes, nodeTable, answers and the like), none of which is held while another is taken.
 type openNode struct {
 	number  int64                       // by which the masters hear that it is open
@@ -22,8 +22,15 @@ type openNode struct {
 
 	// following is held while the kernel drops the file's pages. That waits for requests that hold pages, so those never take it.
 	following sync.Mutex
-	resized   atomic.Bool // the kernel may not know its length
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
+
+	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]
+	dropDue atomic.Bool  // see [node.dropPagesLater]
+
+	// shortening is held while the kernel is brought to take a smaller length, see lengths.go. Requests that hold pages may take it.
+	shortening sync.Mutex
+	asked      atomic.Pointer[chan struct{}] // closed when the stats for that have returned; nil: there were none
+	overlong   atomic.Int64                  // meanwhile the length that it has, or -1 if that is not known yet; else 0
 
 	// The lock of openNodes guards these.
 	opens     int
@@ -31,11 +38,18 @@ type openNode struct {
 	kept      *draft.File // has the bytes since the last name was removed, if the cluster retains none
 }
 
-// use has a version read from now on, unless a later one is. Another of the same revision has the same bytes, and counts only with again.
-func (o *openNode) use(info client.Info, again bool) {
+// use has a version of an open node read from now on, unless a later one is. Another of the same revision has the same bytes, and counts
+// only with again.
+func (n node) use(o *openNode, info client.Info, again bool) {
 	for {
 		old := o.version.Load()
-		if old != nil && (info.Revision < old.Revision || info.Revision == old.Revision && !again) || o.version.CompareAndSwap(old, &info) {
+		if old != nil && (info.Revision < old.Revision || info.Revision == old.Revision && !again) {
+			return
+		}
+		if old != nil && info.Length < old.Length {
+			n.m.pushes.noteCut(n.id)
+		}
+		if o.version.CompareAndSwap(old, &info) {
 			return
 		}
 	}
@@ -52,6 +66,16 @@ func (t *openNodes) find(node uint64) *openNode {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.nodes[node]
+}
+
+// count is find that also says how often the node is open.
+func (t *openNodes) count(node uint64) (o *openNode, opens int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o = t.nodes[node]; o != nil {
+		opens = o.opens
+	}
+	return o, opens
 }
 
 func (t *openNodes) all() []uint64 {

@@ -13,6 +13,9 @@ type push struct {
 	below moment // about all that is in the directory
 	names moment // like self, but what is known of the directory itself holds: this mount has changed an entry of it
 	pages int64  // the kernel has none of a file from before this revision; -1: it may have wrong ones
+
+	cuts      uint32    // how often a file has become shorter
+	shortened lengthNow // at which the kernel was last seen to have no greater length
 }
 
 func (p *pushes) of(node uint64) push {
@@ -21,40 +24,37 @@ func (p *pushes) of(node uint64) push {
 	return p.nodes[node]
 }
 
-func (p *pushes) note(node uint64, at moment, below bool) {
+func (p *pushes) change(node uint64, do func(*push)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.nodes == nil {
 		p.nodes = make(map[uint64]push)
 	}
 	last := p.nodes[node]
-	last.self = max(last.self, at)
-	if below {
-		last.below = max(last.below, at)
-	}
+	do(&last)
 	p.nodes[node] = last
+}
+
+func (p *pushes) note(node uint64, at moment, below bool) {
+	p.change(node, func(last *push) {
+		if last.self = max(last.self, at); below {
+			last.below = max(last.below, at)
+		}
+	})
 }
 
 func (p *pushes) noteNames(dir uint64, at moment) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.nodes == nil {
-		p.nodes = make(map[uint64]push)
-	}
-	last := p.nodes[dir]
-	last.names = max(last.names, at)
-	p.nodes[dir] = last
+	p.change(dir, func(last *push) { last.names = max(last.names, at) })
 }
 
 func (p *pushes) notePages(node uint64, revision int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.nodes == nil {
-		p.nodes = make(map[uint64]push)
-	}
-	last := p.nodes[node]
-	last.pages = revision
-	p.nodes[node] = last
+	p.change(node, func(last *push) { last.pages = revision })
+}
+
+func (p *pushes) noteCut(node uint64) { p.change(node, func(last *push) { last.cuts++ }) }
+
+func (p *pushes) noteShortened(node uint64, at lengthNow) {
+	p.change(node, func(last *push) { last.shortened = at })
 }
 
 // entries is the moment of the last change of something in a directory.

@@ -15,15 +15,27 @@ import (
 func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	s.m.stats.reads.Add(1)
 	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
-	h := s.m.handles.file(in.Fh)
+	for try := 1; ; try++ {
+		result, errno := n.read(ctx, in.Fh, buf, off)
+		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try == reloads {
+			return result, status(errno)
+		}
+		// The kernel fills the rest with zeros. They must be behind the end, for the kernel as for the version that is read by now.
+		if !n.shorten() && n.length() <= off+int64(result.Size()) {
+			return result, gofuse.OK
+		}
+	}
+}
+
+func (n node) read(ctx context.Context, fh uint64, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+	h := n.m.handles.file(fh)
 	for try := 0; ; try++ {
 		if f := n.draft(); f != nil {
-			result, errno := n.readDraft(ctx, f, buf, off)
-			return result, status(errno)
+			return n.readDraft(ctx, f, buf, off, fh&handleWritten == 0)
 		}
 		version := n.readable(ctx)
 		if version == nil {
-			return nil, status(syscall.ESTALE) // to say that the file is empty would be wrong
+			return nil, syscall.ESTALE // to say that the file is empty would be wrong
 		}
 		read := n.readUnopened
 		if h != nil {
@@ -31,7 +43,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 		}
 		result, errno := read(ctx, version, buf[:max(0, min(int64(len(buf)), version.Length-off))], off)
 		if errno != syscall.ESTALE || !n.reload(ctx, version, try) {
-			return result, status(errno)
+			return result, errno
 		}
 	}
 }
@@ -52,7 +64,7 @@ func (n node) readable(ctx context.Context) *client.Info {
 	case o == nil:
 		return &info
 	}
-	o.use(info, false)
+	n.use(o, info, false)
 	return o.version.Load()
 }
 
@@ -69,7 +81,7 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 		return false
 	}
 	if o := n.m.openNodes.find(n.id); o != nil {
-		o.use(info, true)
+		n.use(o, info, true)
 	}
 	go n.show(info) // the kernel holds the pages that are being read
 	return true

@@ -182,6 +182,7 @@ func (n node) follow(ctx context.Context) {
 	case err != nil: // it is gone, or is asked for again when the masters are back
 	case n.draft() == nil:
 		n.show(info)
+		n.showShorter()
 	default: // a write may hold a page, and wait for other hosts
 		n.showSoon(blockedAfter)
 	}
@@ -193,6 +194,7 @@ func (n node) showSoon(wait time.Duration) {
 	go func() {
 		defer close(done)
 		n.showLast()
+		n.showShorter()
 	}()
 	select {
 	case <-done:

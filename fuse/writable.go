@@ -211,7 +211,7 @@ func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller
 	asked := n.m.trust.now()
 	info, at, err := n.statName(ctx, name)
 	if err != nil {
-		return n.m.failed("stat", at, err)
+		return n.refuse("stat", caller.Pid, err)
 	}
 	return n.tell(n.owned(ctx, name, info, caller, mode), name, asked, time.Now(), out)
 }

@@ -244,11 +244,15 @@ func (n node) forgetWritten() {
 	n.m.notifier.pages(n.id)
 }
 
-// readDraft reads what is written here, whether others see it yet or not.
-func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+// readDraft reads what is written here, whether others see it yet or not. A program that only reads may be following a log.
+func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
-	got, err := f.ReadAt(ctx, buf, off)
+	read := f.ReadAt
+	if onlyReads && n.m.follows() && n.m.session.Leased() { // it does not wait for masters that are away
+		read = f.ReadPlaced
+	}
+	got, err := read(ctx, buf, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, n.m.failed("read", n.path(), err)
 	}

@@ -116,26 +116,32 @@ func TestSourceChangesWhileADirectoryIsBusy(t *testing.T) {
 // A directory that another host removes while it is open is empty, as on a local disk, also if its name is used again.
 func TestOpenDirectoryIsRemoved(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
-	check(t, os.Mkdir(h.dirs[0]+"/d", 0o755))
-	d := open(t, h.dirs[1]+"/d")
-	check(t, os.Remove(h.dirs[0]+"/d"), os.Mkdir(h.dirs[0]+"/d", 0o755), os.WriteFile(h.dirs[0]+"/d/f", nil, 0o644))
-	fd, st := int(d.Fd()), unix.Stat_t{}
-	if err := unix.Fstat(fd, &st); err != nil || st.Nlink != 0 {
-		t.Errorf("it has %d links; %v", st.Nlink, err)
-	}
-	_, listed := d.ReadDir(1)
-	made, created := unix.Openat(fd, "g", unix.O_CREAT|unix.O_WRONLY, 0o644)
-	if created == nil {
-		unix.Close(made)
-	}
-	for call, err := range map[string]error{
-		"list": listed, "create": created, "stat": unix.Fstatat(fd, "f", &st, 0), "mkdir": unix.Mkdirat(fd, "e", 0o755), "unlink": unix.Unlinkat(fd, "f", 0),
+	var st unix.Stat_t
+	for name, call := range map[string]func(d *os.File) error{
+		"list":   func(d *os.File) error { _, err := d.ReadDir(1); return err },
+		"stat":   func(d *os.File) error { return unix.Fstatat(int(d.Fd()), "f", &st, 0) },
+		"mkdir":  func(d *os.File) error { return unix.Mkdirat(int(d.Fd()), "e", 0o755) },
+		"unlink": func(d *os.File) error { return unix.Unlinkat(int(d.Fd()), "f", 0) },
+		"create": func(d *os.File) error {
+			fd, err := unix.Openat(int(d.Fd()), "g", unix.O_CREAT|unix.O_WRONLY, 0o644)
+			if err == nil {
+				unix.Close(fd)
+			}
+			return err
+		},
 	} {
-		if !errors.Is(err, unix.ENOENT) && err != io.EOF {
-			t.Errorf("%s in it: %v", call, err)
+		dir := h.dirs[0] + "/" + name
+		check(t, os.Mkdir(dir, 0o755))
+		d := open(t, h.dirs[1]+"/"+name)
+		check(t, os.Remove(dir), os.Mkdir(dir, 0o755), os.WriteFile(dir+"/f", nil, 0o644))
+		if err := call(d); !errors.Is(err, unix.ENOENT) && err != io.EOF {
+			t.Errorf("%s in it: %v", name, err)
 		}
+		if err := unix.Fstat(int(d.Fd()), &st); err != nil || st.Nlink != 0 {
+			t.Errorf("it has %d links; %v", st.Nlink, err)
+		}
+		stored(t, h, "/"+name+"/f", nil)
 	}
-	stored(t, h, "/d/f", nil)
 }
 
 // The attributes of a descriptor are those of its file, not of the one that has taken its name.

@@ -1,0 +1,132 @@
+package mount
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"testing"
+
+	"goosefs/roles/rolestest"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+)
+
+// All that stat says a file has can be mapped and read, while this host or another goes on appending.
+func TestLengthOfAGrowingFileIsTrue(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	const record = 5001
+	for name, appenders := range map[string][]int{"/there": {0}, "/everywhere": {0, 1}} {
+		check(t, os.WriteFile(h.dirs[0]+name, bytes.Repeat([]byte("z"), record), 0o644))
+		var writers, readers errgroup.Group
+		var over atomic.Bool
+		for _, host := range appenders {
+			writers.Go(func() error {
+				for range 150 {
+					f, err := os.OpenFile(h.dirs[host]+name, os.O_WRONLY|os.O_APPEND, 0)
+					if err == nil {
+						_, err = f.Write(bytes.Repeat([]byte("z"), record))
+					}
+					if err = errors.Join(err, f.Close()); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		}
+		for _, dir := range h.dirs {
+			f := open(t, dir+name)
+			readers.Go(func() (err error) {
+				for i := 0; err == nil && !over.Load(); i++ {
+					err = readEnd(f, record, i%2 == 0)
+				}
+				return err
+			})
+		}
+		err := writers.Wait()
+		over.Store(true)
+		check(t, err, readers.Wait())
+	}
+}
+
+// readEnd checks the last n bytes of a file, which are all "z".
+func readEnd(f *os.File, n int, mapped bool) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	got, from := make([]byte, n), info.Size()-int64(n)
+	if mapped {
+		var mapping []byte
+		if mapping, err = unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED); err != nil {
+			return err
+		}
+		defer unix.Munmap(mapping)
+		got, err = fromMapping(mapping[from:])
+	} else {
+		var read int
+		read, err = unix.Pread(int(f.Fd()), got, from) // ReadAt would try again
+		got = got[:max(read, 0)]
+	}
+	if want := bytes.Repeat([]byte("z"), n); err != nil || !bytes.Equal(got, want) {
+		return fmt.Errorf("the end of %s at %d, mapped: %t: %s; %v", f.Name(), info.Size(), mapped, difference(got, want), err)
+	}
+	return nil
+}
+
+// A file that another host keeps writing anew, and shorter each time, never shows bytes that it has not had.
+func TestNoZerosBehindTheEnd(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	check(t, os.WriteFile(h.dirs[0]+"/f", bytes.Repeat([]byte("z"), 30_000), 0o644))
+	var readers errgroup.Group
+	var over atomic.Bool
+	for _, dir := range h.dirs {
+		for _, size := range []int{500, 64 << 10} {
+			f, buf := open(t, dir+"/f"), make([]byte, size)
+			readers.Go(func() error {
+				for off := int64(0); !over.Load(); runtime.Gosched() {
+					n, err := unix.Pread(int(f.Fd()), buf, off)
+					if err != nil || bytes.Count(buf[:n], []byte("z")) != n {
+						return fmt.Errorf("%s from %d on: %s; %v", f.Name(), off, difference(buf[:max(n, 0)], bytes.Repeat([]byte("z"), max(n, 0))), err)
+					}
+					if off += int64(n); n == 0 {
+						off = 0
+						_, _ = f.Stat()
+					}
+				}
+				return nil
+			})
+		}
+	}
+	var err error
+	for i := 0; i < 250 && err == nil; i++ {
+		err = os.WriteFile(h.dirs[0]+"/f", bytes.Repeat([]byte("z"), 29_000-i*101), 0o644)
+	}
+	over.Store(true)
+	check(t, err, readers.Wait())
+}
+
+// A program that follows a log gets each line once, also on a host that appends to it.
+func TestFollowerOnAHostThatAppends(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
+	there, here := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), openAs(t, h.dirs[1]+"/log", os.O_WRONLY|os.O_APPEND)
+	tail := open(t, h.dirs[1]+"/log")
+	var seen bytes.Buffer
+	for step := range 30 {
+		_, err := fmt.Fprintln(here, "here", step)
+		check(t, err)
+		_, err = fmt.Fprintln(there, "on the other host", step)
+		check(t, err, there.Sync())
+		_, err = io.Copy(&seen, tail)
+		check(t, err)
+	}
+	check(t, here.Sync())
+	_, err := io.Copy(&seen, tail)
+	check(t, err)
+	readOnce(t, h.dirs[0]+"/log", seen.Bytes())
+}

@@ -19,6 +19,10 @@ import (
 // packGrowth is the step in which a pack gets longer. Writes within its length keep file systems from preallocating.
 const packGrowth = 4 << 20
 
+// packOverhead is what a pack takes beside its records: a page for its header, and one for the file system's map of its holes. The
+// nameSpace of the records pays for further pages of that map.
+const packOverhead = 2 * pageSize
+
 // packer keeps the pack of a directory. There is one while it has records.
 type packer struct {
 	unable atomic.Bool // the file system cannot free single pages: small files are files of their own
@@ -57,7 +61,7 @@ func (d *dir) packPath() string { return d.dataPath(packName) + ".pack" + newSuf
 // errNoPack says that a directory cannot have a pack.
 var errNoPack = errors.New("the file system cannot free single pages of a file")
 
-// addRecord writes a record. The caller has reserved its size and one more page, for the header of a new pack. spent is how much of
+// addRecord writes a record. The caller has reserved its size, and packOverhead for a new pack. spent is how much of
 // that is used now, even if it fails.
 func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, at pack.Extent, spent int64, err error) {
 	d.packer.mu.Lock()
@@ -67,7 +71,7 @@ func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, a
 			return nil, at, 0, err
 		}
 		d.packer.exists.Store(true)
-		spent = pageSize
+		spent = packOverhead
 	}
 	p = d.packer.mu.current
 	at = p.space.Take(pack.Size(r.Length))
@@ -166,7 +170,7 @@ func (d *dir) discardLocked() (freed int64) {
 	for _, at := range p.stuck {
 		freed += at.Size
 	}
-	return freed + pageSize
+	return freed + packOverhead
 }
 
 func (d *dir) closePackLocked() {
@@ -291,7 +295,7 @@ func (d *dir) scanPack(file diskFile) (p *packFile, found []loaded, err error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.used += pageSize
+	d.mu.used += packOverhead
 	return p, found, nil
 }
 

@@ -48,8 +48,8 @@ func (c *Cache) packs(info FileInfo) bool {
 	return c.pack && pack.Fits(info.Length) && info.Length <= info.BlockSize
 }
 
-// packedCost is what to reserve for a new body in a pack, whose header may be new, too.
-func packedCost(info FileInfo) int64 { return nameSpace + pack.Size(info.Length) + pageSize }
+// packedCost is what to reserve for a new body in a pack, which may be new, too.
+func packedCost(info FileInfo) int64 { return nameSpace + pack.Size(info.Length) + packOverhead }
 
 // createPacked writes a file into the pack. It takes over the reserved packedCost, and releases what is not needed.
 func (c *Cache) createPacked(e *entry, d *dir, content []byte, near bool) (*body, error) {

@@ -27,10 +27,17 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
+	makesBase := c.Same && c.Persist && f.Persistence == metastore.Persisted
+	if makesBase {
+		_ = s.m.withLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
+	}
 	result, err := s.m.change(wire.WithQuiet(ctx, req.GetQuiet()), writeback.Change{
 		Path: f.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Size > 0,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
+	if !c.Same && err == nil || makesBase && err != nil {
+		_ = s.m.withLog(func(l *writeback.Log) error { l.Patched(c.Number); return nil }) // another leader does not wait
+	}
 	if err != nil {
 		return nil, err
 	}

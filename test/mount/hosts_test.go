@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -246,4 +247,33 @@ func TestMappingFollowsGrowth(t *testing.T) {
 	if got, err := fromMapping(mapping); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the mapping has %s; %v", difference(got, want), err)
 	}
+}
+
+// lateHost takes a while to acknowledge each change.
+type lateHost struct{}
+
+func (lateHost) Changed([]string, []int64, bool) {}
+
+func (lateHost) Settle(context.Context) { time.Sleep(100 * time.Millisecond) }
+
+// Before a small file is changed, its bytes go into the cache. A flush must not take them to the store again and again before the change comes.
+func TestChangeOutrunsAFlush(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	write(t, h.Cluster, "f", []byte("old"))
+	f := openAs(t, h.dirs[0]+"/f", os.O_WRONLY|os.O_APPEND)
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	session := h.Client().NewSession(1, lateHost{})
+	running.Go(func() { _ = session.Run(ctx) })
+	eventually(t, "the late host has a session", session.Leased)
+	running.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+			_ = h.flush(ctx, "/")
+		}
+	})
+	_, err := f.WriteString(" and new")
+	check(t, err, f.Close())
+	stored(t, h, "/f", []byte("old and new"))
 }

@@ -41,3 +41,38 @@ func (l *Log) setWait(file int64, w wait) {
 	l.mu.again = append(l.mu.again, r.Seq)
 	l.wake()
 }
+
+// patchWait outlasts the wait of a change for a mount that does not answer.
+const patchWait = 5 * time.Second
+
+// AwaitPatch is for a stored file whose bytes a writer is about to put into the cache, because its patch needs them there. The put of that
+// version waits for [Log.Patched], also if somebody waits for the store. Otherwise the writer might have to begin again, for ever.
+func (l *Log) AwaitPatch(number int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(l.mu.bases, func(_ int64, until time.Time) bool { return until.Before(now) })
+	l.mu.bases[number] = now.Add(patchWait)
+}
+
+// Patched ends the wait of [Log.AwaitPatch].
+func (l *Log) Patched(number int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, waits := l.mu.bases[number]; waits {
+		delete(l.mu.bases, number)
+		l.mu.rouse()
+		l.wake()
+	}
+}
+
+// patchDueLocked is until when a record waits for a patch.
+func (l *Log) patchDueLocked(r *metastore.Record) (until time.Time) {
+	if len(l.mu.bases) == 0 || r.Kind != metastore.Put {
+		return until
+	}
+	if n, _, err := l.Store.Get(r.File); err == nil {
+		until = l.mu.bases[n.FileNumber()]
+	}
+	return until
+}

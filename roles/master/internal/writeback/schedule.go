@@ -68,10 +68,11 @@ type schedule struct {
 	sleeping  map[int64][]uint64  // by the tick at which they are looked at
 	held      map[uint64]bool     // that have a blocker
 	mounts    map[int64]*queue
-	waits     map[int64]wait // by file
-	again     []uint64       // to be looked at
-	inherited uint64         // the last record that another leader may have tried
-	clock     uint64         // counts events, to tell which came first
+	waits     map[int64]wait      // by file
+	bases     map[int64]time.Time // by file number: until when, see [Log.AwaitPatch]
+	again     []uint64            // to be looked at
+	inherited uint64              // the last record that another leader may have tried
+	clock     uint64              // counts events, to tell which came first
 }
 
 // wait is how long a put waits because its writer said so.
@@ -122,7 +123,7 @@ type queue struct {
 func newSchedule() schedule {
 	return schedule{
 		entries: map[uint64]*entry{}, blocked: map[uint64][]uint64{}, sleeping: map[int64][]uint64{}, held: map[uint64]bool{},
-		mounts: map[int64]*queue{}, waits: map[int64]wait{},
+		mounts: map[int64]*queue{}, waits: map[int64]wait{}, bases: map[int64]time.Time{},
 	}
 }
 
@@ -275,7 +276,11 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	if r.Park == metastore.NotParked && !r.Claimed() && !r.Tried && !e.putOff {
 		e.failures, e.failure, e.next = 0, nil, time.Time{} // a merge has made it another one
 	}
-	switch at := start(r, e, q, s.waits[r.File], crowded); {
+	at := start(r, e, q, s.waits[r.File], crowded)
+	if until := l.patchDueLocked(r); until.After(at) {
+		at = until
+	}
+	switch {
 	case e.try != nil || e.aside || !l.wanted(r):
 	case blocker != 0 && e.withdraw == nil:
 		if e.blocker != blocker {

@@ -209,7 +209,7 @@ func (n node) removed(at string, when time.Time) {
 func (n node) tellNew(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
 	n.changed(at)
 	asked := n.m.trust.now()
-	info, at, err := n.statName(ctx, name)
+	info, _, err := n.statName(ctx, name)
 	if err != nil {
 		return n.refuse("stat", caller.Pid, err)
 	}

@@ -23,11 +23,12 @@ import (
 type stand struct {
 	*Log
 	Workers
-	tb      testing.TB
-	store   *metastore.Store
-	ufs     ufs.UFS
-	deposed atomic.Bool
-	older   atomic.Bool // another master does not know the log
+	tb          testing.TB
+	store       *metastore.Store
+	ufs         ufs.UFS
+	deposed     atomic.Bool
+	older       atomic.Bool            // another master does not know the log
+	beforeSteps atomic.Pointer[func()] // is called once, before the next steps are applied
 
 	mu         sync.Mutex
 	index      uint64
@@ -71,6 +72,11 @@ func (s *stand) must(r *metastore.Result, err error) *metastore.Result {
 func (s *stand) Header() metastore.Header { return metastore.Header{Time: time.Now().UnixMilli()} }
 
 func (s *stand) Propose(_ context.Context, c Command, _ ...string) (*metastore.Result, error) {
+	if _, steps := c.(metastore.Advance); steps {
+		if do := s.beforeSteps.Swap(nil); do != nil {
+			(*do)()
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index++
@@ -136,6 +142,31 @@ func TestWhenFilesArrive(t *testing.T) {
 			for began := time.Now(); !s.has("busy"); time.Sleep(burstEnd / 3) {
 				if s.publish("/busy", time.Now().String(), open); time.Since(began) > burstMost+burstEnd {
 					t.Fatal("a busy file does not arrive")
+				}
+			}
+		})
+	}
+}
+
+// Removals start together. A file is made again under one of their names just before they are claimed, so that record is a put by then.
+func TestRemovalBecomesAPutAsItStarts(t *testing.T) {
+	for _, again := range []string{"a", "b", "c"} {
+		synctest.Test(t, func(t *testing.T) {
+			s, names := newStand(t, mem.New()), []string{"a", "b", "c"}
+			for _, name := range names {
+				s.publish("/"+name, "old", false)
+			}
+			time.Sleep(2 * burstEnd)
+			for _, name := range names {
+				s.must(s.Apply(s.ctx, Change{Path: "/" + name, Header: s.Header(), Command: func(h metastore.Header) Command {
+					return metastore.Delete{Header: h, Path: "/" + name}
+				}}))
+			}
+			s.beforeSteps.Store(new(func() { s.publish("/"+again, "newer", false) }))
+			time.Sleep(burstMost)
+			for _, name := range names {
+				if info, err := s.ufs.Stat(s.ctx, name); (err == nil) != (name == again) || err == nil && info.Size != int64(len("newer")) {
+					t.Errorf("%s is made again, and the store has %d bytes of %s; %v", again, info.Size, name, err)
 				}
 			}
 		})

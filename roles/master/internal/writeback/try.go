@@ -90,6 +90,8 @@ func (t *try) claim() (claimed []*task) {
 			k.skipped = true
 		case k.err == nil && !k.unsure && !r.Doubted && !t.secure(r): // a merge just before the claim has made it replace an open file
 			k.skipped = true
+		case k.err == nil && len(t.tasks) > 1 && laneOf(r) != laneOf(k.Record): // or a removal has become a put, which gets a try of its own
+			k.skipped = true
 		case k.err == nil:
 			k.Record, k.upload = r, r.Upload
 			claimed = append(claimed, k)

@@ -111,7 +111,12 @@ func (f *File) touch() {
 }
 
 // Truncate makes the file so long: it loses what is behind, or gets zeros.
-func (f *File) Truncate(length int64) error {
+func (f *File) Truncate(length int64) error { return f.setLength(length, true) }
+
+// Extend gives the file zeros up to a length, if it is shorter. It takes nothing away, whatever others write meanwhile.
+func (f *File) Extend(length int64) error { return f.setLength(length, false) }
+
+func (f *File) setLength(length int64, cut bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail); f.awaitTurn() {
@@ -120,6 +125,9 @@ func (f *File) Truncate(length int64) error {
 		}
 	}
 	was := f.size()
+	if length <= was && !cut {
+		return nil
+	}
 	if length == 0 && !f.replaces(f.info) {
 		f.Anew, f.AnewAt = true, f.info.Revision
 	}

@@ -161,10 +161,14 @@ func (n node) show(info client.Info) client.Info {
 		}
 		return info
 	}
+	first := o.version.Load() == nil && f == nil // so nothing is being written
 	if !n.m.opts.NoOpen {
 		n.use(o, info, false)
 	}
 	if o.misplaced.Swap(false) || outdated {
+		if !first {
+			o.refills.dropping(0)
+		}
 		n.m.notifier.pages(n.id)
 		n.m.pushes.notePages(n.id, changed)
 		n.lengthen(o, length)

@@ -40,6 +40,7 @@ func (n node) lengthen(o *openNode, length int64) {
 // showWritten is lengthen for a stat of a file that is written here: the kernel takes the length of a write only when that is over.
 func (n node) showWritten(length int64) {
 	if o, opens := n.m.openNodes.count(n.id); opens > 1 && o.reached.Load() != length && n.draft() != nil {
+		o.refills.dropping(length)
 		n.lengthen(o, length)
 	}
 }
@@ -145,6 +146,7 @@ func (n node) dropPagesLater(o *openNode) {
 	}
 	time.AfterFunc(repeatAfter, func() {
 		if o.dropDue.Store(false); n.m.serving.Err() == nil {
+			o.refills.dropping(0)
 			n.m.notifier.pages(n.id)
 		}
 	})

@@ -61,6 +61,13 @@ func (n *notifier) pages(node uint64) { n.invalidate(node, 0) }
 // pagesFrom has it drop those from an offset on.
 func (n *notifier) pagesFrom(node uint64, off int64) { n.invalidate(node, off) }
 
+// pagesIn has it drop those of a range.
+func (n *notifier) pagesIn(node uint64, off, length int64) {
+	n.busy.RLock()
+	defer n.busy.RUnlock()
+	n.InodeNotify(node, off, length)
+}
+
 // lengthen has the kernel take a file for at least so long. It drops attributes that cross a notice or a write, and yet gives them to stat:
 // a program would then get SIGBUS, or a short read, below the length that it was told. The only notice that sets a length is that of bytes
 // for the page cache. This one sets it and then fails, as its byte cannot be read, so no page changes. It waits for that of the last byte.

@@ -24,6 +24,7 @@ type openNode struct {
 	following sync.Mutex
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
+	refills refills
 	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]
 	dropDue atomic.Bool  // see [node.dropPagesLater]
 

@@ -116,10 +116,10 @@ func (n node) mayGrow(f *draft.File, end int64) error {
 }
 
 // resize makes a file so long, if it may be.
-func (n node) resize(f *draft.File, length int64) syscall.Errno {
+func (n node) resize(f *draft.File, length int64, set func(int64) error) syscall.Errno {
 	err := n.mayGrow(f, length)
 	if err == nil {
-		err = f.Truncate(length)
+		err = set(length)
 	}
 	if err != nil {
 		return n.m.failed("truncate", n.path(), err)

@@ -15,6 +15,11 @@ import (
 func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	s.m.stats.reads.Add(1)
 	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
+	if s.m.changes != nil {
+		if o := s.m.openNodes.find(n.id); o != nil {
+			o.refills.reading(off, off+int64(len(buf)))
+		}
+	}
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, in.Fh, buf, off)
 		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try == reloads {

@@ -98,7 +98,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		f = s.writer(n.id, fh)
 	}
 	if f != nil {
-		return n.resize(f, size)
+		return n.resize(f, size, f.Truncate)
 	}
 	_, info, err := n.enter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
 	if err != nil {
@@ -107,7 +107,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 	defer n.release()
 	f = s.m.changes.files.Open(info)
 	defer f.Close()
-	if errno := n.resize(f, size); errno != 0 {
+	if errno := n.resize(f, size, f.Truncate); errno != 0 {
 		return errno
 	}
 	if err := f.Publish(ctx, n.path()); err != nil {

@@ -125,6 +125,8 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	}
 	if mapped {
 		f.Mapped()
+	} else if in.Fh&handleDirect == 0 {
+		n.dropRefilled(off, int64(len(data)))
 	}
 	return uint32(len(data)), gofuse.OK
 }
@@ -162,7 +164,7 @@ func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse
 		return gofuse.EIO
 	}
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
-		return status(node{s.m, in.NodeId}.resize(f, end))
+		return status(node{s.m, in.NodeId}.resize(f, end, f.Extend))
 	}
 	return gofuse.OK
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"goosefs/draft"
 	"goosefs/roles/rolestest"
 
 	"golang.org/x/sync/errgroup"
@@ -129,4 +130,52 @@ func TestFollowerOnAHostThatAppends(t *testing.T) {
 	_, err := io.Copy(&seen, tail)
 	check(t, err)
 	readOnce(t, h.dirs[0]+"/log", seen.Bytes())
+}
+
+// Each host reserves and writes pages of its own in one growing file, while others read it. No page is lost, and its writer finds it.
+func TestHostsGrowOneFile(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	const page, pages = 4096, 200
+	want := randomBytes(1, page*pages)
+	check(t, os.WriteFile(h.dirs[0]+"/f", nil, 0o644))
+	var writers, readers errgroup.Group
+	var over atomic.Bool
+	for host, dir := range h.dirs {
+		f := openAs(t, dir+"/f", os.O_RDWR)
+		writers.Go(func() error {
+			for at, got := host*page, make([]byte, page); at < len(want); at += 2 * page {
+				reserved := unix.Fallocate(int(f.Fd()), 0, int64(at), page)
+				_, err := f.WriteAt(want[at:at+page], int64(at))
+				synced := f.Sync()
+				_, read := f.ReadAt(got, int64(at))
+				if err = errors.Join(reserved, err, synced, read); err != nil || !bytes.Equal(got, want[at:at+page]) {
+					return fmt.Errorf("the page at %d: %s; %v", at, difference(got, want[at:at+page]), err)
+				}
+			}
+			return nil
+		})
+		readers.Go(func() (err error) {
+			for ; err == nil && !over.Load(); runtime.Gosched() {
+				_, err = os.ReadFile(dir + "/f")
+			}
+			return err
+		})
+	}
+	err := writers.Wait()
+	over.Store(true)
+	check(t, err, readers.Wait())
+	stored(t, h, "/f", want)
+}
+
+// Another host has made a file longer just after this one has decided to extend it.
+func TestExtendTakesNothingAway(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	write(t, c, "f", []byte("longer"))
+	f := draft.New(c.Client(), draft.Options{Dir: t.TempDir()}).Open(stat(t, c.Client(), "/f"))
+	defer f.Close()
+	for _, step := range [][2]int64{{3, 6}, {9, 9}} {
+		if check(t, f.Extend(step[0]), f.Sync(t.Context(), "/f")); stat(t, c.Client(), "/f").Length != step[1] {
+			t.Errorf("extended to %d bytes, it has %d", step[0], stat(t, c.Client(), "/f").Length)
+		}
+	}
 }

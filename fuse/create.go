@@ -110,7 +110,7 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 }
 
 func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode, flags uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {
-	dir, errno := s.changeable(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name, header.Pid)
 	if errno != 0 {
 		return nil, errno
 	}

@@ -20,9 +20,10 @@ const blockedAfter = 5 * time.Millisecond
 // expiries has the kernel forget names. That needs the lock of their directory, which a request may hold for long. So each directory has
 // its own goroutine, and holds up no other.
 type expiries struct {
-	expire  func(dir uint64, name string)
-	running sync.WaitGroup
-	overdue atomic.Int64 // waits that have been given up, for names that the kernel still believes
+	expire   func(dir uint64, name string)
+	running  sync.WaitGroup
+	overdue  atomic.Int64              // waits that have been given up, for names that the kernel still believes
+	caughtUp atomic.Pointer[time.Time] // when the last of them has ended
 
 	mu   sync.Mutex
 	dirs map[uint64]*expiry
@@ -110,8 +111,21 @@ func (x *expiries) giveUp(done <-chan struct{}) {
 	x.overdue.Add(1)
 	go func() {
 		<-done
+		x.caughtUp.Store(new(time.Now()))
 		x.overdue.Add(-1)
 	}()
+}
+
+// walkWithin is how long after the kernel has followed a name its request may come.
+const walkWithin = 200 * time.Millisecond
+
+// doubted says whether a request may have come by a name whose change has returned on another host.
+func (x *expiries) doubted() bool {
+	if x.overdue.Load() > 0 {
+		return true
+	}
+	at := x.caughtUp.Load()
+	return at != nil && time.Since(*at) < walkWithin
 }
 
 // blocked says whether the thread waits for a lock in the kernel. Time alone does not tell: on a busy host it may wait for a processor.

@@ -18,6 +18,11 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	if err != nil {
 		return status(n.refuse("stat", in.Pid, err))
 	}
+	if s.m.movedDirs.has(n.id) { // each path through it asks, to check permissions. The kernel does not repeat fstat
+		if left = 0; !s.m.handles.hasDir(n) && n.sendBack(in.Pid) != 0 {
+			return status(syscall.ESTALE)
+		}
+	}
 	if s.m.opts.Writable {
 		s.m.writers.refresh(s.m.opts.WriterGroups)
 	}

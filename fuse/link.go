@@ -13,7 +13,7 @@ import (
 
 // Link gives a file another name. The under file system gets a copy of it.
 func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, errno := s.changeable(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name, in.Pid)
 	if errno != 0 {
 		return status(errno)
 	}

@@ -137,6 +137,9 @@ func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *g
 	case info.Dir:
 		name = min(name, unconfirmed)
 	}
+	if info.Dir && n.m.movedDirs.has(n.id) {
+		attributes = 0 // see GetAttr
+	}
 	out.SetAttrTimeout(max(0, attributes))
 	out.SetEntryTimeout(max(0, min(name, n.m.opts.EntryTimeout)))
 }

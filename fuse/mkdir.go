@@ -12,7 +12,7 @@ import (
 
 // Mkdir makes a directory.
 func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, errno := s.changeable(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name, in.Pid)
 	if errno != 0 {
 		return status(errno)
 	}

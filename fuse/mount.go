@@ -49,6 +49,7 @@ type Mounted struct {
 	handles     *handles
 	openNodes   openNodes
 	retries     retries
+	movedDirs   movedDirs
 	absent      absentNames
 	sharer      sharer          // nil: the tree is none
 	session     *client.Session // the same

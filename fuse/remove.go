@@ -23,7 +23,7 @@ func (s *fileSystem) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name
 func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, name string) syscall.Errno {
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
-	dir, errno := s.changeable(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name, header.Pid)
 	if errno != 0 {
 		return errno
 	}

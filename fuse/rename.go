@@ -14,11 +14,16 @@ import (
 
 // Rename gives a name in one directory to another, over what has that. The two cannot be exchanged.
 func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, newName string) gofuse.Status {
-	from, errno := s.changeable(in.NodeId, oldName)
-	if errno != 0 {
-		return status(errno)
+	to := node{s.m, in.Newdir}
+	from, errno := s.changeable(in.NodeId, oldName, in.Pid)
+	if errno == 0 {
+		_, errno = s.changeable(in.Newdir, newName, in.Pid)
 	}
-	to, errno := s.changeable(in.Newdir, newName)
+	if errno == syscall.ESTALE { // the second try must pass on both sides
+		for _, dir := range append(from.movedAbove(), to.movedAbove()...) {
+			s.m.retries.found(in.Pid, dir, false)
+		}
+	}
 	if errno != 0 {
 		return status(errno)
 	}

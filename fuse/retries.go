@@ -47,9 +47,13 @@ type retry struct {
 // working directory, or if it opens /proc/self/fd/N.
 func (t *retries) begin(thread uint32, n node) {
 	t.end(thread)
+	moved := n.movedAbove() // they must not send the second try back, which may begin in one of them
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.addLocked(t.beginLocked(thread), n)
+	r := t.beginLocked(thread)
+	for _, one := range append(moved, n) {
+		t.addLocked(r, one)
+	}
 }
 
 func (t *retries) beginLocked(thread uint32) *retry {

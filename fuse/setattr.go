@@ -20,6 +20,9 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	defer stop()
 	n := node{s.m, in.NodeId}
 	if size, ok := in.GetSize(); ok {
+		if _, open := in.GetFh(); !open && n.sendBack(in.Pid) != 0 {
+			return status(syscall.ESTALE)
+		}
 		if errno := s.truncate(ctx, n, in, int64(size)); errno != 0 {
 			return status(errno)
 		}

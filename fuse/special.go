@@ -63,7 +63,7 @@ func specialOf(target string) (s special, ok bool) {
 }
 
 func (s *fileSystem) makeSpecial(cancel <-chan struct{}, in *gofuse.MknodIn, name string, out *gofuse.EntryOut) syscall.Errno {
-	dir, errno := s.changeable(in.NodeId, name)
+	dir, errno := s.changeable(in.NodeId, name, in.Pid)
 	if errno != 0 {
 		return errno
 	}

@@ -11,7 +11,7 @@ import (
 
 // Symlink makes a symbolic link.
 func (s *fileSystem) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, target, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, errno := s.changeable(header.NodeId, name)
+	dir, errno := s.changeable(header.NodeId, name, header.Pid)
 	if errno != 0 {
 		return status(errno)
 	}

@@ -86,11 +86,21 @@ func (s *stage) await(ctx context.Context) {
 
 // Settle implements [client.Observer].
 func (f *invalidator) Settle(ctx context.Context) {
-	ctx, stop := context.WithTimeout(ctx, settleWait)
+	waiting, stop := context.WithTimeout(ctx, settleWait)
 	defer stop()
-	f.nodes.await(ctx)
-	f.names.await(ctx)
-	f.expiries.await(ctx, f.m.changes != nil)
+	f.nodes.await(waiting)
+	if f.names.await(waiting); waiting.Err() == nil {
+		f.expiries.await(waiting, f.m.changes != nil)
+		return
+	}
+	told := make(chan struct{})
+	f.expiries.giveUp(told) // of names that have not even been found yet
+	go func() {
+		defer close(told)
+		f.nodes.await(ctx)
+		f.names.await(ctx)
+		f.expiries.await(ctx, false)
+	}()
 }
 
 // run tells the kernel, until ctx ends.

@@ -162,14 +162,15 @@ func (n node) learnDraft(f *draft.File) {
 }
 
 // changeable is the directory of a name that is to be changed, or why that cannot be.
-func (s *fileSystem) changeable(dir uint64, name string) (node, syscall.Errno) {
+func (s *fileSystem) changeable(dir uint64, name string, thread uint32) (node, syscall.Errno) {
 	switch {
 	case s.m.changes == nil:
 		return node{}, syscall.EROFS
 	case len(name) > nameMax:
 		return node{}, syscall.ENAMETOOLONG
 	}
-	return node{s.m, dir}, 0
+	n := node{s.m, dir}
+	return n, n.sendBack(thread)
 }
 
 // changed notes that this mount has changed a name in directory n.

@@ -20,6 +20,9 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return syscall.EROFS
 	}
 	n := node{s.m, in.NodeId}
+	if errno := n.sendBack(in.Pid); errno != 0 {
+		return errno
+	}
 	if n.needsLookup(in.Pid) {
 		return n.refuse("open", in.Pid, syscall.ESTALE)
 	}

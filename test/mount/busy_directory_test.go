@@ -3,6 +3,7 @@ package mount
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"sync"
@@ -51,6 +52,8 @@ func busyDirectory(t *testing.T) (h hosts, free func()) {
 	for _, name := range []string{"old", "stays", "moves"} {
 		check(t, os.WriteFile(h.dirs[0]+"/d/"+name, []byte(name), 0o644))
 	}
+	check(t, os.Mkdir(h.dirs[0]+"/d/sub", 0o755), os.WriteFile(h.dirs[0]+"/d/sub/f", []byte("precious"), 0o644))
+	readOnce(t, h.dirs[1]+"/d/sub/f", []byte("precious"))
 	open(t, h.dirs[1]+"/d/old")
 	open(t, h.dirs[1]+"/d/stays")
 	var renaming sync.WaitGroup
@@ -73,6 +76,33 @@ func TestRenameReachesABusyDirectory(t *testing.T) {
 		t.Errorf("the open by the old name gives %v", err)
 	}
 	readOnce(t, h.dirs[1]+"/d/new", []byte("old"))
+}
+
+// A path does not lead into a directory that another host has renamed, though the kernel could not be told yet.
+func TestMovedDirectoryInABusyOne(t *testing.T) {
+	for name, call := range map[string]func(dir string) error{
+		"overwrite": func(dir string) error { return os.WriteFile(dir+"/f", []byte("new"), 0o644) },
+		"create":    func(dir string) error { return os.WriteFile(dir+"/g", []byte("new"), 0o644) },
+		"mkdir":     func(dir string) error { return os.Mkdir(dir+"/e", 0o755) },
+		"unlink":    func(dir string) error { return unix.Unlink(dir + "/f") },
+		"truncate":  func(dir string) error { return os.Truncate(dir+"/f", 0) },
+	} {
+		for _, isOpen := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", isOpen), func(t *testing.T) {
+				h, free := busyDirectory(t)
+				if isOpen {
+					open(t, h.dirs[1]+"/d/sub")
+				}
+				check(t, os.Rename(h.dirs[0]+"/d/sub", h.dirs[0]+"/d/kept"), os.Mkdir(h.dirs[0]+"/d/sub", 0o755), os.WriteFile(h.dirs[0]+"/d/sub/f", nil, 0o644))
+				defer time.AfterFunc(50*time.Millisecond, free).Stop() // the kernel needs the lock to look the name up
+				check(t, call(h.dirs[1]+"/d/sub"))
+				readOnce(t, h.dirs[0]+"/d/kept/f", []byte("precious"))
+				if names, err := os.ReadDir(h.dirs[0] + "/d/kept"); err != nil || len(names) != 1 {
+					t.Errorf("the renamed directory has %v; %v", names, err)
+				}
+			})
+		}
+	}
 }
 
 // A process does not leave the mount to another while the kernel holds one of its threads.

@@ -43,7 +43,7 @@ var mayImport = map[string][]string{
 	"internal/console":                {"client", "shell", "conf", "secrets", "internal/visitors"},
 	"internal/visitors":               {"wire"},
 	"internal/pack":                   {},
-	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen"},
+	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent"},
 	"shell":                           {"client", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki"},
 	"client":                          {"wire", "filelock", "internal/extent", "internal/pack", "internal/pki", "internal/limits"},
 	"manifest":                        {"conf"},

@@ -184,8 +184,8 @@ func (n node) refuse(op string, thread uint32, err error) syscall.Errno {
 func (n node) again(thread uint32, errno syscall.Errno, gone bool) syscall.Errno {
 	switch {
 	case errno != syscall.ESTALE || !n.m.follows():
-	case gone && n.kind() != syscall.S_IFREG && n.retried(thread):
-		return syscall.ENOENT // a directory or a link, which is not held
+	case gone && n.kind() == syscall.S_IFDIR && n.retried(thread):
+		return syscall.ENOENT // it is not held, and was empty in the end
 	default:
 		n.m.retries.begin(thread, n)
 	}

@@ -62,7 +62,10 @@ func (n node) needsLookup(thread uint32) bool {
 func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info client.Info, err error) {
 	o = n.hold(ctx)
 	if info, _, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
-		info, err = n.locate(ctx)
+		if info, err = n.locate(ctx); err == nil && info.Gone { // it may be kept for another host alone
+			n.m.session.Sync(ctx)
+			info, err = n.locate(ctx)
+		}
 	}
 	if err == nil && in.Flags&syscall.O_TRUNC == 0 { // with which the kernel drops all pages by itself
 		if f := n.draft(); f != nil {

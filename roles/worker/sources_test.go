@@ -47,8 +47,9 @@ func TestRemounted(t *testing.T) {
 	if _, err := b.read(t.Context(), x, mib, 64*kib); err != nil {
 		t.Error(err)
 	}
-	if !opened[0].isClosed() || len(opened[1].asked()) != 1 {
-		t.Errorf("the first is closed: %v; the second was asked for %v", opened[0].isClosed(), opened[1].asked())
+	eventually(t, opened[0].isClosed, func() string { return "the first stays open" }) // a flight ends after its reader has the bytes
+	if len(opened[1].asked()) != 1 {
+		t.Errorf("the second was asked for %v", opened[1].asked())
 	}
 }
 

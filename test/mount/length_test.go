@@ -42,8 +42,8 @@ func TestLengthOfAGrowingFileIsTrue(t *testing.T) {
 		for _, dir := range h.dirs {
 			f := open(t, dir+name)
 			readers.Go(func() (err error) {
-				for i := 0; err == nil && !over.Load(); i++ {
-					err = readEnd(f, record, i%2 == 0)
+				for err == nil && !over.Load() {
+					err = readEnd(f, record)
 				}
 				return err
 			})
@@ -54,27 +54,21 @@ func TestLengthOfAGrowingFileIsTrue(t *testing.T) {
 	}
 }
 
-// readEnd checks the last n bytes of a file, which are all "z".
-func readEnd(f *os.File, n int, mapped bool) error {
+// readEnd checks the last n bytes of a file, which are all "z". A mapping reaches as far as the kernel's own length. This maps nothing:
+// a page fault that is repeated holds the memory lock of this process, which the mount needs to answer it.
+func readEnd(f *os.File, n int) error {
 	info, err := f.Stat()
-	if err != nil {
+	var kernel unix.Statx_t
+	if err = errors.Join(err, unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE, &kernel)); err != nil {
 		return err
 	}
-	got, from := make([]byte, n), info.Size()-int64(n)
-	if mapped {
-		var mapping []byte
-		if mapping, err = unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED); err != nil {
-			return err
-		}
-		defer unix.Munmap(mapping)
-		got, err = fromMapping(mapping[from:])
-	} else {
-		var read int
-		read, err = unix.Pread(int(f.Fd()), got, from) // ReadAt would try again
-		got = got[:max(read, 0)]
+	if int64(kernel.Size) < info.Size() {
+		return fmt.Errorf("%s has %d bytes, and a mapping reaches %d", f.Name(), info.Size(), kernel.Size)
 	}
-	if want := bytes.Repeat([]byte("z"), n); err != nil || !bytes.Equal(got, want) {
-		return fmt.Errorf("the end of %s at %d, mapped: %t: %s; %v", f.Name(), info.Size(), mapped, difference(got, want), err)
+	got := make([]byte, n)
+	read, err := unix.Pread(int(f.Fd()), got, info.Size()-int64(n)) // ReadAt would try again
+	if want := bytes.Repeat([]byte("z"), n); err != nil || !bytes.Equal(got[:read], want) {
+		return fmt.Errorf("the end of %s at %d: %s; %v", f.Name(), info.Size(), difference(got[:max(read, 0)], want), err)
 	}
 	return nil
 }

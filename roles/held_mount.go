@@ -88,19 +88,21 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	for _, o := range held.raw {
 		args = append(args, "-o", o)
 	}
-	h.heldMount, h.relay, h.log, h.program, h.args = held, relay, log, program, append(args, "--", held.Point, held.root)
+	h.heldMount, h.relay, h.log, h.program, h.args = held, relay, log, serverProgram{installed: program}, append(args, "--", held.Point, held.root)
 	for failures := 0; ; {
 		err := h.serve(ctx, second)
-		failed := true
 		switch {
 		case err == nil, h.stays && ctx.Err() != nil && err != errStuckServer:
 			return nil
 		case errors.Is(err, errSecondSignal), !fuse.CanOutlive(): // the driver of the node mounts anew
 			return err
 		case relay.Served() > serverLives, killed(err), err == errStuckServer: // which says nothing of the program
-			failures, failed = 0, false
+			if failures = 0; handed(err) {
+				h.program.tryAgain()
+			}
+		default:
+			h.program.failed()
 		}
-		h.old = failed || h.old && !handed(err)
 		if failures++; failures == serverTries {
 			if !h.stays {
 				h.Abort()
@@ -158,8 +160,7 @@ type mountHolder struct {
 	heldMount
 	relay   *notify.Relay
 	log     *slog.Logger
-	program string // its path, where an upgrade puts the new one
-	old     bool   // that one could not serve the mount: the program that this process runs does
+	program serverProgram
 	args    []string
 	child   atomic.Pointer[os.Process] // that serves the mount; nil: none does now
 	stuck   int                        // the last one that was killed and waits for the next: it has to go before this process can
@@ -179,10 +180,7 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 		return err
 	}
 	defer told.Close()
-	child := exec.Command(h.program)
-	if h.old {
-		child = exec.Command("/proc/self/exe") // which is there, though its file may be gone
-	}
+	child := exec.Command(h.program.next())
 	child.Args, child.Stdout, child.Stderr = h.args, os.Stdout, os.Stderr
 	child.Env = append(append(h.relay.Environment(os.Environ()), heldPoint+"="+h.Point), h.env...)
 	child.ExtraFiles = []*os.File{h.Device, h.Kept, stop}

@@ -121,6 +121,7 @@ var mountFaults = []mountFault{
 	{name: "the holder is killed", signal: syscall.SIGKILL, holder: true},
 	{name: "the server hangs", signal: syscall.SIGSTOP},
 	{name: "the new program does not work", signal: syscall.SIGTERM, broken: true},
+	{name: "it is mended, and the server is killed", signal: syscall.SIGKILL, upgraded: true},
 }
 
 // mountKeeper does for a mount what systemd does: it keeps files, and starts the process again that dies.

@@ -128,9 +128,11 @@ func playSeed(ctx context.Context, h hosts, seed uint64) error {
 		return err
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	programs := []func(*scene, *rand.Rand) error{appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames}
+	programs := []func(*scene, *rand.Rand) error{
+		appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints,
+	}
 	var running errgroup.Group
-	for _, i := range random.Perm(len(programs))[:2] {
+	for _, i := range random.Perm(len(programs))[:3] {
 		running.Go(func() error { return programs[i](s, rand.New(rand.NewPCG(seed, uint64(i+1)))) })
 	}
 	hurrying, stop := context.WithCancel(ctx)

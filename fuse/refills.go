@@ -1,11 +1,11 @@
 package fuse
 
 import (
+	"context"
 	"math"
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"goosefs/internal/extent"
 )
@@ -59,16 +59,9 @@ func (n node) dropRefilled(off, length int64) {
 	if o := n.m.openNodes.find(n.id); o == nil || !o.refills.written(off, off+length) {
 		return
 	}
-	wait, done := blockedAfter, make(chan struct{})
+	wait := blockedAfter
 	if (off|length)%int64(os.Getpagesize()) == 0 && n.m.notifier.expires() {
 		wait = settleWait
 	}
-	go func() {
-		defer close(done)
-		n.m.notifier.pagesIn(n.id, off, length)
-	}()
-	select {
-	case <-done:
-	case <-time.After(wait):
-	}
+	runFor(context.Background(), wait, func() { n.m.notifier.pagesIn(n.id, off, length) })
 }

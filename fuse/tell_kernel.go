@@ -168,21 +168,14 @@ func (f *invalidator) follow(ctx context.Context, nodes []uint64) {
 	if len(followed) == 0 {
 		return
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	runFor(ctx, settleWait, func() {
 		var all errgroup.Group
 		all.SetLimit(followsAtOnce)
 		for _, n := range followed {
 			all.Go(func() error { n.follow(ctx); return nil })
 		}
 		_ = all.Wait()
-	}()
-	select {
-	case <-done:
-	case <-time.After(settleWait):
-	case <-ctx.Done():
-	}
+	})
 }
 
 // follow finds out what has become of a node, and has the kernel drop pages that are outdated.
@@ -200,16 +193,10 @@ func (n node) follow(ctx context.Context) {
 
 // showSoon is [node.showLast] that does not wait longer than so.
 func (n node) showSoon(wait time.Duration) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	runFor(context.Background(), wait, func() {
 		n.showLast()
 		n.showShorter()
-	}()
-	select {
-	case <-done:
-	case <-time.After(wait):
-	}
+	})
 }
 
 // notify makes the kernel forget what it knows of path.

@@ -1,0 +1,21 @@
+package fuse
+
+import (
+	"context"
+	"time"
+)
+
+// runFor waits for do, but only so long, and not after ctx has ended. do goes on to its end in any case. It is for work that the kernel may
+// hold up until the caller has answered a request.
+func runFor(ctx context.Context, wait time.Duration, do func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		do()
+	}()
+	select {
+	case <-done:
+	case <-time.After(wait):
+	case <-ctx.Done():
+	}
+}

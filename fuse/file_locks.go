@@ -240,8 +240,8 @@ func (l *fileLocks) share(n node) {
 	held := l.mu.files[n.id]
 	locked := held != nil && slices.ContainsFunc(held.locks, func(o filelock.Lock) bool { return o.Exclusive })
 	l.mu.Unlock()
-	if f := n.draft(); f != nil && locked {
-		if err := n.publish(f, f.Share); err != nil { // which the close of the file reports
+	if locked {
+		if err := n.share(); err != nil { // which the close of the file reports
 			l.m.unpublished(n.path(), err)
 		}
 	}

@@ -21,10 +21,8 @@ func (s *fileSystem) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string
 	defer stop()
 	n := node{s.m, in.Oldnodeid}
 	s.m.changes.files.Announce(ctx)
-	if f := n.draft(); f != nil {
-		if err := n.publish(f, f.Share); err != nil {
-			return status(s.m.failed("link", n.path(), err))
-		}
+	if err := n.share(); err != nil {
+		return status(s.m.failed("link", n.path(), err))
 	}
 	asked := s.m.trust.now()
 	var info client.Info

@@ -27,6 +27,11 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 			return status(errno)
 		}
 	}
+	if t, ok := in.GetMTime(); ok && t.UnixMilli() == 0 { // which new bytes cannot bring along: there it means no time
+		if err := n.share(); err != nil {
+			return status(s.m.failed("setattr", n.path(), err))
+		}
+	}
 	f, asked, ask := n.draft(), s.m.trust.now(), n.current
 	if n.outlivesName(in.Pid) {
 		ask = n.wherever

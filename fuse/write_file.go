@@ -200,6 +200,14 @@ func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 	return gofuse.OK
 }
 
+// share publishes what this mount has written to a file, if anything, without a wait for the under file system.
+func (n node) share() error {
+	if f := n.draft(); f != nil {
+		return n.publish(f, f.Share)
+	}
+	return nil
+}
+
 func (n node) publish(f *draft.File, do func(ctx context.Context, path string) error) error {
 	at := n.path()
 	if at == "" {

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"path"
 	"strconv"
 	"strings"
@@ -31,7 +32,7 @@ func (t *tree) recordAt(kind RecordKind, p string) *Record {
 func (t *tree) putRecord(p string, n *Inode, over Stored) *Record {
 	r := t.recordAt(Put, p)
 	r.File, r.Over, r.Length, r.BlockSize, r.Link = n.ID, over, n.Length, n.BlockSize, n.Symlink
-	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ModTime
+	r.Mode, r.HasMode, r.ModTime = n.UFSMode(), true, n.ufsModTime()
 	if n.Patched {
 		r.Patched = n.Number
 	}
@@ -167,6 +168,9 @@ func (t *tree) outdated(s Stored) string {
 
 // queued says whether a file is complete and to be persisted.
 func (n *Inode) queued() bool { return !n.Dir && n.Completed && n.Persistence == ToBePersisted }
+
+// ufsModTime is the time of an inode for a [Record], in which 0 is none.
+func (n *Inode) ufsModTime() int64 { return cmp.Or(n.ModTime, 1) }
 
 // UFSMode is the mode of an inode in its UFS, which has no access control lists. There the group gets the rights of its own entry,
 // not the mask, which may allow more.

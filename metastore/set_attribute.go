@@ -135,7 +135,7 @@ func (c SetAttribute) log(t *tree, old, n *Inode) {
 		r.Mode, r.HasMode = n.UFSMode(), true
 	}
 	if c.ModTime != nil {
-		r.ModTime = n.ModTime
+		r.ModTime = n.ufsModTime()
 	}
 	if (r.HasMode || r.ModTime != 0) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
 		t.appendRecord(r)

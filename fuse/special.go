@@ -5,13 +5,15 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/wire"
+
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
 // Pipes, sockets and devices are names by which programs of one host find each other, or the kernel: they have no bytes. The masters know
 // them as symbolic links to what says which they are.
-const specialTarget = "goosefs:special/"
+const specialTarget = wire.SpecialTarget
 
 // special is such a file.
 type special struct {

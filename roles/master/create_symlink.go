@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/pb"
 )
 
@@ -37,7 +38,8 @@ func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPR
 	}
 	kind := s.writeType(ctx, path.Dir(r.Path), pb.WritePType_CACHE_THROUGH)
 	_, err = s.change(ctx, writeback.Change{
-		Path: create.Path, Header: create.Header, CacheOnly: !persists(kind), Wait: writesThrough(kind), Touched: missingPaths(r),
+		Path: create.Path, Header: create.Header, CacheOnly: !persists(kind) || wire.IsSpecial(create.Target), Wait: writesThrough(kind),
+		Touched: missingPaths(r),
 		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
 	})
 	return &pb.CreateSymlinkPResponse{}, err

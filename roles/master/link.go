@@ -7,6 +7,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/claims"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -29,7 +30,7 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 	kind := s.m.writeType(ctx, path.Dir(p), pb.WritePType_MUST_CACHE)
 	c := metastore.Link{
 		Header: s.m.head(nil), Number: f.FileNumber(), Revision: req.GetRevision(), Path: p, ID: b.GetId(), Content: b.GetContent(),
-		BlockSize: roundBlockSize(0, s.m.options.BlockSize), Persist: persists(kind) && s.m.store.MountAt(p).ID != 0,
+		BlockSize: roundBlockSize(0, s.m.options.BlockSize), Persist: persists(kind) && s.m.store.MountAt(p).ID != 0 && !wire.IsSpecial(f.Symlink),
 	}
 	copy(c.OpID[:], req.GetOperation())
 	if c.Persist {

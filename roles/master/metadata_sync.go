@@ -296,7 +296,10 @@ func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, 
 				return err
 			}
 			if info.Omitted != nil {
-				if omitted.add(info); errnoOf(info.Omitted) != syscall.ENOENT {
+				if !l.showsAsLink(r.Path, info.Name) {
+					omitted.add(info)
+				}
+				if errnoOf(info.Omitted) != syscall.ENOENT {
 					seen.keep(info.Name)
 				}
 				continue

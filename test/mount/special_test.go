@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 
@@ -69,6 +70,26 @@ func TestSpecialFiles(t *testing.T) {
 	}
 	if err := <-written; err != nil {
 		t.Error(err)
+	}
+}
+
+// A folder gets symbolic links, but not what stands for a pipe. Nor is a link of ours that leads nowhere reported as missing.
+func TestFolderGetsNoSpecialFiles(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	dir := h.dirs[0] + "/"
+	check(t, os.WriteFile(dir+"replaced", nil, 0o644), h.flush(t.Context(), "/"), os.Symlink("nowhere", dir+"link"), unix.Mkfifo(dir+"pipe", 0o640))
+	check(t, os.Link(dir+"pipe", dir+"twin"), unix.Mkfifo(dir+"other", 0o640), os.Rename(dir+"other", dir+"replaced"), h.flush(t.Context(), "/"))
+	if names, err := os.ReadDir(h.Root); err != nil || len(names) != 1 || names[0].Name() != "link" {
+		t.Errorf("the folder has %v; %v", names, err)
+	}
+	for _, err := range h.admin.List(t.Context(), "/", client.StatOptions{Sync: true}) {
+		check(t, err)
+	}
+	if names, err := os.ReadDir(h.dirs[1]); err != nil || len(names) != 4 {
+		t.Errorf("the other host has %v; %v", names, err)
+	}
+	if omitted := stat(t, h.admin, "/").Omitted(); omitted != "" {
+		t.Errorf("the directory says: %s", omitted)
 	}
 }
 

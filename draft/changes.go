@@ -63,6 +63,23 @@ func (c *changes) replaces(version client.Info) bool {
 	return version.Length > 0 && c.kept(version.Length) == 0 && !c.Behind
 }
 
+// unsent are the written bytes that no version has.
+func (c *changes) unsent() extent.Spans { return c.Written.Within(c.SentTo, noEnd) }
+
+// pieceEnd is the offset below which so many of those are, in no more spans than one patch takes; noEnd if that is all of them.
+func (c *changes) pieceEnd(size int64) int64 {
+	for i, s := range c.unsent() {
+		switch {
+		case i == mostSpans || size == 0:
+			return s.From
+		case s.To-s.From > size:
+			return s.From + size
+		}
+		size -= s.To - s.From
+	}
+	return noEnd
+}
+
 // run is the written bytes that no version has, if they are in one piece.
 func (c *changes) run() (s extent.Span, is bool) {
 	if len(c.Written) == 0 || len(c.Written) > 1 && c.Written[len(c.Written)-2].To > c.SentTo {

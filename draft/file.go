@@ -59,8 +59,10 @@ type File struct {
 	followers int       // reads during which nothing is appended
 	placed    time.Time // when one of them had it published last
 
-	upload *upload // under way; nil: none
-	piece  int64   // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go
+	upload  *upload  // under way; nil: none
+	filling *filling // of that one, or of one that a turn makes; nil: none
+	cache   int64    // not 0: the workers have been full since it was opened, and hold so many bytes, see room.go
+	piece   int64    // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go
 
 	// For masters that take only whole files, see whole.go.
 	whole bool  // nothing of what others wrote is in it

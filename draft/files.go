@@ -7,6 +7,7 @@
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
+//	room.go                the wait for room in the cache
 //	follow.go              versions that others have published
 //	timer.go               open files that are published without being asked
 //	journal.go, resume.go  what outlives the process

@@ -31,12 +31,14 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 	if f.files.refusedLately() {
 		return errors.ErrUnsupported
 	}
-	upTo := f.turn.frozen
+	upTo, short := f.turn.frozen, shortage{}
 	for try := 1; f.stage != removed && (f.doubt != nil || f.Dirty); try++ {
 		err := f.patchOnce(ctx, upTo, why)
 		switch {
 		case err == nil:
-			try = 1
+			try, short = 1, shortage{}
+		case isNoRoom(err) && f.awaitRoom(ctx, &short):
+			try--
 		case errors.Is(err, syscall.EIDRM):
 			f.step(lostName)
 		case errors.Is(err, syscall.ENOENT):
@@ -50,7 +52,7 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 			if err := f.lookAgain(ctx); err != nil {
 				return err
 			}
-		case errors.Is(err, syscall.E2BIG), errors.Is(err, syscall.ENOSPC) && f.shrinkPieces(ctx):
+		case errors.Is(err, syscall.E2BIG):
 		default:
 			return err
 		}

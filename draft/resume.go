@@ -1,8 +1,11 @@
 package draft
 
 import (
+	"context"
 	"errors"
 	"os"
+
+	"goosefs/client"
 )
 
 // Resume has the files outlive this process, in a folder of their own, and goes on with those that an earlier one left there, if they are
@@ -19,6 +22,9 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for number, s := range files {
+		if left := s.Filling; left != nil { // the bytes are sent anew
+			go x.fs.Discard(context.Background(), client.Info{ID: left.ID, BlockSize: left.BlockSize, Length: s.Length})
+		}
 		if !known[number] {
 			_ = j.note(entry{File: number, Forgotten: true})
 			continue
@@ -102,7 +108,7 @@ func (f *File) note() error {
 	s := &state{
 		Published: versionOf(f.info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Time: f.time,
 		changes: f.changes, Doubt: f.doubt, Appended: f.appended, Based: f.kept(f.info.Length), Length: f.size(), Patches: true,
-		Unannounced: f.made.Load(),
+		Unannounced: f.made.Load(), Filling: f.filling,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

@@ -84,7 +84,8 @@ func (f *File) compact(ctx context.Context, after client.Patched) {
 
 // Link gives a file another name. What was written to it here has to be published before.
 func (x *Files) Link(ctx context.Context, number int64, path string) (linked client.Info, err error) {
-	for range patchTries {
+	var short shortage
+	for try := 0; try < patchTries; try++ {
 		var info client.Info
 		if info, err = x.fs.Find(ctx, number); err != nil {
 			break
@@ -97,7 +98,9 @@ func (x *Files) Link(ctx context.Context, number int64, path string) (linked cli
 			linked, err = x.fs.Link(ctx, info, path, copied, x.opts.Type)
 			return err
 		})
-		if !errors.Is(err, syscall.ESTALE) {
+		if isNoRoom(err) && short.await(ctx, x, all.To, false) {
+			try--
+		} else if !errors.Is(err, syscall.ESTALE) {
 			break
 		}
 	}

@@ -13,41 +13,45 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file that is written in order may be larger than this host's folder for temporary files, and than the cache. What does not fit is
-// published before its close, and the rest is appended to that. A piece leaves the cache when the under file system has it.
+// A file may be larger than this host's folder for temporary files, and than the cache. What does not fit is published before its close,
+// and the rest is added to that. A piece leaves the cache when the under file system has it.
 const (
 	spareRoom  = 64 << 20 // bytes that are left free in the folder, or a quarter of a small one
 	leastPiece = 1 << 20
-	evictPause = 100 * time.Millisecond // for workers to hear that they may evict a piece
 )
 
 // makeRoom is called before a write.
 func (f *File) makeRoom() error {
-	err := f.awaitWorkers()
-	if err != nil && (!f.maySpill() || !f.shrinkPieces(context.Background())) {
-		return err
+	if err := f.awaitWorkers(); err != nil {
+		if f.measureCache(context.Background()); f.cache == 0 || !f.stored() {
+			return err
+		}
+		if f.upload != nil && f.upload.err != nil {
+			f.endUpload(nil) // its bytes wait here, for the close or for a whole piece
+		}
 	}
-	run, _ := f.run()
-	if err != nil || f.maySpill() && (f.piece != 0 && run.To-run.From >= f.piece || f.crowded()) {
+	if f.beginPieces(); (f.piece != 0 && f.unsent().Bytes() >= f.piece || f.crowded()) && f.maySpill() {
 		return f.spill()
 	}
 	return nil
 }
 
+// stored says whether an under file system is to get the file.
+func (f *File) stored() bool { return f.info.Persistence != "NOT_PERSISTED" }
+
 // maySpill says whether there is something to publish early.
 func (f *File) maySpill() bool {
-	run, is := f.run()
-	return is && run.To-run.From >= leastPiece && run.To == f.size() && f.stage != removed && !f.files.refusedLately()
+	return f.unsent().Bytes() >= leastPiece && f.stage != removed && !f.files.refusedLately()
 }
 
 func (f *File) spill() error { return f.publish(context.Background(), "", placing) }
 
 // crowded says whether the folder is nearly full. It looks once for each MiB.
 func (f *File) crowded() bool {
-	if f.used/leastPiece == f.looked || f.data == nil {
+	if f.held/leastPiece == f.looked || f.data == nil {
 		return false
 	}
-	f.looked = f.used / leastPiece
+	f.looked = f.held / leastPiece
 	return tight(f.data)
 }
 
@@ -60,37 +64,28 @@ func tight(data *os.File) bool {
 	return int64(st.Bavail)*st.Bsize < min(spareRoom, int64(st.Blocks)*st.Bsize/4)
 }
 
-// shrinkPieces is for bytes that the workers have no room for. It says whether smaller pieces may help: not if the cache is full of
-// something else, or no under file system takes the file.
-func (f *File) shrinkPieces(ctx context.Context) bool {
-	var workers []client.Worker
-	f.unlocked(func() { workers, _ = f.files.fs.Workers(ctx) }) // without an answer there is no room
-	var room int64
-	for _, w := range workers {
-		for _, t := range w.Tiers {
-			if w.Live {
-				room += t.Quota
-			}
-		}
-	}
-	run, is := f.run()
-	switch {
-	case !is || room == 0 || f.info.Persistence == "NOT_PERSISTED":
+// beginPieces has a file published in pieces from now on, if the workers have been full and it takes much of their room. A smaller one waits
+// for room instead, and replaces its old version in one step.
+func (f *File) beginPieces() bool {
+	if f.piece != 0 || f.cache == 0 || !f.stored() || f.unsent().Bytes() <= f.cache/3 {
 		return false
-	case f.piece == 0 && run.To-run.From > room/3:
-		f.piece = max(leastPiece, room/4)
-		return true
-	case f.piece > max(leastPiece, room/32):
-		f.piece /= 2
-		return true
 	}
-	return false
+	f.piece = max(leastPiece, f.cache/4)
+	return true
+}
+
+// shrinkPieces is for a piece that the workers have no room for. It says whether there are smaller ones.
+func (f *File) shrinkPieces() bool {
+	if f.piece <= max(leastPiece, f.cache/32) {
+		return false
+	}
+	f.piece /= 2
+	return true
 }
 
 // nextPiece is up to where the next patch reaches, if the changes reach up to an offset. It waits until the piece before has been stored.
 func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
-	run, is := f.run()
-	if f.piece == 0 || !is || run.To-run.From < leastPiece {
+	if f.piece == 0 || f.unsent().Bytes() < leastPiece {
 		return upTo, nil
 	}
 	if at := f.info.Path; f.info.Length > 0 {
@@ -103,7 +98,7 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 		f.piece = 0
 		return 0, errors.Join(syscall.ENOSPC, fmt.Errorf("the file is larger than the cache, and the under file system does not take it: %v", err))
 	}
-	return min(upTo, run.From+f.piece), nil
+	return min(upTo, f.pieceEnd(f.piece)), nil
 }
 
 // dropData gives back the room of the written bytes below an offset, which are published.

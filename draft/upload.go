@@ -41,7 +41,7 @@ func (f *File) sendAhead(off int64) {
 		return
 	}
 	run, is := f.run()
-	if !is || run.To-run.From < aheadFrom || run.To > off+piece || f.turn != nil || f.doubt != nil || f.piece != 0 || f.stage == removed {
+	if !is || run.To-run.From < aheadFrom || run.To > off+piece || f.turn != nil || f.doubt != nil || f.cache != 0 || f.stage == removed {
 		return
 	}
 	f.upload = &upload{from: run.From}
@@ -73,7 +73,9 @@ func (f *File) runAhead(u *upload, path string) {
 	buf := make([]byte, piece)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	u.info, u.to = info, to
+	if u.info, u.to = info, to; err == nil {
+		f.fills(info)
+	}
 	source := io.NewSectionReader(f.checked(), u.from, noEnd-u.from)
 	if err == nil {
 		u.to.ResendFrom(source)
@@ -128,8 +130,18 @@ func (f *File) endUpload(spans extent.Spans) *upload {
 	if u.err == nil && !u.spoiled && len(spans) > 0 && spans[0].From == u.from && spans[0].To >= u.from+u.sent {
 		return u
 	}
+	f.filling = nil
 	go f.files.discard(u)
 	return nil
+}
+
+// filling is the id under which bytes of a file are going to workers. They keep those for a day, unless they are told otherwise.
+type filling struct{ ID, BlockSize int64 }
+
+// fills has the next process know of such an id, to give its room back.
+func (f *File) fills(reserved client.Info) {
+	f.filling = &filling{reserved.ID, reserved.BlockSize}
+	f.noteIfPossible()
 }
 
 // discard has the workers forget an upload.
@@ -149,7 +161,13 @@ func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, i
 	if to, written := f.Written.Next(0, noEnd); written && len(spans) == 1 && spans[0].From == 0 && to >= spans[0].To {
 		s.data, s.sums = f.data, &f.sums
 	}
+	s.begins = func(reserved client.Info) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.fills(reserved)
+	}
 	f.unlocked(func() { b, err = f.files.send(ctx, s) })
+	f.filling = nil
 	return b, err
 }
 
@@ -161,6 +179,7 @@ type shipment struct {
 	begun  *upload  // nil: none of them is sent
 	data   *os.File // has all of them at their offsets, and can be lent to a worker; nil: no file has
 	sums   *checksums
+	begins func(reserved client.Info) // is told of each new upload; may be nil
 }
 
 // send brings bytes to workers, or into memory. A worker that dies takes bytes along, which are here still.
@@ -178,7 +197,9 @@ func (x *Files) send(ctx context.Context, s shipment) (client.NewBytes, error) {
 		var err error
 		if u == nil {
 			u = &upload{}
-			u.info, u.to, err = x.begin(ctx, s.path)
+			if u.info, u.to, err = x.begin(ctx, s.path); err == nil && s.begins != nil {
+				s.begins(u.info)
+			}
 		}
 		if err == nil {
 			if err = s.sendRest(u); err == nil {
@@ -187,7 +208,7 @@ func (x *Files) send(ctx context.Context, s shipment) (client.NewBytes, error) {
 		}
 		if errors.Is(err, syscall.ENOSPC) {
 			x.discard(u) // at once: the room may be wanted for a smaller piece
-			return client.NewBytes{}, err
+			return client.NewBytes{}, noRoom{err}
 		}
 		go x.discard(u)
 		if try == tries || ctx.Err() != nil || errors.Is(err, syscall.ESTALE) {

@@ -107,20 +107,6 @@ func TestOpenFilesArePublished(t *testing.T) {
 	stored(t, h, "/model", []byte("good"))
 }
 
-// A file that is written in order may be larger than the cache and than the folder for temporary files.
-func TestLargerThanCacheAndFolder(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 16 << 20, BlockSize: 1 << 20})
-	small := t.TempDir()
-	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=8m"))
-	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
-	tight, _ := showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: small})
-	want := randomBytes(1, 40<<20)
-	for name, dir := range map[string]string{"/cache": h.dirs[0], "/both": tight} {
-		check(t, os.WriteFile(dir+name, want, 0o644))
-		stored(t, h, name, want)
-	}
-}
-
 // An open file that nobody has cached stays readable, however it is removed. One that does not fit into the cache stays in the store.
 func TestOpenFileOutlivesItsObject(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 16 << 20, BlockSize: 1 << 20})

@@ -1,0 +1,46 @@
+package draft
+
+import (
+	"testing"
+	"time"
+
+	"goosefs/internal/extent"
+)
+
+func TestShortageEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		progress progress
+		each     time.Duration // that a try takes
+		tries    int
+	}{
+		"nothing is pending":       {nothingPending, quietPatience / 10, 11},
+		"and each try takes long":  {nothingPending, time.Hour, leastTries + 1},
+		"the store fails":          {storeFails, storePatience / 10, 11},
+		"only others get the room": {roomGained, time.Hour, mostTries},
+	} {
+		var s shortage
+		tries := 1
+		for now := time.Unix(0, 0); s.goesOn(c.progress, now) && tries <= mostTries; now = now.Add(c.each) {
+			tries++
+		}
+		if tries != c.tries {
+			t.Errorf("%s: %d tries, want %d", name, tries, c.tries)
+		}
+	}
+}
+
+func TestPieceEnd(t *testing.T) {
+	c := changes{Written: extent.Spans{{From: 0, To: 10}, {From: 20, To: 30}}, SentTo: 5}
+	for size, want := range map[int64]int64{3: 8, 5: 20, 6: 21, 15: noEnd, 99: noEnd} {
+		if got := c.pieceEnd(size); got != want {
+			t.Errorf("%d bytes end at %d, want %d", size, got, want)
+		}
+	}
+	c = changes{}
+	for i := range int64(2 * mostSpans) {
+		c.Written = c.Written.Add(2*i, 2*i+1)
+	}
+	if got := c.pieceEnd(1 << 20); got != 2*mostSpans {
+		t.Errorf("a piece of many spans ends at %d", got)
+	}
+}

@@ -132,12 +132,12 @@ func (s *encodedDir) place(at []client.Location) uint64 {
 	return uint64(len(s.places) - 1)
 }
 
-// appendTime appends a time. That there is none is kept.
+// appendTime appends a time. That there is none is kept. One number of nanoseconds would end in the year 2262.
 func appendTime(b []byte, t time.Time) []byte {
 	if t.IsZero() {
-		return binary.AppendVarint(b, 0)
+		return binary.AppendUvarint(b, 0)
 	}
-	return binary.AppendVarint(b, t.UnixNano()+1)
+	return binary.AppendVarint(binary.AppendUvarint(b, uint64(t.Nanosecond()%1e6)+1), t.UnixMilli())
 }
 
 // size is how many bytes it takes, about.
@@ -251,11 +251,11 @@ func (r *encodedDirReader) signed() int64 {
 }
 
 func (r *encodedDirReader) time() time.Time {
-	at := r.signed()
-	if at == 0 {
+	nanos := r.unsigned()
+	if nanos == 0 {
 		return time.Time{}
 	}
-	return time.Unix(0, at-1)
+	return time.UnixMilli(r.signed()).Add(time.Duration(nanos - 1))
 }
 
 func childPath(dir, name string) string {

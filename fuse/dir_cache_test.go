@@ -39,6 +39,9 @@ func TestDirEncoding(t *testing.T) {
 			if i == 6 {
 				info = client.Info{Path: info.Path, Name: info.Name, ID: 10, Length: 4, Symlink: "../x"}
 			}
+			if i == 7 {
+				info.Modified, info.Accessed, info.Changed = time.Unix(1<<34, 7_000_008), time.Unix(-1<<34, 9), time.Unix(0, -1)
+			}
 			all = append(all, info)
 			if err := s.add(info); err != nil {
 				t.Fatal(err)

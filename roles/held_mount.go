@@ -109,7 +109,11 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 			}
 			return fmt.Errorf("gave up the mount at %s: %d processes in a row could not serve it: %w", h.Point, failures, err)
 		}
-		log.Warn("the process that served the mount has ended: starting another one", "at", h.Point, "err", err)
+		if handed(err) {
+			log.Info("the process that served the mount was told to end: starting the installed program", "at", h.Point)
+		} else {
+			log.Warn("the process that served the mount has ended: starting another one", "at", h.Point, "err", err)
+		}
 	}
 }
 

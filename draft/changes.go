@@ -2,12 +2,16 @@ package draft
 
 import (
 	"math"
+	"slices"
 
 	"goosefs/client"
 	"goosefs/internal/extent"
 )
 
-const noEnd = math.MaxInt64
+const (
+	noEnd        = math.MaxInt64
+	recordsEvery = leastPiece / 2 // bytes between two of [changes.Records], at least
+)
 
 // changes are what programs have done to a file since its last version. The journal has them under these names.
 type changes struct {
@@ -26,6 +30,9 @@ type changes struct {
 	// rest of the tail is not where it will be.
 	Behind bool  `json:",omitempty"`
 	SentTo int64 `json:",omitempty"`
+
+	// Records are where some of the appended writes begin, in order. Another host's bytes may come between two pieces, so those end there.
+	Records []int64 `json:",omitempty"`
 }
 
 // kept is how many bytes from its start on are left of a version that is so long.
@@ -44,6 +51,9 @@ func (c *changes) write(s extent.Span, length int64, appended bool) {
 	if appended && c.Tail == nil {
 		c.Tail = &s.From
 	}
+	if n := len(c.Records); appended && (n == 0 || s.From-c.Records[n-1] >= recordsEvery) {
+		c.Records = append(c.Records, s.From)
+	}
 	c.Written, c.Dirty, c.Edited = c.Written.Add(s.From, s.To), true, c.Edited || s.From != length
 }
 
@@ -51,6 +61,7 @@ func (c *changes) write(s extent.Span, length int64, appended bool) {
 func (c *changes) resize(to, length int64) {
 	if to < length {
 		c.Cut, c.Written = new(c.kept(to)), c.Written.Cut(to)
+		c.Records = c.Records[:c.recordsBelow(to)]
 	}
 	if c.Tail != nil && to <= *c.Tail {
 		c.Tail = nil
@@ -66,16 +77,32 @@ func (c *changes) replaces(version client.Info) bool {
 // unsent are the written bytes that no version has.
 func (c *changes) unsent() extent.Spans { return c.Written.Within(c.SentTo, noEnd) }
 
-// pieceEnd is the offset below which so many of those are, in no more spans than one patch takes; noEnd if that is all of them.
+func (c *changes) recordsBelow(off int64) int {
+	n, _ := slices.BinarySearch(c.Records, off)
+	return n
+}
+
+// pieceEnd is the offset below which so many of those are, in no more spans than one patch takes; noEnd if that is all of them. It is
+// not inside an appended write, if a known one begins in the piece or behind it.
 func (c *changes) pieceEnd(size int64) int64 {
-	for i, s := range c.unsent() {
-		switch {
-		case i == mostSpans || size == 0:
-			return s.From
-		case s.To-s.From > size:
-			return s.From + size
+	unsent, end := c.unsent(), int64(noEnd)
+	for i, s := range unsent {
+		if i == mostSpans {
+			size = 0
+		}
+		if s.To-s.From > size {
+			end = s.From + size
+			break
 		}
 		size -= s.To - s.From
+	}
+	switch n := c.recordsBelow(end); {
+	case end == noEnd || c.Tail == nil || end <= *c.Tail || len(c.Records) == 0:
+		return end
+	case n > 0 && c.Records[n-1] > unsent[0].From:
+		return c.Records[n-1]
+	case n < len(c.Records):
+		return c.Records[n]
 	}
 	return noEnd
 }
@@ -112,7 +139,7 @@ func (c *changes) rest(from int64) changes {
 	if left.Dirty = len(left.Written) > 0; left.Dirty {
 		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
 		if c.Tail != nil {
-			left.Tail = new(max(*c.Tail, from))
+			left.Tail, left.Records = new(max(*c.Tail, from)), c.Records[c.recordsBelow(from):]
 		}
 	}
 	return left

@@ -37,6 +37,19 @@ func TestPieceEnd(t *testing.T) {
 		}
 	}
 	c = changes{}
+	const record = 3 * recordsEvery
+	for at := int64(0); at < 3*record; at += record {
+		c.write(extent.Span{From: at, To: at + record}, at, true)
+	}
+	for size, want := range map[int64]int64{1: record, record + 1: record, 2*record + 1: 2 * record, 3 * record: noEnd} {
+		if got := c.pieceEnd(size); got != want {
+			t.Errorf("%d appended bytes end at %d, want %d", size, got, want)
+		}
+	}
+	if c = c.rest(2 * record); c.pieceEnd(1) != noEnd {
+		t.Errorf("the last record is split at %d", c.pieceEnd(1))
+	}
+	c = changes{}
 	for i := range int64(2 * mostSpans) {
 		c.Written = c.Written.Add(2*i, 2*i+1)
 	}

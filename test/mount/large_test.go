@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -93,6 +94,36 @@ func TestWritersShareASmallCache(t *testing.T) {
 				stored(t, h, fmt.Sprint("/", i), randomBytes(uint64(i), c.size))
 			}
 		})
+	}
+}
+
+// Records stay whole if both hosts append more than the cache holds.
+func TestPiecesEndWithRecords(t *testing.T) {
+	const size, records = 100_003, 250
+	h := littleRoom(t)
+	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
+	var writers errgroup.Group
+	for host, dir := range h.dirs {
+		f := openAs(t, dir+"/log", os.O_WRONLY|os.O_APPEND)
+		writers.Go(func() (err error) {
+			for i := 0; i < records && err == nil; i++ {
+				_, err = f.Write(bytes.Repeat([]byte{byte(2*i + host)}, size))
+			}
+			return errors.Join(err, f.Close())
+		})
+	}
+	check(t, writers.Wait(), h.flush(t.Context(), "/"))
+	log, err := os.ReadFile(h.Root + "/log")
+	if check(t, err); len(log) != 2*records*size {
+		t.Fatalf("the log has %d bytes", len(log))
+	}
+	var next [2]int
+	for record := range slices.Chunk(log, size) {
+		host := int(record[0] % 2)
+		if want := bytes.Repeat([]byte{byte(2*next[host] + host)}, size); !bytes.Equal(record, want) {
+			t.Fatalf("record %d of host %d: %s", next[host], host, difference(record, want))
+		}
+		next[host]++
 	}
 }
 

@@ -62,16 +62,20 @@ func (f *File) publishIfDue(ctx context.Context) error {
 // PublishOpen publishes what was written to the files that are still open, for a mount that ends. A file that is being written anew keeps
 // the version that it has: failed is told of that, and of errors.
 func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err error)) {
+	var files sync.WaitGroup
+	defer files.Wait()
 	for _, f := range x.openFiles() {
-		f.mu.Lock()
-		err := errHalfWritten
-		if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
-			err = f.publish(ctx, "", closing)
-		}
-		path := f.info.Path
-		if f.mu.Unlock(); err != nil {
-			failed(path, err)
-		}
+		files.Go(func() { // so one that waits holds up no other
+			f.mu.Lock()
+			err := errHalfWritten
+			if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
+				err = f.publish(ctx, "", closing)
+			}
+			path := f.info.Path
+			if f.mu.Unlock(); err != nil {
+				failed(path, err)
+			}
+		})
 	}
 }
 

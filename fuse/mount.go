@@ -383,13 +383,14 @@ func (m *Mounted) Unmount(ctx context.Context) error {
 	if err := m.hide(context.WithoutCancel(ctx)); err != nil {
 		return &fs.PathError{Op: "unmount", Path: m.at.point, Err: err}
 	}
-	m.publishOpen(func(string, error) {}) // the process may be killed while it waits
 	ctx, cancel := context.WithTimeout(ctx, m.opts.UnmountWait)
 	defer cancel()
+	// The process may be killed while it waits. A program's own publication may wait for long, and holds up those of its file.
+	runFor(ctx, publishWait, func() { m.publishOpen(func(string, error) {}) })
 	select {
 	case <-m.ended:
 	case <-ctx.Done():
-		m.publishOpen(m.unpublished)
+		runFor(context.Background(), publishWait, func() { m.publishOpen(m.unpublished) })
 		m.log.Warn("files of the mount are still open: reads of them fail when this process ends", "at", m.at.point, "open", m.stats.openNow.Load())
 		close(m.hidden)
 	}

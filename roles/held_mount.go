@@ -226,11 +226,12 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 		case <-tick.C:
 			before := last
 			last = servers.StateOf(child.Process.Pid)
+			unmounts := stopping == nil && !h.stays // a child says nothing while it waits for open files
 			switch {
 			case last == servers.Stuck && before == last: // not just on its way out
 				h.stuck = child.Process.Pid
 				return errStuckServer
-			case last == servers.Stopped && before == last, h.relay.Silent(): // not just with this one, from a terminal
+			case last == servers.Stopped && before == last, h.relay.Silent() && !unmounts: // not just with this one, from a terminal
 				h.log.Error("the process that serves the mount hangs: ending it", "pid", child.Process.Pid, "stopped", last == servers.Stopped)
 				child.Process.Kill()
 			}

@@ -54,6 +54,9 @@ func (w *Writer) openBlock(block int64, have copies) (copies, error) {
 	return w.openSpares(block, have), nil
 }
 
+// DurableCopiesMin is that of the [Config], or its default.
+func (f *FS) DurableCopiesMin() int { return f.cfg.DurableCopiesMin }
+
 // leastCopies is on how many hosts each block is to be when the file is complete.
 func (w *Writer) leastCopies() int {
 	if w.kind == AsyncThrough {

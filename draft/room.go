@@ -43,17 +43,21 @@ type shortage struct {
 	since            time.Time // of the last progress
 }
 
-// goesOn decides whether another try is made.
-func (s *shortage) goesOn(p progress, now time.Time) bool {
-	if s.tries++; s.tries == 1 || p == roomGained {
+// goesOn decides whether another try is made, after a wait for progress.
+func (s *shortage) goesOn(p progress, began, now time.Time) bool {
+	if s.tries++; s.tries == 1 {
+		s.since = began
+	}
+	if s.fruitless++; p == roomGained {
 		s.fruitless, s.since = 0, now
 	}
-	patience := quietPatience
-	if p == storeFails {
-		patience = storePatience
+	switch {
+	case s.tries == mostTries:
+		return false
+	case p == storeFails:
+		return now.Sub(s.since) < storePatience
 	}
-	s.fruitless++
-	return s.tries < mostTries && (s.fruitless <= leastTries || now.Sub(s.since) < patience)
+	return s.fruitless <= leastTries || now.Sub(s.since) < quietPatience
 }
 
 // awaitRoom is for a patch that has failed with [noRoom]. It says whether another try may help.
@@ -72,18 +76,19 @@ func (f *File) awaitRoom(ctx context.Context, s *shortage) (again bool) {
 
 // await is [File.awaitRoom] for so many bytes. smaller says that they are fewer than last time.
 func (s *shortage) await(ctx context.Context, x *Files, needed int64, smaller bool) bool {
+	began := time.Now()
 	p := x.drain(ctx, needed)
 	if smaller {
 		p = roomGained
 	}
-	if !s.goesOn(p, time.Now()) || ctx.Err() != nil {
+	if !s.goesOn(p, began, time.Now()) || ctx.Err() != nil {
 		return false
 	}
-	time.Sleep(evictPause + rand.N(evictPause*time.Duration(min(s.fruitless, 4)))) // so writers that have failed together part
+	time.Sleep(evictPause + rand.N(evictPause*time.Duration(min(1+s.fruitless, 4)))) // so writers that have failed together part
 	return true
 }
 
-// measureCache notes how many bytes all workers can hold. Without an answer that is none.
+// measureCache notes how many bytes of files all workers can hold. Without an answer that is none.
 func (f *File) measureCache(ctx context.Context) {
 	var workers []client.Worker
 	f.unlocked(func() { workers, _ = f.files.fs.Workers(ctx) })
@@ -95,6 +100,7 @@ func (f *File) measureCache(ctx context.Context) {
 			}
 		}
 	}
+	f.cache /= int64(f.files.fs.DurableCopiesMin())
 }
 
 // drain has the under file systems take what is pending, and waits for so many bytes of it at most.

@@ -13,14 +13,15 @@ func TestShortageEnds(t *testing.T) {
 		each     time.Duration // that a try takes
 		tries    int
 	}{
-		"nothing is pending":       {nothingPending, quietPatience / 10, 11},
+		"nothing is pending":       {nothingPending, quietPatience / 10, 10},
 		"and each try takes long":  {nothingPending, time.Hour, leastTries + 1},
-		"the store fails":          {storeFails, storePatience / 10, 11},
+		"the store fails":          {storeFails, storePatience / 10, 10},
+		"the store hangs":          {storeFails, time.Minute, 1},
 		"only others get the room": {roomGained, time.Hour, mostTries},
 	} {
 		var s shortage
 		tries := 1
-		for now := time.Unix(0, 0); s.goesOn(c.progress, now) && tries <= mostTries; now = now.Add(c.each) {
+		for now := time.Unix(0, 0); s.goesOn(c.progress, now.Add(-c.each), now) && tries <= mostTries; now = now.Add(c.each) {
 			tries++
 		}
 		if tries != c.tries {

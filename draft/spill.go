@@ -8,8 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/client"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -90,7 +88,7 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 	}
 	if at := f.info.Path; f.info.Length > 0 {
 		f.unlocked(func() {
-			err = f.files.fs.Flush(ctx, at, func(client.Backlog) {})
+			err = f.files.fs.Drain(ctx, at, storePatience, nil)
 			time.Sleep(evictPause)
 		})
 	}

@@ -97,6 +97,16 @@ func TestWritersShareASmallCache(t *testing.T) {
 	}
 }
 
+// A file that every worker has to keep has only the room of one.
+func TestCopiesCountAgainstTheCache(t *testing.T) {
+	const quota, size = 8 << 20, 10 << 20
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 4, Quota: quota, BlockSize: 1 << 20})
+	f := c.ClientOn(0, func(o *client.Config) { o.DurableCopies = 4 })
+	dir, _ := showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
+	check(t, os.WriteFile(dir+"/f", randomBytes(1, size), 0o644))
+	stored(t, hosts{Cluster: c, admin: f}, "/f", randomBytes(1, size))
+}
+
 // Records stay whole if both hosts append more than the cache holds.
 func TestPiecesEndWithRecords(t *testing.T) {
 	const size, records = 100_003, 250

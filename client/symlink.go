@@ -6,8 +6,12 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/wire"
 	"goosefs/wire/pb"
 )
+
+// SpecialTarget begins the target of a link that stands for a pipe, a socket or a device of a mount. No under file system gets such a link.
+const SpecialTarget = wire.SpecialTarget
 
 // SymlinkOptions: Recursive makes parents too. Mode is 0777 by default.
 type SymlinkOptions struct {

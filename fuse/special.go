@@ -5,7 +5,7 @@ import (
 	"strings"
 	"syscall"
 
-	"goosefs/wire"
+	"goosefs/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -13,7 +13,7 @@ import (
 
 // Pipes, sockets and devices are names by which programs of one host find each other, or the kernel: they have no bytes. The masters know
 // them as symbolic links to what says which they are.
-const specialTarget = wire.SpecialTarget
+const specialTarget = client.SpecialTarget
 
 // special is such a file.
 type special struct {

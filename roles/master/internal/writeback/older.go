@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"syscall"
 
 	"goosefs/metastore"
@@ -46,6 +47,13 @@ func followed(m metastore.Mount, paths ...string) error {
 	return nil
 }
 
+// halfPlaced says whether an older leader was about to give the file at a path its name in the store, and may have. Only this inode
+// knows that version. If it were replaced or moved now, the object would look like another program's.
+func (l *Log) halfPlaced(at string) bool {
+	r, err := l.Store.Resolve(at)
+	return err == nil && r.Inode != nil && !r.Inode.Dir && r.Inode.Persistence == metastore.ToBePersisted && r.Inode.Version != ""
+}
+
 // applyOlder changes the store, if the command needs that, and then the namespace.
 func (l *Log) applyOlder(ctx context.Context, m metastore.Mount, c Change, stores bool) (*metastore.Result, error) {
 	command, weight := c.Command(c.Header), int64(1)
@@ -60,12 +68,16 @@ func (l *Log) applyOlder(ctx context.Context, m metastore.Mount, c Change, store
 	default:
 		stores = false
 	}
+	persistFirst := l.halfPlaced(c.Path) || slices.ContainsFunc(c.Touched, l.halfPlaced)
 	if stores {
 		weight = whole
 		if r, _ := l.Store.Plan(c.Command(c.Header)); r != nil && r.Destructive() { // what was written before arrives first
-			if err := l.persistOlder(ctx, m.ID); err != nil {
-				return nil, err
-			}
+			persistFirst = true
+		}
+	}
+	if persistFirst {
+		if err := l.persistOlder(ctx, m.ID); err != nil {
+			return nil, err
 		}
 	}
 	if err := l.gate.Acquire(ctx, weight); err != nil {

@@ -124,6 +124,9 @@ func (l *Log) putAllOlder(records []*metastore.Record) map[int64]error {
 			}
 			group.Go(func() error {
 				if err := l.putOlder(r); err != nil {
+					if ufs.Errno(err) != syscall.ESTALE && l.ctx.Err() == nil { // or it has been replaced, or another leader goes on
+						l.Logger.Warn("cannot persist a change; will retry", "kind", "put", "path", l.pathOf(r), "reason", err)
+					}
 					mu.Lock()
 					defer mu.Unlock()
 					failed[r.File] = err

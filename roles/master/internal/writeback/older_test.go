@@ -63,3 +63,29 @@ func TestClosedLogWithAStoreDown(t *testing.T) {
 		}
 	})
 }
+
+// An older leader has given a file its name in the store, and lost the lead before it could note that. The file is written again at once.
+func TestReplaceWhatAnOlderLeaderHasPlaced(t *testing.T) {
+	for _, rotated := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := mem.New()
+			s := newStand(t, store)
+			s.older.Store(true)
+			synctest.Wait() // for the first round, which has nothing to do
+			s.publish("/f", "one", false)
+			placed, err := store.PutFile(s.ctx, ufs.Draft{Name: "f", Size: 3}, []byte("one"))
+			s.must(nil, err)
+			s.must(s.Propose(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
+			if rotated {
+				s.must(s.Apply(s.ctx, Change{Path: "/g", Touched: []string{"/f", "/g"}, Header: s.Header(), Command: func(h metastore.Header) Command {
+					return metastore.Rename{Header: h, Src: "/f", Dst: "/g"}
+				}}))
+			}
+			s.publish("/f", "second", false)
+			time.Sleep(time.Minute)
+			if info, err := store.Stat(s.ctx, "f"); err != nil || info.Size != 6 || s.has("g") != rotated {
+				t.Errorf("rotated %t: the store has %d bytes of the file; %v", rotated, info.Size, err)
+			}
+		})
+	}
+}

@@ -1,10 +1,8 @@
 package csi
 
 import (
-	"context"
 	"log/slog"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -43,15 +41,13 @@ func Command(release string) *cli.Command {
 			Name:        "end",
 			Usage:       "have the driver of this node end a mount, whether or not programs use it",
 			UsageText:   "goosefs csi end [--mounts FOLDER] NAMESPACE/NAME",
-			Description: "The process that serves the mount has to end first.\n\nExamples:\n  goosefs csi end default/hbase",
+			Description: "The process that serves the mount has to end first. While the mount is there, this waits up to a minute for a driver.\n\nExamples:\n  goosefs csi end default/hbase",
 			Flags:       []cli.Flag{folder},
 			Action: func(c *cli.Context) error {
 				if c.NArg() != 1 {
 					return cli.Exit("usage: "+c.Command.UsageText, 2)
 				}
-				ctx, cancel := context.WithTimeout(c.Context, 2*leaveWithin)
-				defer cancel()
-				return failed(End(ctx, filepath.Join(c.String("mounts"), Socket), c.Args().First()))
+				return failed(endMount(c.Context, c.String("mounts"), c.Args().First()))
 			},
 		}},
 	}

@@ -111,11 +111,29 @@ func TestDriver(t *testing.T) {
 	defer held.Close()
 	server.signal(syscall.SIGTERM)
 	server.code(20 * time.Second)
-	if out, err := exec.Command(program(t), "csi", "end", "--mounts", n.mounts, "default/data").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	end := func() *process {
+		return start(t, "end", time.Second, exec.Command(program(t), "csi", "end", "--mounts", n.mounts, "default/data"))
+	}
+	if code := end().code(30 * time.Second); code != 0 {
+		t.Fatalf("the command ends with code %d", code)
 	}
 	if _, err := held.ReadDir(-1); !errors.Is(err, syscall.ENOTCONN) {
 		t.Errorf("a program that uses a mount which was ended: %v", err)
+	}
+	n.unpublish("all")
+
+	// It does so also if the driver is being replaced just then. The next one knows nothing of a mount that has no server.
+	server = n.serve()
+	must(t, n.publish("all", nil))
+	for _, p := range []*process{server, driver} {
+		p.signal(syscall.SIGTERM)
+		p.code(20 * time.Second)
+	}
+	ending := end()
+	ending.await("waiting for the driver", 10*time.Second)
+	n.drive()
+	if code := ending.code(30 * time.Second); code != 0 {
+		t.Errorf("the command ends with code %d", code)
 	}
 	n.unpublish("all")
 	if left, _ := filepath.Glob(n.mounts + "/default/data/*/*"); len(left) > 0 || mountedAt(n.point()) != "" {

@@ -47,11 +47,20 @@ func followed(m metastore.Mount, paths ...string) error {
 	return nil
 }
 
-// halfPlaced says whether an older leader was about to give the file at a path its name in the store, and may have. Only this inode
-// knows that version. If it were replaced or moved now, the object would look like another program's.
+// halfPlaced says whether the store may have the pending file at a path already. Only this inode can recognize that object. If it were
+// replaced or moved now, the object would look like another program's.
+//
+// An older leader notes the version first. One of this version notes nothing, so any file may have landed before this leader's first
+// round, or in a round that failed. After a second failure the store counts as down, and writers do not wait for it.
 func (l *Log) halfPlaced(at string) bool {
 	r, err := l.Store.Resolve(at)
-	return err == nil && r.Inode != nil && !r.Inode.Dir && r.Inode.Persistence == metastore.ToBePersisted && r.Inode.Version != ""
+	if err != nil || r.Inode == nil || r.Inode.Dir || r.Inode.Persistence != metastore.ToBePersisted {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m := l.olderMountLocked(r.Mount.ID)
+	return r.Inode.Version != "" || !m.tried || m.failures == 1
 }
 
 // applyOlder changes the store, if the command needs that, and then the namespace.

@@ -25,6 +25,7 @@ const olderAtOnce = 16
 type olderMount struct {
 	round    *semaphore.Weighted // held while its files are persisted
 	files    []int64             // of the last round; this and the rest are guarded by Log.mu
+	tried    bool                // a round has ended
 	failures int                 // rounds in a row that left a file
 	next     time.Time           // before which no round begins unasked
 }
@@ -104,6 +105,7 @@ func (l *Log) olderRound(ctx context.Context, mount int64, m *olderMount) error 
 		delete(l.mu.olderFailed, file)
 	}
 	maps.Copy(l.mu.olderFailed, failed)
+	m.tried = true
 	if m.files = slices.Collect(maps.Keys(failed)); len(failed) == 0 {
 		m.failures, m.next = 0, time.Time{}
 	} else {

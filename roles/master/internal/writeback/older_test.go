@@ -89,3 +89,43 @@ func TestReplaceWhatAnOlderLeaderHasPlaced(t *testing.T) {
 		})
 	}
 }
+
+// mute is a store that loses the answer to its first write.
+type mute struct {
+	*mem.UFS
+	lost atomic.Bool
+}
+
+func (s *mute) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	info, err := s.UFS.PutFile(ctx, d, content)
+	if !s.lost.Swap(true) {
+		return ufs.Info{}, syscall.ETIMEDOUT
+	}
+	return info, err
+}
+
+// A closed log has put a file, and its leader or the answer was lost. The file is written again at once.
+func TestReplaceWhatAClosedLogHasPlaced(t *testing.T) {
+	for _, lost := range []string{"leader", "answer"} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &mute{UFS: mem.New()}
+			s := newStand(t, store)
+			s.older.Store(true)
+			synctest.Wait() // for the first look, which has nothing to do
+			s.publish("/f", "one", false)
+			if lost == "leader" {
+				_, _ = store.PutFile(s.ctx, ufs.Draft{Name: "f", Size: 3}, []byte("one"))
+			} else {
+				time.Sleep(s.Every + s.Every/10)
+			}
+			if !s.has("f") {
+				t.Fatal("the first version has not landed")
+			}
+			s.publish("/f", "second", false)
+			time.Sleep(time.Minute)
+			if info, err := store.Stat(s.ctx, "f"); err != nil || info.Size != 6 {
+				t.Errorf("the %s was lost: the store has %d bytes of the file; %v", lost, info.Size, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,40 @@
+package fuse
+
+import (
+	"os"
+	"syscall"
+	"testing"
+)
+
+// A late stat may clear pages of a file that was cut and has grown again. They are read once more, with no further change.
+func TestPagesOfACutFileAreDroppedAgain(t *testing.T) {
+	tree := newMemTree()
+	tree.put("/f", []byte("content"))
+	dir, m := mounted(t, tree, Options{})
+	f, err := os.Open(dir + "/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	reads := func() int {
+		if _, err := f.ReadAt(make([]byte, 1), 0); err != nil {
+			t.Fatal(err)
+		}
+		return tree.count("read")
+	}
+	info, err := f.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := node{m, info.Sys().(*syscall.Stat_t).Ino}
+	o := m.openNodes.find(n.id)
+	if n.dropPagesLater(o); o.dropDue.Load() {
+		t.Error("a file that was never cut is to lose its pages")
+	}
+	m.pushes.noteCut(n.id)
+	for range 2 {
+		before := reads()
+		n.dropPagesLater(o)
+		eventually(t, "the page is read again", func() bool { return reads() > before })
+	}
+}

@@ -62,17 +62,25 @@ const doomWait = 5 * time.Second
 func (s *Session) Open(ctx context.Context, number int64, above func() []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for began := time.Now(); s.isDoomedLocked(number, above) && time.Since(began) < doomWait && ctx.Err() == nil; {
+	if s.isDoomedLocked(number, above) {
+		s.awaitLocked(ctx, number, above)
+	}
+	s.countLocked(number, 1)
+}
+
+// awaitLocked waits for the end of a doom, without the lock.
+func (s *Session) awaitLocked(ctx context.Context, number int64, above func() []int64) {
+	ctx, stop := context.WithTimeout(ctx, doomWait)
+	defer stop()
+	for s.isDoomedLocked(number, above) && ctx.Err() == nil {
 		lifted := s.lifted
 		s.mu.Unlock()
 		select {
 		case <-lifted:
-		case <-time.After(doomWait):
 		case <-ctx.Done():
 		}
 		s.mu.Lock()
 	}
-	s.countLocked(number, 1)
 }
 
 func (s *Session) isDoomedLocked(number int64, above func() []int64) bool {
@@ -90,15 +98,20 @@ func (s *Session) Close(number int64) {
 }
 
 func (s *Session) countLocked(number int64, more int) {
-	told, untold := s.untold[number]
-	if !untold {
-		told = s.open[number] > 0
-	}
-	if s.open[number] += more; s.open[number] <= 0 {
+	before := s.open[number]
+	after := max(before+more, 0)
+	if after > 0 {
+		s.open[number] = after
+	} else {
 		delete(s.open, number)
 	}
-	if s.untold[number] = told; told == (s.open[number] > 0) {
+	if (before > 0) == (after > 0) {
+		return
+	}
+	if _, untold := s.untold[number]; untold { // it is again what the leader takes it for
 		delete(s.untold, number)
+	} else {
+		s.untold[number] = before > 0
 	}
 }
 

@@ -41,7 +41,7 @@ type openMode struct {
 	}
 }
 
-// open decides how a new handle is read. It gives the descriptor, or nil and why there is none; errSpoiled says that there
+// open decides how a new handle is read. It gives the descriptor, or nil and why there is none; errStaleInode says that there
 // is to be no handle. passed says whether the kernel may have the descriptor, if there was none before.
 func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (*os.File, error) {
 	if f, err, settled := w.join(); settled {
@@ -184,20 +184,20 @@ func (m *Mounted) wantsDirect(info client.Info) bool {
 }
 
 // begin opens a handle, one way or the other. What is opened with O_DIRECT we read ourselves: the worker's disk may want
-// reads to be aligned otherwise than the program aligns them. It fails with errSpoiled.
-func (h *handle) begin(ctx context.Context, info client.Info, flags uint32) error {
-	n, mode := h.n, &h.inode.mode
-	h.file = n.m.tree.OpenInfo(info)
+// reads to be aligned otherwise than the program aligns them. It fails with errStaleInode.
+func (h *handle) begin(ctx context.Context, flags uint32) error {
+	n, mode, info := h.n, &h.inode.mode, *h.opened
 	if !n.m.wantsDirect(info) || n.draft() != nil {
 		h.direct = mode.stream()
 	} else {
+		h.openFile(h.opened)
 		var err error
 		h.direct, err = mode.open(ctx, h.file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
 			n.m.staleInodes.add(n.id)
 			n.m.log.Warn("reopening a file: another process changed it on the worker's disk", "path", n.path())
-			return errors.Join(err, h.file.Close())
+			return err
 		case err != nil:
 			n.m.stats.streams.Add(1)
 			n.m.log.Debug("cannot read the file directly", "path", n.path(), "reason", err)

@@ -63,9 +63,13 @@ const (
 // firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
 // only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
 // during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
-func (h *handle) firstRead(ctx context.Context, info client.Info) error {
+func (h *handle) firstRead(ctx context.Context) error {
+	info := h.opened
 	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
 		return nil
+	}
+	if h.file == nil {
+		h.openFile(info)
 	}
 	if file, able := h.file.(interface{ Packed() bool }); able && file.Packed() { // the answer about it is older than that
 		h.n.m.firstReads.note(h.n.id)

@@ -145,10 +145,15 @@ func (n node) show(info client.Info) client.Info {
 	if o == nil {
 		return info // its pages are looked at when it is opened
 	}
+	return *n.showOpen(o, new(info))
+}
+
+// showOpen is show of an open node. It keeps info, and does not change it.
+func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 	o.following.Lock()
 	defer o.following.Unlock()
 	if known := o.version.Load(); known != nil && known.Revision > info.Revision && n.draft() == nil { // as from a listing under way
-		info = *known
+		info = known
 	}
 	changed, length, f := info.Revision, info.Length, n.draft()
 	if f != nil {
@@ -161,6 +166,7 @@ func (n node) show(info client.Info) client.Info {
 	}
 	if !n.m.staleInodes.current(n.id) && f == nil {
 		if old := o.version.Load(); old != nil {
+			info = new(*info)
 			info.Length, info.Modified = old.Length, old.Modified
 		}
 		return info
@@ -190,8 +196,16 @@ func (n node) showLast() {
 
 // certain says whether what is known of the node is sure to have all changes that have been answered.
 func (n node) certain() bool {
-	last, left := n.cached()
-	return left > 0 && (!n.m.follows() || n.m.trust.confirmed(last.asked))
+	_, left := n.certainly()
+	return left > 0
+}
+
+// certainly is [node.cached] for an answer that must have all of them.
+func (n node) certainly() (last *answer, left time.Duration) {
+	if last, left = n.cached(); left > 0 && n.m.follows() && !n.m.trust.confirmed(last.asked) {
+		left = 0
+	}
+	return last, left
 }
 
 // catchUp has programs see all that others have written to an open file.

@@ -18,7 +18,7 @@ func newKeptMemory(t testing.TB) (k *kept) {
 // Files that were opened and closed leave their places to others.
 func TestOpenFilesLeaveNothing(t *testing.T) {
 	k := newKeptMemory(t)
-	o := &openFiles{kept: k}
+	o := newOpenFiles(k, 1)
 	pass := func() int32 { return 7 }
 	for node := uint64(2); node < 2*openSlots; node++ {
 		for request := range uint64(2) {
@@ -39,9 +39,34 @@ func TestOpenFilesLeaveNothing(t *testing.T) {
 	}
 }
 
+// A file is found in whichever slot it had to take, also when those before it are free again, and by the next process.
+func TestOpenFilesThatShareASlot(t *testing.T) {
+	k := newKeptMemory(t)
+	o := newOpenFiles(k, 1)
+	var nodes []uint64
+	for node := uint64(2); len(nodes) <= openProbes; node++ {
+		if node*golden>>32%openSlots == 0 {
+			nodes = append(nodes, node)
+		}
+	}
+	for i, node := range nodes {
+		if _, noted := o.opened(node, 0, func() int32 { return 0 }); noted != (i < openProbes) {
+			t.Fatalf("file %d of one slot: noted %v", i, noted)
+		}
+	}
+	for _, node := range nodes[:openProbes] {
+		if !o.has(node) || !newOpenFiles(k, 2).has(node) {
+			t.Fatalf("file %d is not found", node)
+		}
+		if o.released(node, 0, false); o.has(node) {
+			t.Fatalf("file %d is still noted", node)
+		}
+	}
+}
+
 // A request that was carried out by a process that died before it answered is not counted twice.
 func TestResentOpenAndRelease(t *testing.T) {
-	o := &openFiles{kept: newKeptMemory(t)}
+	o := newOpenFiles(newKeptMemory(t), 1)
 	pass := func() int32 { return 7 }
 	never := func() int32 { t.Error("the kernel is given another file"); return 8 }
 	o.opened(5, 10, pass)

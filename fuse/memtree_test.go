@@ -251,7 +251,10 @@ func (t *memTree) Watch(ctx context.Context, changed func([]string, bool)) error
 	return ctx.Err()
 }
 
-func (t *memTree) OpenInfo(info client.Info) File { return &memFile{t, info} }
+func (t *memTree) OpenInfo(info client.Info) File {
+	_ = t.call(context.Background(), "open", info.Path) // only counted: an open cannot fail
+	return &memFile{t, info}
+}
 
 type memFile struct {
 	t    *memTree

@@ -157,7 +157,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	}
 	m.capacity.tree, m.prefetcher = tree, prefetcher
 	m.localReads, m.quotas.tree = localReads, quotas
-	m.kept, m.open, m.nodes, m.dirs.most = k, &openFiles{kept: k}, nodes, o.Memory/listingsShare
+	m.kept, m.open, m.nodes, m.dirs.most = k, newOpenFiles(k, uint64(process)), nodes, o.Memory/listingsShare
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
 	m.handles, m.changes = newHandles(uint64(process)), changes
 	if locks && !o.NoOpen { // without OPEN there is no RELEASE either, which ends a lock

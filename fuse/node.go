@@ -99,12 +99,13 @@ func (n node) current(ctx context.Context) (client.Info, time.Duration, error) {
 	return n.askByName(ctx)
 }
 
-// verified is current for an open, which must see every change that has been answered.
-func (n node) verified(ctx context.Context) (client.Info, time.Duration, error) {
-	if n.certain() {
-		return n.current(ctx)
+// verified is current for an open, which must see every change that has been answered. The caller does not change what it gets.
+func (n node) verified(ctx context.Context) (*client.Info, error) {
+	if last, left := n.certainly(); left > 0 && !last.info.Gone {
+		return &last.info, nil
 	}
-	return n.askByName(ctx)
+	info, _, err := n.askByName(ctx)
+	return &info, err
 }
 
 func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error) {

@@ -15,11 +15,30 @@ type handle struct {
 	n      node
 	inode  *openNode
 	direct *os.File // of the inode; nil: it has none
-	opened client.Info
+	opened *client.Info
 
 	mu      sync.RWMutex // held for reading while file is read
 	version *client.Info // of file
-	file    File
+	file    File         // nil until bytes are needed, which is never while the kernel has the pages
+}
+
+// openFile has the handle read a version from now on. The caller holds its lock, or is its only user.
+func (h *handle) openFile(version *client.Info) {
+	if h.file == nil {
+		h.n.m.prefetcher.opened(h.n)
+	}
+	h.closeFile()
+	h.version, h.file = version, h.n.m.tree.OpenInfo(*version)
+}
+
+// closeFile reports no error: what was read is right.
+func (h *handle) closeFile() {
+	if h.file == nil {
+		return
+	}
+	if err := h.file.Close(); err != nil {
+		h.n.m.log.Debug("close failed", "path", h.n.path(), "err", err)
+	}
 }
 
 // Open opens the file that a node stands for. If the name means another one by now, or the inode is stale, it says
@@ -59,29 +78,36 @@ func (n node) needsLookup(thread uint32) bool {
 }
 
 // enter holds a file for an open, and says what it is. Unless it fails, the caller releases the node.
-func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info client.Info, err error) {
+func (n node) enter(ctx context.Context, in *gofuse.OpenIn) (o *openNode, info *client.Info, err error) {
 	o = n.hold(ctx)
-	if info, _, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
-		if info, err = n.locate(ctx); err == nil && info.Gone { // it may be kept for another host alone
-			n.m.session.Sync(ctx)
-			info, err = n.locate(ctx)
-		}
+	if info, err = n.verified(ctx); err == syscall.ESTALE && n.retried(in.Pid) {
+		info, err = n.locateKept(ctx)
 	}
 	if err == nil && in.Flags&syscall.O_TRUNC == 0 { // with which the kernel drops all pages by itself
 		if f := n.draft(); f != nil {
 			err = f.CatchUp(ctx)
-			info = f.Stat(info)
+			info = new(f.Stat(*info))
 		}
-		n.show(info)
+		n.showOpen(o, info)
 	}
 	if err == nil && n.givenUp() {
 		err = syscall.ESTALE
 	}
 	if err != nil {
 		n.release()
-		return nil, info, err
+		return nil, nil, err
 	}
 	return o, info, nil
+}
+
+// locateKept is [node.locate] for a file that is held. If it has no name, it may have been kept for another host alone.
+func (n node) locateKept(ctx context.Context) (*client.Info, error) {
+	info, err := n.locate(ctx)
+	if err == nil && info.Gone {
+		n.m.session.Sync(ctx)
+		info, err = n.locate(ctx)
+	}
+	return &info, err
 }
 
 func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
@@ -93,22 +119,22 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 	n.m.stats.opens.Add(1)
 	n.m.stats.openNow.Add(1)
 	n.m.nodes.use(n.id)
-	n.m.prefetcher.opened(n)
-	h := &handle{n: n, inode: o, version: o.version.Load()}
-	if h.opened = *h.version; h.begin(ctx, h.opened, in.Flags) != nil {
+	h := &handle{n: n, inode: o, opened: o.version.Load()}
+	if h.begin(ctx, in.Flags) != nil {
+		h.closeFile()
 		h.end()
 		return nil, syscall.ESTALE
 	}
-	if h.direct == nil && !firstBlockCached(h.opened) && !h.opened.Patched && n.draft() == nil {
-		err = h.firstRead(ctx, h.opened)
+	if h.direct == nil && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
+		err = h.firstRead(ctx)
 	}
 	if err == nil && needsLookup { // only now: a change in the source must not be found by the last try
 		err = syscall.ESTALE
 	}
 	if err != nil {
 		h.inode.mode.close(h.direct != nil)
+		h.closeFile()
 		h.end()
-		h.file.Close()
 		return nil, err
 	}
 	return h, nil
@@ -143,9 +169,7 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 		if h.direct != nil && passed {
 			h.countPassthrough()
 		}
-		if err := h.file.Close(); err != nil {
-			s.m.log.Debug("close failed", "path", h.n.path(), "err", err)
-		}
+		h.closeFile()
 	}
 	if unused := s.m.open.released(in.NodeId, in.Unique, passed); unused != 0 {
 		s.m.notifier.UnregisterBackingFd(unused)

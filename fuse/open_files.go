@@ -4,8 +4,18 @@ import "sync"
 
 // openFiles are the files that are open in the mount, whichever process opened them.
 type openFiles struct {
-	mu   sync.Mutex
-	kept *kept // nil: the mount has ended
+	mu    sync.Mutex
+	kept  *kept  // nil: the mount has ended
+	reach uint64 // each file is in one of so many slots from its first, so a search ends there
+}
+
+// newOpenFiles goes on with the files that earlier processes have noted.
+func newOpenFiles(k *kept, process uint64) *openFiles {
+	o := &openFiles{kept: k}
+	if process > 1 {
+		o.reach = openProbes
+	}
+	return o
 }
 
 func (o *openFiles) close() {
@@ -20,24 +30,20 @@ func (o *openFiles) slotLocked(node uint64, add bool) *keptFile {
 	if o.kept == nil {
 		return nil
 	}
-	var free *keptFile
-	for i := range uint64(openProbes) {
-		s := &o.kept.open[(node*golden>>32+i)%openSlots]
-		switch s.node.Load() {
-		case node:
+	slot := func(i uint64) *keptFile { return &o.kept.open[(node*golden>>32+i)%openSlots] }
+	for i := range o.reach {
+		if s := slot(i); s.node.Load() == node {
 			return s
-		case 0:
-			if free == nil {
-				free = s
-			}
 		}
 	}
-	if !add || free == nil {
-		return nil
+	for i := uint64(0); add && i < openProbes; i++ {
+		if s := slot(i); s.node.Load() == 0 {
+			*s, o.reach = keptFile{}, max(o.reach, i+1)
+			s.node.Store(node)
+			return s
+		}
 	}
-	*free = keptFile{}
-	free.node.Store(node)
-	return free
+	return nil
 }
 
 // opened notes a handle. backing is what the kernel calls the worker's file that it reads itself, or 0: that is so for all who have

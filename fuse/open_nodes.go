@@ -40,8 +40,8 @@ type openNode struct {
 }
 
 // use has a version of an open node read from now on, unless a later one is. Another of the same revision has the same bytes, and counts
-// only with again.
-func (n node) use(o *openNode, info client.Info, again bool) {
+// only with again. Nobody changes info afterwards.
+func (n node) use(o *openNode, info *client.Info, again bool) {
 	for {
 		old := o.version.Load()
 		if old != nil && (info.Revision < old.Revision || info.Revision == old.Revision && !again) {
@@ -50,7 +50,7 @@ func (n node) use(o *openNode, info client.Info, again bool) {
 		if old != nil && info.Length < old.Length {
 			n.m.pushes.noteCut(n.id)
 		}
-		if o.version.CompareAndSwap(old, &info) {
+		if o.version.CompareAndSwap(old, info) {
 			return
 		}
 	}

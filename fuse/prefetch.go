@@ -69,7 +69,7 @@ func (p *prefetcher) file(info client.Info) (f prefetch.File, counts bool) {
 	return prefetch.File{ID: info.ID, Size: info.Length, Worker: worker, Cached: firstBlockCached(info)}, counts
 }
 
-// opened is told of each file that is opened for reading, before its first read.
+// opened is told of each open file whose bytes are needed, before its first read.
 func (p *prefetcher) opened(n node) {
 	if p.tree == nil {
 		return

@@ -69,7 +69,7 @@ func (n node) readable(ctx context.Context) *client.Info {
 	case o == nil:
 		return &info
 	}
-	n.use(o, info, false)
+	n.use(o, &info, false)
 	return o.version.Load()
 }
 
@@ -86,7 +86,7 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 		return false
 	}
 	if o := n.m.openNodes.find(n.id); o != nil {
-		n.use(o, info, true)
+		n.use(o, &info, true)
 	}
 	go n.show(info) // the kernel holds the pages that are being read
 	return true
@@ -101,8 +101,7 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 		h.mu.RUnlock()
 		h.mu.Lock()
 		if h.version != version {
-			_ = h.file.Close() // what was read is right
-			h.version, h.file = version, h.n.m.tree.OpenInfo(*version)
+			h.openFile(version)
 		}
 		h.mu.Unlock()
 	}

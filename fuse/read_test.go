@@ -48,7 +48,7 @@ func TestReadWholeFiles(t *testing.T) {
 			}
 		}
 		// The kernel releases a file a moment after close.
-		eventually(t, "all files are closed", func() bool { return m.Stats().Open == 0 && tree.count("close") == len(sizes) })
+		eventually(t, "all files are closed", func() bool { return m.Stats().Open == 0 && tree.count("close") == tree.count("open") })
 	}
 }
 
@@ -115,9 +115,12 @@ func TestPagesAreKeptBetweenOpens(t *testing.T) {
 	dir, _ := mounted(t, tree, Options{})
 	f := filepath.Join(dir, "f")
 	wantContent(t, f, string(randomBytes(300_000)))
-	reads, stats := tree.count("read"), tree.count("stat")
+	opens, reads, stats := tree.count("open"), tree.count("read"), tree.count("stat")
 	for range 5 {
 		wantContent(t, f, string(randomBytes(300_000)))
+	}
+	if again := tree.count("open"); again != opens {
+		t.Errorf("%d opens came for kept pages", again-opens)
 	}
 	if again := tree.count("read"); again != reads {
 		t.Errorf("%d reads came for kept pages", again-reads)

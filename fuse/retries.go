@@ -201,7 +201,7 @@ func (n node) lookupAgain(ctx context.Context, thread uint32, name string, out *
 		found, isFile := node{n.m, out.NodeId}, out.Attr.Mode&syscall.S_IFMT == syscall.S_IFREG
 		if isFile {
 			found.hold(ctx)
-			if _, _, err := found.verified(ctx); err == syscall.ESTALE && try < lookupTries {
+			if _, err := found.verified(ctx); err == syscall.ESTALE && try < lookupTries {
 				found.release()
 				n.m.untell(out)
 				continue

@@ -113,7 +113,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		return n.refuse("truncate", in.Pid, err)
 	}
 	defer n.release()
-	f = s.m.changes.files.Open(info)
+	f = s.m.changes.files.Open(*info)
 	defer f.Close()
 	if errno := n.resize(f, size, f.Truncate); errno != 0 {
 		return errno

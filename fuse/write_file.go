@@ -30,7 +30,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	if err != nil {
 		return n.refuse("open", in.Pid, err)
 	}
-	f := s.openDraft(info, in.Unique)
+	f := s.openDraft(*info, in.Unique)
 	if err = n.prepareWriter(ctx, f, in.Flags); err != nil {
 		f.Close()
 		n.release()

@@ -65,3 +65,9 @@ func (n node) dropRefilled(off, length int64) {
 	}
 	runFor(context.Background(), wait, func() { n.m.notifier.pagesIn(n.id, off, length) })
 }
+
+// dropBypassed is for a write that has stored its bytes without the kernel's pages. Linux before 6.6 keeps the old ones. Some later versions
+// drop them only before the write, so a reader may have filled them again.
+func (n node) dropBypassed(off, length int64) {
+	runFor(context.Background(), settleWait, func() { n.m.notifier.pagesIn(n.id, off, length) })
+}

@@ -105,7 +105,7 @@ func (s *fileSystem) openWriter(f *draft.File, flags uint32, out *gofuse.OpenOut
 	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
 	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.notifier.mapsDirect())
 	if direct {
-		out.OpenFlags = gofuse.FOPEN_DIRECT_IO
+		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO
 	}
 	out.Fh = s.m.handles.addWriter(f, direct)
 }
@@ -116,20 +116,23 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	if f == nil {
 		return 0, gofuse.EIO
 	}
-	mapped := in.WriteFlags&gofuse.WRITE_CACHE != 0
+	mapped, direct := in.WriteFlags&gofuse.WRITE_CACHE != 0, in.Fh&handleDirect != 0
+	appends := in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests())
 	var err error
-	if in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests()) {
-		err = n.append(f, data, off, in.Unique&^resentBit, in.Fh&handleDirect != 0)
+	if appends {
+		err = n.append(f, data, off, in.Unique&^resentBit, direct)
 	} else if err = n.mayGrow(f, off+int64(len(data))); err == nil {
 		_, err = f.WriteAt(data, off)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return 0, status(s.m.failed("write", n.path(), err))
-	}
-	if mapped {
+	case mapped:
 		f.Mapped()
-	} else if in.Fh&handleDirect == 0 {
+	case !direct:
 		n.dropRefilled(off, int64(len(data)))
+	case !appends:
+		n.dropBypassed(off, int64(len(data)))
 	}
 	return uint32(len(data)), gofuse.OK
 }

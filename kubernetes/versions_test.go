@@ -55,8 +55,8 @@ func TestVersions(t *testing.T) {
 func awaitSaying(t *testing.T, s *apiservertest.Server, want string, args ...string) {
 	t.Helper()
 	apiservertest.Await(t, "kubectl "+strings.Join(args, " "), func() error {
-		if said, _ := s.Kubectl("", args...); strings.TrimSpace(said) != want {
-			return fmt.Errorf("it says %q, want %q", said, want)
+		if said, err := s.Kubectl("", args...); strings.TrimSpace(said) != want {
+			return fmt.Errorf("it says %q (error: %v), want %q", said, err, want)
 		}
 		return nil
 	})
@@ -181,13 +181,19 @@ func startOperator(t *testing.T, s *apiservertest.Server) {
 	var log strings.Builder
 	c := exec.Command(os.Args[0], "--kubeconfig="+kubeconfig, "--image=goosefs", "--probes=0", "--preferences="+host+":"+ports[0])
 	c.Env, c.Stderr = append(os.Environ(), "GOOSEFS_TEST_OPERATOR=1", "POD_NAMESPACE=goosefs-system"), &log
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
+	ended := apiservertest.Spawn(t, c)
 	t.Cleanup(func() {
-		c.Process.Kill()
-		c.Wait()
+		select {
+		case <-ended:
+			t.Errorf("the operator has ended early: %s", c.ProcessState)
+		default:
+		}
+		end := syscall.SIGKILL
+		if t.Failed() {
+			end = syscall.SIGQUIT // it logs its goroutines
+		}
+		c.Process.Signal(end)
+		<-ended
 		if t.Failed() || strings.Contains(log.String(), "is forbidden") {
 			events, _ := s.Kubectl("", "get", "events")
 			t.Errorf("the operator's log:\n%s\n%s", &log, events)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -172,7 +171,7 @@ func Addresses(t testing.TB, count int) (host string, ports []string) {
 	return host, ports
 }
 
-// run starts a program that ends with the test, even if the test's process is killed. The channel is closed when it has ended.
+// run spawns a program of the server's version, with a log in the server's folder.
 func (s *Server) run(t testing.TB, name string, args ...string) <-chan struct{} {
 	t.Helper()
 	log, err := os.Create(filepath.Join(s.folder, name+".log"))
@@ -181,20 +180,8 @@ func (s *Server) run(t testing.TB, name string, args ...string) <-chan struct{} 
 	c := exec.Command(filepath.Join(s.Programs, name), args...)
 	c.Env = []string{} // no proxy, and no ETCD_ settings
 	c.Dir, c.Stdout, c.Stderr = s.folder, log, log
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, ended := make(chan error), make(chan struct{})
-	go func() {
-		runtime.LockOSThread() // the signal comes when the thread ends
-		defer close(ended)
-		started <- c.Start()
-		c.Wait()
-	}()
-	check(t, <-started)
+	ended := Spawn(t, c)
 	s.last = c.Process
-	t.Cleanup(func() {
-		c.Process.Kill()
-		<-ended
-	})
 	return ended
 }
 

@@ -54,10 +54,7 @@ type File struct {
 	mapped   bool      // pages of a mapping were written, see [File.Mapped]
 	appended uint64    // the last request that has appended, see [File.Append]
 
-	// See read_placed.go.
-	shared    bool      // others have written to it since this mount began to
-	followers int       // reads during which nothing is appended
-	placed    time.Time // when one of them had it published last
+	followers int // reads during which nothing is appended, see read_placed.go
 
 	upload  *upload  // under way; nil: none
 	filling *filling // of that one, or of one that a turn makes; nil: none

@@ -45,7 +45,6 @@ func (f *File) catchUp() {
 func (f *File) adopt(info client.Info, foreign bool) {
 	defer f.countCut(f.size())
 	if f.useVersion(info); foreign {
-		f.shared = true
 		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Dirty
 	}
 	if !f.Dirty {
@@ -82,10 +81,48 @@ func (f *File) CatchUp(ctx context.Context) error {
 	if f.newer == nil {
 		return nil
 	}
-	if f.awaitTurn(); f.newer == nil || f.stage == removed {
+	return f.makeWay(ctx)
+}
+
+// makeWay gives the appended bytes their place, so that the later version is used.
+func (f *File) makeWay(ctx context.Context) error {
+	if f.awaitTurn(); f.newer != nil && f.stage != removed {
+		if err := f.publish(ctx, "", placing); err != nil || f.stage != removed {
+			return err
+		}
+	}
+	if f.awaitTurn(); f.newer == nil || f.doubt != nil {
 		return nil
 	}
-	return f.publish(ctx, "", placing)
+	return f.moveTail()
+}
+
+// Lags says whether the file shows older bytes than another host has published. [File.CatchUp] ends that.
+func (f *File) Lags() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.newer == nil {
+		return false
+	}
+	ahead := f.newer.Revision - f.info.Revision
+	if f.doubt != nil && f.newer.ID == f.doubt.Bytes.ID || f.newer.ID == f.sent { // it is the one that is being published here
+		ahead--
+	}
+	return ahead > 0
+}
+
+// ShrinksAtCatchUp says whether another host has made the file shorter, and only appended bytes keep that from showing.
+func (f *File) ShrinksAtCatchUp() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.newer != nil && f.turn == nil && f.kept(f.newer.Length) < f.kept(f.info.Length)
+}
+
+// Publishing says whether a call to the cluster changes the file at this moment. That may wait for other hosts.
+func (f *File) Publishing() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.turn != nil
 }
 
 // reloads bounds how often one read follows a file that others keep changing.
@@ -107,7 +144,7 @@ func (f *File) reload(ctx context.Context, version int64, try int) bool {
 	}
 	if f.awaitTurn(); f.info.ID == version && info.Revision >= f.info.Revision {
 		f.newer = &info // also of the same revision: its bytes may have another source, or be on other workers
-		if f.catchUp(); f.newer != nil && f.publish(ctx, "", placing) != nil {
+		if f.catchUp(); f.newer != nil && f.makeWay(ctx) != nil {
 			return false
 		}
 	}

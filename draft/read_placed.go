@@ -1,15 +1,9 @@
 package draft
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // Appended bytes get their place when they are published, behind those of other hosts. A program that follows the file, such as tail -f,
 // must not read them earlier: it would get some lines twice, and miss others.
-
-// placeEvery bounds how often a reader has a file published to which no other host has been seen to write. A writer waits meanwhile.
-const placeEvery = 50 * time.Millisecond
 
 // ReadPlaced is [File.ReadAt] for a program that only reads. Appended bytes that it would get are published first.
 func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error) {
@@ -21,7 +15,6 @@ func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error)
 	f.mu.Lock()
 	f.followers++
 	_ = f.publish(ctx, "", placing) // the writer hears of that when it syncs or closes
-	f.placed = time.Now()
 	f.mu.Unlock()
 	defer func() {
 		f.mu.Lock()
@@ -35,5 +28,5 @@ func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error)
 // worthPlacing says whether a read that ends at an offset waits for a publication.
 func (f *File) worthPlacing(end int64) bool {
 	unplaced := f.Behind || f.Tail != nil && end > *f.Tail
-	return unplaced && f.isLog() && (f.shared || f.newer != nil || time.Since(f.placed) >= placeEvery)
+	return unplaced && f.isLog()
 }

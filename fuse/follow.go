@@ -23,6 +23,9 @@ type sharer interface {
 // follows says whether files can be asked for by their numbers.
 func (m *Mounted) follows() bool { return m.session != nil && !m.session.Older() }
 
+// leased says whether the masters are there. Calls on open files do not wait for masters that are away.
+func (m *Mounted) leased() bool { return m.follows() && m.session.Leased() }
+
 // number is what the masters know the file by.
 func (n node) number() int64 {
 	if f := n.draft(); f != nil {
@@ -183,6 +186,9 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 		n.m.pushes.notePages(n.id, changed)
 		n.lengthen(o, length)
 		n.dropPagesLater(o)
+	} else if f != nil && f.Lags() { // the next read or stat has it catch up
+		o.refills.dropping(0)
+		n.m.notifier.pages(n.id)
 	}
 	return info
 }
@@ -192,6 +198,12 @@ func (n node) showLast() {
 	if last := n.last(); last != nil {
 		n.show(last.info)
 	}
+}
+
+// showLatest is showLast for a caller that holds no pages, so that it can wait until the kernel has a shorter length too.
+func (n node) showLatest() {
+	n.showLast()
+	n.showShorter()
 }
 
 // certain says whether what is known of the node is sure to have all changes that have been answered.
@@ -220,7 +232,6 @@ func (n node) catchUp(ctx context.Context) error {
 			return err
 		}
 	}
-	n.showLast()
-	n.showShorter()
+	n.showLatest()
 	return nil
 }

@@ -26,6 +26,10 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 	if s.m.opts.Writable {
 		s.m.writers.refresh(s.m.opts.WriterGroups)
 	}
+	if f := n.draft(); f != nil && f.Lags() && s.m.leased() {
+		runFor(context.Background(), unconfirmed, func() { _ = f.CatchUp(context.Background()) }) // reads and the writer hear of an error
+		info = f.Stat(info)
+	}
 	info, shown := n.showAttributes(info, false)
 	if shown {
 		n.showWritten(info.Length)
@@ -60,7 +64,7 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 // attributesOfOpen does without the masters if it has to: reads at the end of a file need its attributes, also while no master answers.
 func (n node) attributesOfOpen(ctx context.Context, last *answer) (client.Info, time.Duration, error) {
 	var err error
-	if last == nil || n.m.follows() && n.m.session.Leased() {
+	if last == nil || n.m.leased() {
 		if last != nil {
 			var stop context.CancelFunc
 			ctx, stop = context.WithTimeout(ctx, unconfirmed)

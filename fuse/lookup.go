@@ -37,7 +37,7 @@ func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, nam
 // that is gone is empty, unless the kernel may have found it by a name that it should have forgotten.
 func (n node) lookupStale(thread uint32) syscall.Errno {
 	gone := n.path() == ""
-	if gone && n.m.follows() && n.m.session.Leased() && n.m.invalidator.expiries.overdue.Load() == 0 {
+	if gone && n.m.leased() && n.m.invalidator.expiries.overdue.Load() == 0 {
 		return syscall.ENOENT
 	}
 	return n.again(thread, syscall.ESTALE, gone)

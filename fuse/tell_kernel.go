@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/draft"
+
 	"golang.org/x/sync/errgroup"
 )
 
@@ -181,22 +183,37 @@ func (f *invalidator) follow(ctx context.Context, nodes []uint64) {
 // follow finds out what has become of a node, and has the kernel drop pages that are outdated.
 func (n node) follow(ctx context.Context) {
 	info, err := n.locate(ctx)
-	switch {
+	switch f := n.draft(); {
 	case err != nil: // it is gone, or is asked for again when the masters are back
-	case n.draft() == nil:
+	case f == nil:
 		n.show(info)
 		n.showShorter()
-	default: // a write may hold a page, and wait for other hosts
-		n.showSoon(blockedAfter)
+	case f.ShrinksAtCatchUp(): // now, while it has a name. Growth waits for a reader, or hosts that append would publish in turns without end
+		_ = f.CatchUp(ctx) // reads and the writer hear of an error
+		n.showUnlessPublishing(f)
+	default:
+		n.showUnlessPublishing(f)
 	}
 }
 
-// showSoon is [node.showLast] that does not wait longer than so.
-func (n node) showSoon(wait time.Duration) {
-	runFor(context.Background(), wait, func() {
-		n.showLast()
-		n.showShorter()
-	})
+// showUnlessPublishing is [node.showLatest] that stops waiting when the file is being published. A request may hold a page meanwhile, and
+// wait for the very host that waits for this one.
+func (n node) showUnlessPublishing(f *draft.File) {
+	shown := make(chan struct{})
+	go func() {
+		defer close(shown)
+		n.showLatest()
+	}()
+	for {
+		select {
+		case <-shown:
+			return
+		case <-time.After(blockedAfter):
+			if f.Publishing() {
+				return
+			}
+		}
+	}
 }
 
 // notify makes the kernel forget what it knows of path.

@@ -155,7 +155,7 @@ func (n node) append(f *draft.File, data []byte, believed int64, request uint64,
 		n.m.notifier.pagesFrom(n.id, off)
 	case off != believed:
 		o.misplaced.Store(true)
-		n.showSoon(blockedAfter) // a page that this write holds is not shown to anybody
+		runFor(context.Background(), blockedAfter, n.showLatest) // a page that this write holds is not shown to anybody
 	}
 	return err
 }
@@ -264,8 +264,13 @@ func (n node) forgetWritten() {
 func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
+	if f.Lags() && n.m.leased() {
+		if err := f.CatchUp(ctx); err != nil {
+			return nil, n.m.failed("read", n.path(), err)
+		}
+	}
 	read := f.ReadAt
-	if onlyReads && n.m.follows() && n.m.session.Leased() { // it does not wait for masters that are away
+	if onlyReads && n.m.leased() {
 		read = f.ReadPlaced
 	}
 	got, err := read(ctx, buf, off)

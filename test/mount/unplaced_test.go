@@ -1,0 +1,142 @@
+package mount
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"testing"
+
+	"goosefs/draft"
+	"goosefs/roles/rolestest"
+
+	"golang.org/x/sys/unix"
+)
+
+// openWithRecord makes a file, has all its pages in a mapping, and appends a record. A write in place keeps the timer from publishing that.
+func openWithRecord(t *testing.T, path string, contents, record []byte) (*os.File, []byte) {
+	t.Helper()
+	check(t, os.WriteFile(path, contents, 0o644))
+	f := openAs(t, path, os.O_RDWR)
+	mapping, err := unix.Mmap(int(f.Fd()), 0, len(contents), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	check(t, err)
+	t.Cleanup(func() { check(t, unix.Munmap(mapping)) })
+	_, err = f.WriteAt(contents[:1], 0)
+	check(t, err)
+	_, err = fromMapping(mapping)
+	check(t, err)
+	_, err = openAs(t, path, os.O_WRONLY|os.O_APPEND).Write(record)
+	check(t, err)
+	return f, mapping
+}
+
+// A host has appended a record that is not published, and another host changes the file's length. What is open on the first host shows
+// that change at once, with the record behind it.
+func TestUnpublishedRecordHidesNoChange(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	old, record := randomBytes(1, 3<<20), randomBytes(2, 1_200_000)
+	looks := map[string]func(f *os.File, mapping, all []byte) (got, want []byte, err error){
+		"read": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+			got := make([]byte, 2*len(all))
+			n, err := unix.Pread(int(f.Fd()), got, 0) // ReadAt would try again
+			return got[:max(n, 0)], all, err
+		},
+		"first page": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+			got := make([]byte, 100)
+			_, err := f.ReadAt(got, 0)
+			return got, all[:100], err
+		},
+		"mapping": func(_ *os.File, mapping, all []byte) ([]byte, []byte, error) {
+			n := min(len(mapping), len(all))
+			got, err := fromMapping(mapping[:n])
+			return got, all[:n], err
+		},
+		"stat": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+			var st unix.Stat_t
+			err := unix.Fstat(int(f.Fd()), &st)
+			return make([]byte, st.Size), make([]byte, len(all)), err
+		},
+	}
+	for _, length := range []int{5000, len(old) - 50, len(old) + 50, 2 * len(old)} {
+		theirs := slices.Concat(old[:1], randomBytes(3, length-1))
+		for how := range looks {
+			for _, then := range []string{"kept", "removed"} {
+				name := fmt.Sprintf("/%d bytes, %s, %s", length, then, how)
+				t.Run(name[1:], func(t *testing.T) {
+					f, mapping := openWithRecord(t, h.dirs[0]+name, old, record)
+					check(t, os.WriteFile(h.dirs[1]+name, theirs, 0o644))
+					if then == "removed" {
+						check(t, os.Remove(h.dirs[1]+name))
+					}
+					for _, how := range []string{how, "read"} {
+						if got, want, err := looks[how](f, mapping, slices.Concat(theirs, record)); err != nil || !bytes.Equal(got, want) {
+							t.Fatalf("%s; %v", difference(got, want), err)
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+// A mapping is written in whole pages. That must not bring back the bytes which another host has overwritten before.
+func TestUnpublishedRecordUndoesNoWrite(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	want := bytes.Repeat([]byte("o"), 10_000)
+	f, mapping := openWithRecord(t, h.dirs[0]+"/f", want, []byte("record"))
+	want = slices.Concat([]byte("o, and theirs"), want)
+	theirs := openAs(t, h.dirs[1]+"/f", os.O_WRONLY)
+	_, err := theirs.Write(want)
+	check(t, err, theirs.Close())
+
+	_, err = open(t, "/dev/zero").Read(mapping[200:201]) // see [fromMapping]
+	check(t, err, unix.Msync(mapping, unix.MS_SYNC), f.Close())
+	want[200] = 0
+	stored(t, h, "/f", append(want, "record"...))
+}
+
+// A program that follows a log gets the very first line of another host, however quickly lines come on its own.
+func TestFollowerGetsTheFirstLineOfAnotherHost(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
+	there, here := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), openAs(t, h.dirs[1]+"/log", os.O_WRONLY|os.O_APPEND)
+	tail := open(t, h.dirs[1]+"/log")
+	var seen bytes.Buffer
+	for step, log := range []*os.File{here, here, here, there, here} {
+		_, err := fmt.Fprintln(log, "line", step)
+		check(t, err, there.Sync())
+		_, err = io.Copy(&seen, tail)
+		check(t, err)
+	}
+	check(t, here.Sync())
+	readOnce(t, h.dirs[0]+"/log", seen.Bytes())
+}
+
+// A removed file keeps its record where it is if its last version is shorter, and while the disk has no room to move it.
+func TestRecordOfARemovedFileStays(t *testing.T) {
+	c, small := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), t.TempDir()
+	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=3m"))
+	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
+	write(t, c, "f", []byte("first"))
+	info, record := stat(t, c.Client(), "/f"), randomBytes(1, 2<<20)
+	f := draft.New(c.Client(), draft.Options{Dir: small}).Open(info)
+	defer f.Close()
+	_, err := f.Append(record, 0)
+	check(t, err)
+	for _, step := range []struct {
+		last, recordAt int64
+		err            error
+	}{{3, 5, nil}, {1 << 30, 5, unix.ENOSPC}, {7, 7, nil}} {
+		info.ID, info.Revision, info.Length, info.Gone = info.ID+1, info.Revision+1, step.last, true
+		f.Observe(info)
+		if err := f.CatchUp(t.Context()); !errors.Is(err, step.err) {
+			t.Errorf("behind %d bytes: %v, want %v", step.last, err, step.err)
+		}
+		got := make([]byte, len(record))
+		if _, err := f.ReadAt(t.Context(), got, step.recordAt); err != nil || !bytes.Equal(got, record) {
+			t.Errorf("behind %d bytes: the record has %s; %v", step.last, difference(got, record), err)
+		}
+	}
+}

@@ -86,14 +86,13 @@ func (f *File) CatchUp(ctx context.Context) error {
 
 // makeWay gives the appended bytes their place, so that the later version is used.
 func (f *File) makeWay(ctx context.Context) error {
-	if f.awaitTurn(); f.newer != nil && f.stage != removed {
+	f.awaitTurn()
+	if f.catchUp(); f.newer != nil && f.stage != removed { // they may have been cut off since
 		if err := f.publish(ctx, "", placing); err != nil || f.stage != removed {
 			return err
 		}
 	}
-	if f.awaitTurn(); f.newer == nil || f.doubt != nil {
-		return nil
-	}
+	f.awaitTurn()
 	return f.moveTail()
 }
 

@@ -15,6 +15,9 @@ import (
 //
 // A file does not become shorter this way: a mount needs its name to tell the kernel of that.
 func (f *File) moveTail() error {
+	if f.stage != removed || f.newer == nil || f.turn != nil || f.doubt != nil {
+		return nil
+	}
 	last, all := *f.newer, f.changes
 	if all.Behind {
 		all = all.rest(all.SentTo)

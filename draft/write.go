@@ -74,6 +74,8 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 		switch {
 		case f.turn != nil && (off < f.turn.frozen || inTail), at == nil && f.followers > 0:
 			f.changed.Wait()
+		case f.stage == removed && inTail:
+			return f.moveTail()
 		case f.stage == removed:
 			return nil
 		case inTail, off < f.SentTo, f.doubt != nil && off < f.doubt.UpTo:
@@ -121,6 +123,11 @@ func (f *File) setLength(length int64, cut bool) error {
 	defer f.mu.Unlock()
 	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail); f.awaitTurn() {
 		if err := f.publish(context.Background(), "", placing); err != nil {
+			return err
+		}
+	}
+	if f.Tail != nil && length > *f.Tail {
+		if err := f.moveTail(); err != nil {
 			return err
 		}
 	}

@@ -19,3 +19,19 @@ func runFor(ctx context.Context, wait time.Duration, do func()) {
 	case <-ctx.Done():
 	}
 }
+
+// runUntil is [runFor] that waits until enough says so. It asks every [blockedAfter].
+func runUntil(enough func() bool, do func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		do()
+	}()
+	for waited := false; !waited; waited = enough() {
+		select {
+		case <-done:
+			return
+		case <-time.After(blockedAfter):
+		}
+	}
+}

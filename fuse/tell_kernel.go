@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/draft"
-
 	"golang.org/x/sync/errgroup"
 )
 
@@ -47,6 +45,9 @@ func (s *stage) add(b batch) {
 	default:
 	}
 }
+
+// behind says whether a batch waits for the one that is being done.
+func (s *stage) behind() bool { return len(s.wake) > 0 }
 
 // run does all batches, until ctx ends.
 func (s *stage) run(ctx context.Context, do func(batch)) {
@@ -189,30 +190,12 @@ func (n node) follow(ctx context.Context) {
 		n.show(info)
 		n.showShorter()
 	case f.ShrinksAtCatchUp(): // now, while it has a name. Growth waits for a reader, or hosts that append would publish in turns without end
-		_ = f.CatchUp(ctx) // reads and the writer hear of an error
-		n.showUnlessPublishing(f)
-	default:
-		n.showUnlessPublishing(f)
-	}
-}
-
-// showUnlessPublishing is [node.showLatest] that stops waiting when the file is being published. A request may hold a page meanwhile, and
-// wait for the very host that waits for this one.
-func (n node) showUnlessPublishing(f *draft.File) {
-	shown := make(chan struct{})
-	go func() {
-		defer close(shown)
-		n.showLatest()
-	}()
-	for {
-		select {
-		case <-shown:
-			return
-		case <-time.After(blockedAfter):
-			if f.Publishing() {
-				return
-			}
-		}
+		runUntil(n.m.invalidator.nodes.behind, func() { // the next push may be that of a host for which this publication waits
+			_ = f.CatchUp(ctx) // reads and the writer hear of an error
+			n.showLatest()
+		})
+	default: // a request that publishes may hold a page, and wait for the very host that waits for this one
+		runUntil(f.Publishing, n.showLatest)
 	}
 }
 

@@ -140,3 +140,41 @@ func TestRecordOfARemovedFileStays(t *testing.T) {
 		}
 	}
 }
+
+// Offsets count in the file as another host has left it, also if that has removed it since.
+func TestChangesBehindAnUnpublishedRecord(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	for want, change := range map[string]func(*os.File) error{
+		"old, th":            func(f *os.File) error { return f.Truncate(7) },
+		"old, thEirs, mine":  func(f *os.File) error { _, err := f.WriteAt([]byte("E"), 7); return err },
+		"old, theirs, Mine":  func(f *os.File) error { _, err := f.WriteAt([]byte("M"), 13); return err },
+		"old, theirs, mine!": func(f *os.File) error { _, err := f.WriteAt([]byte("!"), 17); return err },
+	} {
+		for _, then := range []string{"kept", "removed"} {
+			name := "/" + want + ", " + then
+			f, _ := openWithRecord(t, h.dirs[0]+name, []byte("old"), []byte(", mine"))
+			theirs := openAs(t, h.dirs[1]+name, os.O_WRONLY|os.O_APPEND)
+			_, err := theirs.WriteString(", theirs")
+			if check(t, err, theirs.Close()); then == "removed" {
+				check(t, os.Remove(h.dirs[1]+name))
+			}
+			check(t, change(f))
+			if got, err := readAllAt(f); err != nil || string(got) != want {
+				t.Errorf("%s has %q; %v", name, got, err)
+			}
+		}
+	}
+}
+
+// A record that has been cut off is in nobody's way. So a look at the file does not publish the half-written replacement.
+func TestRecordThatIsCutOffPublishesNothing(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	f, _ := openWithRecord(t, h.dirs[0]+"/f", []byte("old"), []byte(", mine"))
+	theirs := openAs(t, h.dirs[1]+"/f", os.O_WRONLY|os.O_APPEND)
+	_, err := theirs.WriteString(", theirs")
+	check(t, err, theirs.Close(), f.Truncate(0))
+	_, err = f.WriteAt([]byte("half"), 0)
+	check(t, err)
+	readOnce(t, h.dirs[0]+"/f", []byte("half"))
+	readOnce(t, h.dirs[1]+"/f", []byte("old, theirs"))
+}

@@ -143,7 +143,7 @@ func (f *File) reload(ctx context.Context, version int64, try int) bool {
 	}
 	if f.awaitTurn(); f.info.ID == version && info.Revision >= f.info.Revision {
 		f.newer = &info // also of the same revision: its bytes may have another source, or be on other workers
-		if f.catchUp(); f.newer != nil && f.makeWay(ctx) != nil {
+		if f.makeWay(ctx) != nil {
 			return false
 		}
 	}

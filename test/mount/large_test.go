@@ -20,13 +20,18 @@ import (
 
 const smallCache = 16 << 20
 
+// smallFolder is a temporary folder with room for so much.
+func smallFolder(t *testing.T, size string) string {
+	small := t.TempDir()
+	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size="+size))
+	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
+	return small
+}
+
 // littleRoom is a cluster with a small cache. The second mount has an even smaller folder for temporary files.
 func littleRoom(t *testing.T) hosts {
 	h := hosts{Cluster: rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: smallCache, BlockSize: 1 << 20})}
-	small := t.TempDir()
-	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=6m"))
-	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
-	for i, drafts := range []string{t.TempDir(), small} {
+	for i, drafts := range []string{t.TempDir(), smallFolder(t, "6m")} {
 		h.dirs[i], h.mounts[i] = showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: drafts})
 	}
 	h.admin = h.Client()

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"testing"
 
 	"goosefs/draft"
+	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 
 	"golang.org/x/sys/unix"
@@ -97,28 +97,9 @@ func TestUnpublishedRecordUndoesNoWrite(t *testing.T) {
 	stored(t, h, "/f", append(want, "record"...))
 }
 
-// A program that follows a log gets the very first line of another host, however quickly lines come on its own.
-func TestFollowerGetsTheFirstLineOfAnotherHost(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
-	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
-	there, here := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), openAs(t, h.dirs[1]+"/log", os.O_WRONLY|os.O_APPEND)
-	tail := open(t, h.dirs[1]+"/log")
-	var seen bytes.Buffer
-	for step, log := range []*os.File{here, here, here, there, here} {
-		_, err := fmt.Fprintln(log, "line", step)
-		check(t, err, there.Sync())
-		_, err = io.Copy(&seen, tail)
-		check(t, err)
-	}
-	check(t, here.Sync())
-	readOnce(t, h.dirs[0]+"/log", seen.Bytes())
-}
-
 // A removed file keeps its record where it is if its last version is shorter, and while the disk has no room to move it.
 func TestRecordOfARemovedFileStays(t *testing.T) {
-	c, small := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), t.TempDir()
-	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=3m"))
-	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
+	c, small := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), smallFolder(t, "3m")
 	write(t, c, "f", []byte("first"))
 	info, record := stat(t, c.Client(), "/f"), randomBytes(1, 2<<20)
 	f := draft.New(c.Client(), draft.Options{Dir: small}).Open(info)
@@ -177,4 +158,27 @@ func TestRecordThatIsCutOffPublishesNothing(t *testing.T) {
 	check(t, err)
 	readOnce(t, h.dirs[0]+"/f", []byte("half"))
 	readOnce(t, h.dirs[1]+"/f", []byte("old, theirs"))
+}
+
+// While a record cannot move, calls fail. They never get the bytes that another host has overwritten, or change the wrong ones.
+func TestCallsFailWhileARecordCannotMove(t *testing.T) {
+	h, small := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1}), smallFolder(t, "8m")
+	dir, _ := showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: small})
+	record, theirs := randomBytes(1, 100_000), slices.Concat([]byte("o"), randomBytes(2, 200_000))
+	f, _ := openWithRecord(t, dir+"/f", []byte("old"), record)
+	check(t, os.WriteFile(h.dirs[1]+"/f", theirs, 0o644), os.Remove(h.dirs[1]+"/f"))
+	if err := os.WriteFile(small+"/filler", make([]byte, 8<<20), 0o644); !errors.Is(err, unix.ENOSPC) {
+		t.Fatalf("the folder is not full: %v", err)
+	}
+	_, read := f.ReadAt(make([]byte, 3), 0)
+	_, written := f.WriteAt([]byte("x"), 10)
+	for call, err := range map[string]error{"read": read, "write": written, "truncate": f.Truncate(10)} {
+		if !errors.Is(err, unix.ENOSPC) {
+			t.Errorf("%s: %v", call, err)
+		}
+	}
+	check(t, os.Remove(small+"/filler"))
+	if got, err := readAllAt(f); err != nil || !bytes.Equal(got, slices.Concat(theirs, record)) {
+		t.Errorf("with room: %s; %v", difference(got, slices.Concat(theirs, record)), err)
+	}
 }

@@ -36,13 +36,12 @@ func (f *File) moveTail() error {
 			return err
 		}
 	}
+	if err := f.noteAs(last, below); err != nil { // the next process must not look for bytes that are on their way
+		return err
+	}
 	f.changes, f.newer = below, nil
 	f.adopt(last, true)
-	err := f.note()
-	if err == nil {
-		err = f.shift(moved, by)
-	}
-	if err != nil {
+	if err := f.shift(moved, by); err != nil {
 		f.cuts++
 		return err
 	}

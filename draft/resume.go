@@ -101,13 +101,16 @@ func (x *Files) End() error {
 }
 
 // note has the next process know what the file is now.
-func (f *File) note() error {
+func (f *File) note() error { return f.noteAs(f.info, f.changes) }
+
+// noteAs has it take the file for a version with changes.
+func (f *File) noteAs(info client.Info, c changes) error {
 	if f.files.journal == nil {
 		return nil
 	}
 	s := &state{
-		Published: versionOf(f.info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Time: f.time,
-		changes: f.changes, Doubt: f.doubt, Appended: f.appended, Based: f.kept(f.info.Length), Length: f.size(), Patches: true,
+		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Time: f.time,
+		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
 		Unannounced: f.made.Load(), Filling: f.filling,
 	}
 	return f.files.journal.note(s.entry(f.number))

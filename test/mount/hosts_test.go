@@ -222,15 +222,15 @@ func TestMappingFollowsGrowth(t *testing.T) {
 	want := randomBytes(1, 100_000)
 	write(t, h.Cluster, "f", want[:5000])
 	f := open(t, h.dirs[0]+"/f")
-	mapping, err := unix.Mmap(int(f.Fd()), 0, len(want), unix.PROT_READ, unix.MAP_SHARED)
+	mapped, err := h.mmap(f, len(want))
 	check(t, err)
-	defer unix.Munmap(mapping)
-	_, err = fromMapping(mapping[:5000])
+	defer mapped.close()
+	_, err = mapped.read(0, 5000)
 	check(t, err)
 	other := openAs(t, h.dirs[1]+"/f", os.O_WRONLY|os.O_APPEND)
 	_, err = other.Write(want[5000:])
 	check(t, err, other.Sync(), unix.Flock(int(f.Fd()), unix.LOCK_SH))
-	if got, err := fromMapping(mapping); err != nil || !bytes.Equal(got, want) {
+	if got, err := mapped.read(0, len(want)); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the mapping has %s; %v", difference(got, want), err)
 	}
 }

@@ -54,8 +54,7 @@ func TestLengthOfAGrowingFileIsTrue(t *testing.T) {
 	}
 }
 
-// readEnd checks the last n bytes of a file, which are all "z". A mapping reaches as far as the kernel's own length. This maps nothing:
-// a page fault that is repeated holds the memory lock of this process, which the mount needs to answer it.
+// readEnd checks the last n bytes of a file, which are all "z". A mapping reaches as far as the kernel's own length.
 func readEnd(f *os.File, n int) error {
 	info, err := f.Stat()
 	var kernel unix.Statx_t

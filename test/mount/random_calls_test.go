@@ -145,7 +145,6 @@ func (e *exerciser) append() error {
 	return errors.Join(err, f.Close())
 }
 
-// writeMapped changes a mapping in a system call, for the reason that [fromMapping] gives.
 func (e *exerciser) writeMapped() error {
 	if len(e.want) == 0 {
 		return nil
@@ -154,17 +153,11 @@ func (e *exerciser) writeMapped() error {
 	p := e.data(min(e.length(), 64<<10, len(e.want)-off))
 	e.note("write %d at %d of a mapping", len(p), off)
 	copy(e.want[off:], p)
-	mapping, err := unix.Mmap(int(e.files[e.host].Fd()), 0, len(e.want), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	mapped, err := e.mmap(e.files[e.host], len(e.want))
 	if err != nil {
 		return err
 	}
-	r, w, err := os.Pipe()
-	if err == nil {
-		_, err = w.Write(p)
-		_, failed := io.ReadFull(r, mapping[off:][:len(p)])
-		err = errors.Join(err, failed, r.Close(), w.Close())
-	}
-	return errors.Join(err, unix.Msync(mapping, unix.MS_SYNC), unix.Munmap(mapping))
+	return errors.Join(mapped.writeAndSync(off, p), mapped.close())
 }
 
 func (e *exerciser) truncate() error {

@@ -22,20 +22,6 @@ func fork(random *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(random.Uin
 
 func readAllAt(f *os.File) ([]byte, error) { return io.ReadAll(io.NewSectionReader(f, 0, 1<<40)) }
 
-// fromMapping copies bytes of a mapping in a system call. A page fault in Go code would stop the garbage collector, and with it the mount.
-func fromMapping(mapping []byte) ([]byte, error) {
-	fd, err := unix.MemfdCreate("copy", unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, err
-	}
-	copied := os.NewFile(uintptr(fd), "copy")
-	defer copied.Close()
-	if _, err := copied.Write(mapping); err != nil {
-		return nil, fmt.Errorf("SIGBUS: %w", err)
-	}
-	return readAllAt(copied)
-}
-
 // appendRecords has writers on both hosts append to one file. What one has closed or synced is there for the other at once, and in the end
 // each record is there once, whole, and in its writer's order.
 func appendRecords(s *scene, random *rand.Rand) error {
@@ -122,11 +108,11 @@ func writeRanges(s *scene, random *rand.Rand) error {
 				return err
 			}
 			defer theirs.Close()
-			mapping, err := unix.Mmap(int(theirs.Fd()), 0, len(want), unix.PROT_READ, unix.MAP_SHARED)
+			mapped, err := s.mmap(theirs, len(want))
 			if err != nil {
 				return err
 			}
-			defer unix.Munmap(mapping)
+			defer mapped.close()
 			for range 4 + random.IntN(4) {
 				n := 1 + random.IntN(size)
 				at := (2*random.IntN(slots/2)+host)*size + random.IntN(size-n+1)
@@ -135,7 +121,7 @@ func writeRanges(s *scene, random *rand.Rand) error {
 				if _, err = mine.WriteAt(part, int64(at)); err == nil {
 					err = mine.Sync()
 				}
-				if err := errors.Join(err, sees(s.on(host+1, "ranges"), theirs, mapping, part, at)); err != nil {
+				if err := errors.Join(err, sees(s.on(host+1, "ranges"), theirs, mapped, part, at)); err != nil {
 					return err
 				}
 			}
@@ -147,14 +133,14 @@ func writeRanges(s *scene, random *rand.Rand) error {
 }
 
 // sees checks that a range of a file has some bytes: by its path, and then by a descriptor and a mapping.
-func sees(path string, f *os.File, mapping, want []byte, at int) error {
+func sees(path string, f *os.File, m mapping, want []byte, at int) error {
 	all, err := os.ReadFile(path)
-	if err != nil || len(all) != len(mapping) {
-		return fmt.Errorf("%s has %d of %d bytes: %w", path, len(all), len(mapping), err)
+	if err != nil || len(all) != m.length {
+		return fmt.Errorf("%s has %d of %d bytes: %w", path, len(all), m.length, err)
 	}
 	read := make([]byte, len(want))
 	_, err = f.ReadAt(read, int64(at))
-	mapped, failed := fromMapping(mapping[at : at+len(want)])
+	mapped, failed := m.read(at, len(want))
 	for how, got := range map[string][]byte{"open": all[at : at+len(want)], "descriptor": read, "mapping": mapped} {
 		if !bytes.Equal(got, want) {
 			return errors.Join(err, failed, fmt.Errorf("%s, by %s, from %d on: %s", path, how, at, difference(got, want)))
@@ -256,13 +242,13 @@ func replaceWhileRead(s *scene, random *rand.Rand) error {
 		return nil
 	})
 	for host := range 2 {
-		programs.Go(func() error { return readWhileReplaced(s.on(host, "model"), versions, &latest) })
+		programs.Go(func() error { return readWhileReplaced(s.mapper, s.on(host, "model"), versions, &latest) })
 	}
 	s.expect("model", versions[last])
 	return programs.Wait()
 }
 
-func readWhileReplaced(path string, versions [][]byte, latest *atomic.Int64) error {
+func readWhileReplaced(m mapper, path string, versions [][]byte, latest *atomic.Int64) error {
 	open := map[int64]*os.File{} // by the least version that it must be
 	for least := int64(-1); least < int64(len(versions)-1); {
 		least = latest.Load()
@@ -282,12 +268,12 @@ func readWhileReplaced(path string, versions [][]byte, latest *atomic.Int64) err
 		if err != nil {
 			return err
 		}
-		mapping, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+		mapped, err := m.mmap(f, int(info.Size()))
 		if err != nil {
 			return err
 		}
-		got, err := fromMapping(mapping)
-		if err = errors.Join(err, unix.Munmap(mapping)); err != nil {
+		got, err := mapped.read(0, mapped.length)
+		if err = errors.Join(err, mapped.close()); err != nil {
 			return fmt.Errorf("%s, opened at version %d: %w", path, least, err)
 		}
 		if int64(got[0]) < least || int(got[0]) >= len(versions) || !bytes.Equal(got, versions[got[0]]) {

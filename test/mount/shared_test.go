@@ -34,9 +34,10 @@ func check(t *testing.T, errs ...error) {
 	}
 }
 
-// hosts is a cluster with two writable mounts. The first has a worker on its host.
+// hosts is a cluster with two writable mounts, and a process that maps their files. The first has a worker on its host.
 type hosts struct {
 	*rolestest.Cluster
+	mapper
 	dirs   [2]string
 	mounts [2]*fuse.Mounted
 	admin  *client.FS
@@ -49,7 +50,7 @@ func twoHosts(t *testing.T, o rolestest.Options) hosts {
 		h.dirs[i], h.mounts[i] = showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
 		eventually(t, "the mount has a session", func() bool { return h.mounts[i].Stats().Watched })
 	}
-	h.admin = h.Client()
+	h.admin, h.mapper = h.Client(), startMapper(t)
 	return h
 }
 

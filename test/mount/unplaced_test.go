@@ -16,20 +16,20 @@ import (
 )
 
 // openWithRecord makes a file, has all its pages in a mapping, and appends a record. A write in place keeps the timer from publishing that.
-func openWithRecord(t *testing.T, path string, contents, record []byte) (*os.File, []byte) {
+func (h hosts) openWithRecord(t *testing.T, path string, contents, record []byte) (*os.File, mapping) {
 	t.Helper()
 	check(t, os.WriteFile(path, contents, 0o644))
 	f := openAs(t, path, os.O_RDWR)
-	mapping, err := unix.Mmap(int(f.Fd()), 0, len(contents), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	mapped, err := h.mmap(f, len(contents))
 	check(t, err)
-	t.Cleanup(func() { check(t, unix.Munmap(mapping)) })
+	t.Cleanup(func() { check(t, mapped.close()) })
 	_, err = f.WriteAt(contents[:1], 0)
 	check(t, err)
-	_, err = fromMapping(mapping)
+	_, err = mapped.read(0, len(contents))
 	check(t, err)
 	_, err = openAs(t, path, os.O_WRONLY|os.O_APPEND).Write(record)
 	check(t, err)
-	return f, mapping
+	return f, mapped
 }
 
 // A host has appended a record that is not published, and another host changes the file's length. What is open on the first host shows
@@ -37,23 +37,23 @@ func openWithRecord(t *testing.T, path string, contents, record []byte) (*os.Fil
 func TestUnpublishedRecordHidesNoChange(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	old, record := randomBytes(1, 3<<20), randomBytes(2, 1_200_000)
-	looks := map[string]func(f *os.File, mapping, all []byte) (got, want []byte, err error){
-		"read": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+	looks := map[string]func(f *os.File, m mapping, all []byte) (got, want []byte, err error){
+		"read": func(f *os.File, _ mapping, all []byte) ([]byte, []byte, error) {
 			got := make([]byte, 2*len(all))
 			n, err := unix.Pread(int(f.Fd()), got, 0) // ReadAt would try again
 			return got[:max(n, 0)], all, err
 		},
-		"first page": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+		"first page": func(f *os.File, _ mapping, all []byte) ([]byte, []byte, error) {
 			got := make([]byte, 100)
 			_, err := f.ReadAt(got, 0)
 			return got, all[:100], err
 		},
-		"mapping": func(_ *os.File, mapping, all []byte) ([]byte, []byte, error) {
-			n := min(len(mapping), len(all))
-			got, err := fromMapping(mapping[:n])
+		"mapping": func(_ *os.File, m mapping, all []byte) ([]byte, []byte, error) {
+			n := min(m.length, len(all))
+			got, err := m.read(0, n)
 			return got, all[:n], err
 		},
-		"stat": func(f *os.File, _, all []byte) ([]byte, []byte, error) {
+		"stat": func(f *os.File, _ mapping, all []byte) ([]byte, []byte, error) {
 			var st unix.Stat_t
 			err := unix.Fstat(int(f.Fd()), &st)
 			return make([]byte, st.Size), make([]byte, len(all)), err
@@ -65,13 +65,13 @@ func TestUnpublishedRecordHidesNoChange(t *testing.T) {
 			for _, then := range []string{"kept", "removed"} {
 				name := fmt.Sprintf("/%d bytes, %s, %s", length, then, how)
 				t.Run(name[1:], func(t *testing.T) {
-					f, mapping := openWithRecord(t, h.dirs[0]+name, old, record)
+					f, mapped := h.openWithRecord(t, h.dirs[0]+name, old, record)
 					check(t, os.WriteFile(h.dirs[1]+name, theirs, 0o644))
 					if then == "removed" {
 						check(t, os.Remove(h.dirs[1]+name))
 					}
 					for _, how := range []string{how, "read"} {
-						if got, want, err := looks[how](f, mapping, slices.Concat(theirs, record)); err != nil || !bytes.Equal(got, want) {
+						if got, want, err := looks[how](f, mapped, slices.Concat(theirs, record)); err != nil || !bytes.Equal(got, want) {
 							t.Fatalf("%s; %v", difference(got, want), err)
 						}
 					}
@@ -85,14 +85,13 @@ func TestUnpublishedRecordHidesNoChange(t *testing.T) {
 func TestUnpublishedRecordUndoesNoWrite(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	want := bytes.Repeat([]byte("o"), 10_000)
-	f, mapping := openWithRecord(t, h.dirs[0]+"/f", want, []byte("record"))
+	f, mapped := h.openWithRecord(t, h.dirs[0]+"/f", want, []byte("record"))
 	want = slices.Concat([]byte("o, and theirs"), want)
 	theirs := openAs(t, h.dirs[1]+"/f", os.O_WRONLY)
 	_, err := theirs.Write(want)
 	check(t, err, theirs.Close())
 
-	_, err = open(t, "/dev/zero").Read(mapping[200:201]) // see [fromMapping]
-	check(t, err, unix.Msync(mapping, unix.MS_SYNC), f.Close())
+	check(t, mapped.writeAndSync(200, []byte{0}), f.Close())
 	want[200] = 0
 	stored(t, h, "/f", append(want, "record"...))
 }
@@ -133,7 +132,7 @@ func TestChangesBehindAnUnpublishedRecord(t *testing.T) {
 	} {
 		for _, then := range []string{"kept", "removed"} {
 			name := "/" + want + ", " + then
-			f, _ := openWithRecord(t, h.dirs[0]+name, []byte("old"), []byte(", mine"))
+			f, _ := h.openWithRecord(t, h.dirs[0]+name, []byte("old"), []byte(", mine"))
 			theirs := openAs(t, h.dirs[1]+name, os.O_WRONLY|os.O_APPEND)
 			_, err := theirs.WriteString(", theirs")
 			if check(t, err, theirs.Close()); then == "removed" {
@@ -150,7 +149,7 @@ func TestChangesBehindAnUnpublishedRecord(t *testing.T) {
 // A record that has been cut off is in nobody's way. So a look at the file does not publish the half-written replacement.
 func TestRecordThatIsCutOffPublishesNothing(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
-	f, _ := openWithRecord(t, h.dirs[0]+"/f", []byte("old"), []byte(", mine"))
+	f, _ := h.openWithRecord(t, h.dirs[0]+"/f", []byte("old"), []byte(", mine"))
 	theirs := openAs(t, h.dirs[1]+"/f", os.O_WRONLY|os.O_APPEND)
 	_, err := theirs.WriteString(", theirs")
 	check(t, err, theirs.Close(), f.Truncate(0))
@@ -165,7 +164,7 @@ func TestCallsFailWhileARecordCannotMove(t *testing.T) {
 	h, small := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1}), smallFolder(t, "8m")
 	dir, _ := showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: small})
 	record, theirs := randomBytes(1, 100_000), slices.Concat([]byte("o"), randomBytes(2, 200_000))
-	f, _ := openWithRecord(t, dir+"/f", []byte("old"), record)
+	f, _ := h.openWithRecord(t, dir+"/f", []byte("old"), record)
 	check(t, os.WriteFile(h.dirs[1]+"/f", theirs, 0o644), os.Remove(h.dirs[1]+"/f"))
 	if err := os.WriteFile(small+"/filler", make([]byte, 8<<20), 0o644); !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("the folder is not full: %v", err)

@@ -184,18 +184,22 @@ func (f *invalidator) follow(ctx context.Context, nodes []uint64) {
 // follow finds out what has become of a node, and has the kernel drop pages that are outdated.
 func (n node) follow(ctx context.Context) {
 	info, err := n.locate(ctx)
-	switch f := n.draft(); {
-	case err != nil: // it is gone, or is asked for again when the masters are back
-	case f == nil:
+	if err != nil {
+		return // it is gone, or is asked for again when the masters are back
+	}
+	f := n.draft()
+	if f == nil {
 		n.show(info)
 		n.showShorter()
-	case f.ShrinksAtCatchUp(): // now, while it has a name. Growth waits for a reader, or hosts that append would publish in turns without end
+		return
+	}
+	runUntil(f.Publishing, n.showLatest) // a request that publishes may hold a page, and wait for the very host that waits for this one
+	// A shorter file catches up now, while it has a name. Growth waits for a reader, or hosts that append would publish in turns without end.
+	if f.ShrinksAtCatchUp() {
 		runUntil(n.m.invalidator.nodes.behind, func() { // the next push may be that of a host for which this publication waits
 			_ = f.CatchUp(ctx) // reads and the writer hear of an error
 			n.showLatest()
 		})
-	default: // a request that publishes may hold a page, and wait for the very host that waits for this one
-		runUntil(f.Publishing, n.showLatest)
 	}
 }
 

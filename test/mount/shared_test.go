@@ -130,7 +130,7 @@ func playSeed(ctx context.Context, h hosts, seed uint64) error {
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	programs := []func(*scene, *rand.Rand) error{
-		appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints,
+		appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints, holdRecords,
 	}
 	var running errgroup.Group
 	for _, i := range random.Perm(len(programs))[:3] {

@@ -48,6 +48,11 @@ func (s *Session) Leased() bool {
 	return s.older.Load() || time.Since(s.began) < time.Duration(s.leased.Load())
 }
 
+// LeasedWithin says whether the mount has had a lease at most so long ago. A new session counts as having had one at its start.
+func (s *Session) LeasedWithin(d time.Duration) bool {
+	return time.Since(s.began) < time.Duration(s.leased.Load())+d
+}
+
 // Older says whether the leader is of a version without sessions.
 func (s *Session) Older() bool { return s.older.Load() }
 

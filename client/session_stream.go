@@ -113,7 +113,7 @@ func (c *sessionStream) begin() {
 }
 
 func (c *sessionStream) end() {
-	c.leased.Store(0)
+	c.leased.Store(min(c.leased.Load(), int64(time.Since(c.began))))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.current, c.doomed = nil, nil

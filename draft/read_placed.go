@@ -7,9 +7,7 @@ import "context"
 
 // ReadPlaced is [File.ReadAt] for a program that only reads. Appended bytes that it would get are published first.
 func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error) {
-	f.mu.RLock()
-	worth := f.worthPlacing(off + int64(len(p)))
-	if f.mu.RUnlock(); !worth {
+	if !f.WorthPlacing(off + int64(len(p))) {
 		return f.ReadAt(ctx, p, off)
 	}
 	f.mu.Lock()
@@ -25,8 +23,10 @@ func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error)
 	return f.ReadAt(ctx, p, off)
 }
 
-// worthPlacing says whether a read that ends at an offset waits for a publication.
-func (f *File) worthPlacing(end int64) bool {
+// WorthPlacing says whether a [File.ReadPlaced] that ends at an offset waits for a publication.
+func (f *File) WorthPlacing(end int64) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	unplaced := f.Behind || f.Tail != nil && end > *f.Tail
 	return unplaced && f.isLog()
 }

@@ -23,8 +23,18 @@ type sharer interface {
 // follows says whether files can be asked for by their numbers.
 func (m *Mounted) follows() bool { return m.session != nil && !m.session.Older() }
 
-// leased says whether the masters are there. Calls on open files do not wait for masters that are away.
+// leased says whether the masters are there. Calls on open files do not wait for masters that are away, but see [Mounted.awaitLease].
 func (m *Mounted) leased() bool { return m.follows() && m.session.Leased() }
+
+// leaderWait is for how long after the loss of its lease a mount expects another leader, and leaderPoll how often it looks.
+const leaderWait, leaderPoll = 10 * time.Second, 20 * time.Millisecond
+
+// awaitLease waits for the masters as long as they are needed, unless they have been away for long.
+func (m *Mounted) awaitLease(ctx context.Context, needed func() bool) {
+	for m.follows() && !m.session.Leased() && m.session.LeasedWithin(leaderWait) && needed() && ctx.Err() == nil {
+		time.Sleep(leaderPoll)
+	}
+}
 
 // number is what the masters know the file by.
 func (n node) number() int64 {

@@ -27,7 +27,7 @@ func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *
 		s.m.writers.refresh(s.m.opts.WriterGroups)
 	}
 	if f := n.draft(); f != nil && f.Lags() && s.m.leased() {
-		runFor(context.Background(), unconfirmed, func() { _ = f.CatchUp(context.Background()) }) // reads and the writer hear of an error
+		runFor(context.Background(), leaderWait, func() { _ = f.CatchUp(context.Background()) }) // reads and the writer hear of an error
 		info = f.Stat(info)
 	}
 	info, shown := n.showAttributes(info, false)

@@ -264,6 +264,9 @@ func (n node) forgetWritten() {
 func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
+	if onlyReads {
+		n.m.awaitLease(ctx, func() bool { return f.WorthPlacing(off + int64(len(buf))) })
+	}
 	if f.Lags() && n.m.leased() {
 		if err := f.CatchUp(ctx); err != nil {
 			return nil, n.m.failed("read", n.path(), err)

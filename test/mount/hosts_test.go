@@ -235,12 +235,22 @@ func TestMappingFollowsGrowth(t *testing.T) {
 	}
 }
 
-// lateHost takes a while to acknowledge each change.
-type lateHost struct{}
+// lateHost takes so long to acknowledge each change.
+type lateHost time.Duration
 
 func (lateHost) Changed([]string, []int64, bool) {}
 
-func (lateHost) Settle(context.Context) { time.Sleep(100 * time.Millisecond) }
+func (l lateHost) Settle(context.Context) { time.Sleep(time.Duration(l)) }
+
+// addLateHost gives the cluster such a host until the test ends.
+func (h hosts) addLateHost(t *testing.T, by time.Duration) {
+	t.Helper()
+	var running sync.WaitGroup
+	session := h.Client().NewSession(1, lateHost(by))
+	running.Go(func() { _ = session.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	eventually(t, "the late host has a session", session.Leased)
+}
 
 // Before a small file is changed, its bytes go into the cache. A flush must not take them to the store again and again before the change comes.
 func TestChangeOutrunsAFlush(t *testing.T) {
@@ -251,9 +261,7 @@ func TestChangeOutrunsAFlush(t *testing.T) {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	session := h.Client().NewSession(1, lateHost{})
-	running.Go(func() { _ = session.Run(ctx) })
-	eventually(t, "the late host has a session", session.Leased)
+	h.addLateHost(t, 100*time.Millisecond)
 	running.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 			_ = h.flush(ctx, "/")

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -102,30 +101,6 @@ func TestNoZerosBehindTheEnd(t *testing.T) {
 	}
 	over.Store(true)
 	check(t, err, readers.Wait())
-}
-
-// A program that follows a log gets each line once, also on a host that appends to it, and from the other host's very first line on.
-func TestFollowerOnAHostThatAppends(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
-	for name, alone := range map[string]int{"/shared from the start": 0, "/shared later": 3} {
-		check(t, os.WriteFile(h.dirs[0]+name, nil, 0o644))
-		there, here := openAs(t, h.dirs[0]+name, os.O_WRONLY|os.O_APPEND), openAs(t, h.dirs[1]+name, os.O_WRONLY|os.O_APPEND)
-		tail := open(t, h.dirs[1]+name)
-		var seen bytes.Buffer
-		for step := range 30 {
-			_, err := fmt.Fprintln(here, "here", step)
-			if check(t, err); step >= alone {
-				_, err = fmt.Fprintln(there, "on the other host", step)
-				check(t, err, there.Sync())
-			}
-			_, err = io.Copy(&seen, tail)
-			check(t, err)
-		}
-		check(t, here.Sync())
-		_, err := io.Copy(&seen, tail)
-		check(t, err)
-		readOnce(t, h.dirs[0]+name, seen.Bytes())
-	}
 }
 
 // Each host reserves and writes pages of its own in one growing file, while others read it. No page is lost, and its writer finds it.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"goosefs/draft"
 	"goosefs/fuse"
@@ -78,6 +79,20 @@ func TestUnpublishedRecordHidesNoChange(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// A stat waits for the record to get its place, also if a third host holds that up.
+func TestStatWaitsForARecordToMove(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	f, _ := h.openWithRecord(t, h.dirs[0]+"/f", []byte("old"), []byte(", mine"))
+	theirs := openAs(t, h.dirs[1]+"/f", os.O_WRONLY|os.O_APPEND)
+	_, err := theirs.WriteString(", theirs")
+	check(t, err, theirs.Close())
+	h.addLateHost(t, 1300*time.Millisecond)
+	info, err := f.Stat()
+	if check(t, err); info.Size() != int64(len("old, theirs, mine")) {
+		t.Errorf("the file has %d bytes", info.Size())
 	}
 }
 

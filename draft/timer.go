@@ -46,6 +46,13 @@ func (f *File) isLog() bool {
 	return f.Dirty && !f.Edited && !f.replaces(f.info) && !streaming && f.stage != removed && f.piece == 0
 }
 
+// WrittenWhole says whether the file is being written anew, or in one go. Only its writer can say when such a file is worth publishing.
+func (f *File) WrittenWhole() bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.replaces(f.info) || f.upload != nil || f.piece != 0
+}
+
 func (f *File) publishIfDue(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -31,6 +31,7 @@ type fileLocks struct {
 	fences  fences
 	resync  chan struct{} // holds one: the masters may believe something else
 	told    atomic.Bool   // the masters may know locks of this mount
+	taken   atomic.Uint64 // how often a file has been locked exclusively: the clock of under_lock.go
 
 	// calls is held for reading while one lock changes here and there, and for writing while the masters are told of all.
 	calls sync.RWMutex
@@ -77,7 +78,7 @@ func (s *fileSystem) setLock(cancel <-chan struct{}, in *gofuse.LkIn, wait bool)
 		return gofuse.OK
 	}
 	if in.Lk.Typ == syscall.F_RDLCK {
-		l.share(n)
+		l.share(n, l.lockOf(in))
 	}
 	return status(l.take(cancel, n, in, wait))
 }
@@ -132,7 +133,7 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 	want := l.lockOf(in)
 	for try := 1; ; try++ {
 		stream := l.m.trust.since.Load()
-		reply, err := l.takeNow(ctx, n, in.Fh, want)
+		reply, err := l.takeNow(ctx, n, in, want)
 		if err != nil {
 			return l.m.failed("lock", n.path(), err)
 		}
@@ -161,7 +162,7 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 }
 
 // takeNow gives a program a lock if nobody else has it, and notes that.
-func (l *fileLocks) takeNow(ctx context.Context, n node, handle uint64, want filelock.Lock) (client.LockReply, error) {
+func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want filelock.Lock) (client.LockReply, error) {
 	l.calls.RLock()
 	defer l.calls.RUnlock()
 	l.mu.Lock()
@@ -182,7 +183,10 @@ func (l *fileLocks) takeNow(ctx context.Context, n node, handle uint64, want fil
 		f = &lockedFile{file: reply.File, handles: make(map[uint64]uint64)}
 	}
 	if !want.Flock {
-		f.handles[want.Program] = handle
+		f.handles[want.Program] = in.Fh
+	}
+	if want.Exclusive {
+		l.noteHolder(f, in.Pid, want.PID)
 	}
 	l.mu.set(n.id, f, filelock.With(f.locks, want))
 	return reply, nil
@@ -234,22 +238,9 @@ func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	return at, file
 }
 
-// share is called before a lock is given up or made a shared one, so that whoever locks the file next sees what was written under it.
-func (l *fileLocks) share(n node) {
-	l.mu.Lock()
-	held := l.mu.files[n.id]
-	locked := held != nil && slices.ContainsFunc(held.locks, func(o filelock.Lock) bool { return o.Exclusive })
-	l.mu.Unlock()
-	if locked {
-		if err := n.share(); err != nil { // which the close of the file reports
-			l.m.unpublished(n.path(), err)
-		}
-	}
-}
-
 // giveUp gives up what a program has in a range.
 func (l *fileLocks) giveUp(n node, lock filelock.Lock) {
-	l.share(n)
+	l.share(n, lock)
 	l.calls.RLock()
 	defer l.calls.RUnlock()
 	at, _ := l.place(n)

@@ -24,6 +24,8 @@ type openNode struct {
 	following sync.Mutex
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
+	changed lastChange // see under_lock.go
+
 	refills refills
 	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]
 	dropDue atomic.Bool  // see [node.dropPagesLater]
@@ -149,10 +151,8 @@ func (n node) directories() (numbers []int64) {
 // inherit holds the files that earlier processes of the mount have opened.
 func (m *Mounted) inherit(ctx context.Context) {
 	nodes := m.open.nodes()
-	if m.changes != nil {
-		for _, number := range m.changes.files.OpenNumbers() {
-			nodes = append(nodes, m.staleInodes.identity(uint64(number)))
-		}
+	for _, n := range m.openDrafts() {
+		nodes = append(nodes, n.id)
 	}
 	slices.Sort(nodes)
 	for _, id := range slices.Compact(nodes) {

@@ -106,6 +106,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		f = s.writer(n.id, fh)
 	}
 	if f != nil {
+		n.noteChange(in.Pid)
 		return n.resize(f, size, f.Truncate)
 	}
 	_, info, err := n.enter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})

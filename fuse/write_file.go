@@ -31,7 +31,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return n.refuse("open", in.Pid, err)
 	}
 	f := s.openDraft(*info, in.Unique)
-	if err = n.prepareWriter(ctx, f, in.Flags); err != nil {
+	if err = n.prepareWriter(ctx, f, in); err != nil {
 		f.Close()
 		n.release()
 		return n.refuse("open", in.Pid, err)
@@ -41,7 +41,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	return 0
 }
 
-func (n node) prepareWriter(ctx context.Context, f *draft.File, flags uint32) error {
+func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenIn) error {
 	if n.givenUp() { // which it may be only now that it has a draft
 		return syscall.ESTALE
 	}
@@ -51,9 +51,10 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, flags uint32) er
 	if last := n.lastAnswer(); last != nil && last.info.Revision > f.Published().Revision {
 		f.Observe(last.info)
 	}
-	if flags&syscall.O_TRUNC == 0 {
+	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
 	}
+	n.noteChange(in.Pid)
 	empty := f.Info().Length == 0
 	err := f.Truncate(0)
 	if err == nil && empty {
@@ -118,6 +119,9 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	}
 	mapped, direct := in.WriteFlags&gofuse.WRITE_CACHE != 0, in.Fh&handleDirect != 0
 	appends := in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests())
+	if !mapped { // msync publishes those
+		n.noteChange(in.Pid)
+	}
 	var err error
 	if appends {
 		err = n.append(f, data, off, in.Unique&^resentBit, direct)
@@ -170,7 +174,9 @@ func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse
 		return gofuse.EIO
 	}
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
-		return status(node{s.m, in.NodeId}.resize(f, end, f.Extend))
+		n := node{s.m, in.NodeId}
+		n.noteChange(in.Pid)
+		return status(n.resize(f, end, f.Extend))
 	}
 	return gofuse.OK
 }

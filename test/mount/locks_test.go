@@ -1,7 +1,10 @@
 package mount
 
 import (
+	"errors"
 	"os"
+	"os/exec"
+	"runtime"
 	"strconv"
 	"sync"
 	"syscall"
@@ -100,4 +103,92 @@ func TestByteRangesAcrossMounts(t *testing.T) {
 	if err := unix.FcntlFlock(a.Fd(), unix.F_SETLKW, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		t.Errorf("the other program has closed the file: %v", err)
 	}
+}
+
+// The next holder of a lock sees what the last one wrote to other files, though those stay open.
+func TestLockCoversOtherFiles(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	runtime.LockOSThread() // a file that is written anew counts only for the thread that holds the lock
+	defer runtime.UnlockOSThread()
+	guards := [2]*os.File{openToLock(t, h.dirs[0]+"/lock"), openToLock(t, h.dirs[1]+"/lock")}
+	for by, lock := range map[string]func(f *os.File, held bool) error{
+		"flock": func(f *os.File, held bool) error {
+			return unix.Flock(int(f.Fd()), map[bool]int{true: unix.LOCK_EX, false: unix.LOCK_UN}[held])
+		},
+		"fcntl": func(f *os.File, held bool) error {
+			return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: map[bool]int16{true: unix.F_WRLCK, false: unix.F_UNLCK}[held]})
+		},
+	} {
+		write := func(f *os.File) error { _, err := f.WriteString("new"); return err }
+		for want, c := range map[string]struct {
+			flags  int
+			change func(*os.File) error
+		}{
+			"old onenew": {os.O_APPEND, write},
+			"new one":    {0, func(f *os.File) error { done := make(chan error); go func() { done <- write(f) }(); return <-done }},
+			"new":        {0, func(f *os.File) error { return errors.Join(f.Truncate(0), write(f)) }},
+			"":           {0, func(f *os.File) error { return f.Truncate(0) }},
+		} {
+			name := "/" + by + " " + want
+			check(t, os.WriteFile(h.dirs[0]+name, []byte("old one"), 0o644))
+			f := openAs(t, h.dirs[0]+name, os.O_WRONLY|c.flags)
+			check(t, lock(guards[0], true), c.change(f), lock(guards[0], false), lock(guards[1], true))
+			readOnce(t, h.dirs[1]+name, []byte(want))
+			check(t, lock(guards[1], false))
+		}
+	}
+}
+
+// The end of a lock publishes nothing that was written before it, by another process, or as another thread's half-written replacement.
+func TestLockLeavesOthersFilesAlone(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("GOOSEFS_TEST_ALL") != "1" {
+		t.Skip(err)
+	}
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	names := []string{"/before", "/process", "/thread"}
+	for _, name := range names {
+		check(t, os.WriteFile(h.dirs[0]+name, []byte("old one"), 0o644))
+	}
+	other := exec.Command("python3", "-c", "import os, sys; f = os.open(sys.argv[1], os.O_WRONLY); input(); os.write(f, b'new'); print(flush=True); sys.stdin.read()",
+		h.dirs[0]+"/process")
+	in, errIn := other.StdinPipe()
+	out, errOut := other.StdoutPipe()
+	check(t, errIn, errOut, other.Start())
+	defer func() { check(t, in.Close(), other.Wait()) }()
+
+	guard, before := openToLock(t, h.dirs[0]+"/lock"), openAs(t, h.dirs[0]+"/before", os.O_WRONLY)
+	_, err := before.WriteString("new")
+	check(t, err, unix.Flock(int(guard.Fd()), unix.LOCK_EX))
+	_, told := in.Write([]byte("\n"))
+	_, heard := out.Read([]byte{0})
+	replaced, done := openAs(t, h.dirs[0]+"/thread", os.O_WRONLY), make(chan error)
+	go func() {
+		emptied := replaced.Truncate(0)
+		_, err := replaced.WriteString("half")
+		done <- errors.Join(emptied, err)
+	}()
+	check(t, told, heard, <-done, unix.Flock(int(guard.Fd()), unix.LOCK_UN))
+	for _, name := range names {
+		readOnce(t, h.dirs[1]+name, []byte("old one"))
+	}
+}
+
+// Only the end of the holder's lock publishes its work, not another program's try to lock or unlock.
+func TestOnlyTheHolderPublishes(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	check(t, os.WriteFile(h.dirs[0]+"/f", []byte("old one"), 0o644))
+	holder, waiter := openToLock(t, h.dirs[0]+"/lock"), openToLock(t, h.dirs[0]+"/lock")
+	check(t, unix.Flock(int(holder.Fd()), unix.LOCK_EX))
+	_, err := openAs(t, h.dirs[0]+"/f", os.O_WRONLY|os.O_TRUNC).WriteString("half")
+	if refused := unix.Flock(int(waiter.Fd()), unix.LOCK_SH|unix.LOCK_NB); refused != unix.EAGAIN {
+		t.Fatalf("a second lock: %v", refused)
+	}
+	check(t, err, unix.Flock(int(waiter.Fd()), unix.LOCK_UN))
+	readOnce(t, h.dirs[1]+"/f", []byte("old one"))
+	check(t, unix.Flock(int(holder.Fd()), unix.LOCK_SH))
+	readOnce(t, h.dirs[1]+"/f", []byte("half"))
 }

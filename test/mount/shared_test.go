@@ -23,8 +23,8 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 16, "how many seeds TestSharedMounts runs")
-	firstSeed = flag.Uint64("first", 1, "its first seed")
+	seeds     = flag.Int("seeds", 16, "how many seeds each seeded test runs")
+	firstSeed = flag.Uint64("first", 1, "the first seed")
 )
 
 func check(t *testing.T, errs ...error) {
@@ -96,12 +96,20 @@ func (s *scene) begin(random *rand.Rand, name string, content []byte) error {
 // Programs work side by side on two mounts, with descriptors, mappings and locks, while the store follows and the cache loses what the store
 // has. Each checks the promises of docs/semantics.md as it goes. In the end both mounts and the store have the same files.
 func TestSharedMounts(t *testing.T) {
+	playSeeds(t, appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints)
+}
+
+// sceneProgram works in a scene, and checks what it sees.
+type sceneProgram func(*scene, *rand.Rand) error
+
+// playSeeds runs up to three of the programs for each seed, and four seeds at once.
+func playSeeds(t *testing.T, programs ...sceneProgram) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: 1 << 20, Quota: 256 << 20})
 	var all errgroup.Group
 	all.SetLimit(4)
 	for seed := *firstSeed; seed < *firstSeed+uint64(*seeds) && !t.Failed(); seed++ {
 		all.Go(func() error {
-			if err := playSeed(t.Context(), h, seed); err != nil {
+			if err := playSeed(t.Context(), h, seed, programs); err != nil {
 				t.Errorf("seed %d: %v", seed, err)
 			}
 			return nil
@@ -123,17 +131,14 @@ func cachedBlocks(t *testing.T, f *client.FS) (blocks int64) {
 	return blocks
 }
 
-func playSeed(ctx context.Context, h hosts, seed uint64) error {
+func playSeed(ctx context.Context, h hosts, seed uint64, programs []sceneProgram) error {
 	s := &scene{hosts: h, path: fmt.Sprint("/", seed), want: map[string][]byte{}}
 	if err := errors.Join(os.Mkdir(s.on(int(seed), ""), 0o755), h.flush(ctx, s.path)); err != nil {
 		return err
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	programs := []func(*scene, *rand.Rand) error{
-		appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints, holdRecords,
-	}
 	var running errgroup.Group
-	for _, i := range random.Perm(len(programs))[:3] {
+	for _, i := range random.Perm(len(programs))[:min(3, len(programs))] {
 		running.Go(func() error { return programs[i](s, rand.New(rand.NewPCG(seed, uint64(i+1)))) })
 	}
 	hurrying, stop := context.WithCancel(ctx)

@@ -7,9 +7,14 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"testing"
 
 	"golang.org/x/sys/unix"
 )
+
+// Many files at once, so that each mount has more notices waiting. This is no program of TestSharedMounts, because the end of any lock of
+// this process would publish the records.
+func TestHeldRecords(t *testing.T) { playSeeds(t, holdRecords) }
 
 // holdRecords has one host hold a record that is not published, while the other one overwrites bytes and changes the length. The first host
 // sees that change with its record behind it, and its write to the same page of a mapping undoes nothing.

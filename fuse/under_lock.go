@@ -1,0 +1,99 @@
+package fuse
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"goosefs/filelock"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+)
+
+// The next holder of a lock is to see what the last one wrote, also in other files that it keeps open. The end of a lock must not publish
+// the unfinished work of other programs, though. So the mount notes which thread has changed a file last, and when.
+
+// holder is who took an exclusive lock of a file last. Its thread and process are 0 if they are not known: the program is outside the PID
+// namespace of the mount, or an earlier process of the mount gave it the lock.
+type holder struct {
+	thread, process uint32
+	since           uint64 // [fileLocks.taken] from which on the file has been locked
+}
+
+// lastChange is the last change that a program made to an open file.
+type lastChange struct {
+	thread atomic.Uint32 // 0: it is not known
+	at     atomic.Uint64 // [fileLocks.taken] then
+}
+
+// noteChange is called before a thread changes an open file.
+func (n node) noteChange(thread uint32) {
+	if o := n.m.openNodes.find(n.id); o != nil && n.m.locks != nil {
+		o.changed.thread.Store(thread)
+		o.changed.at.Store(n.m.locks.taken.Load())
+	}
+}
+
+// noteHolder is called with the lock of the table, before a thread gets an exclusive lock.
+func (l *fileLocks) noteHolder(f *lockedFile, thread, process uint32) {
+	f.holder.thread, f.holder.process = thread, process
+	if !slices.ContainsFunc(f.locks, func(o filelock.Lock) bool { return o.Exclusive }) {
+		f.holder.since = l.taken.Add(1)
+	}
+}
+
+// share is called before a program gives up a range or makes it a shared one. If it had some of that exclusively, whoever locks the file
+// next is to see what was written.
+func (l *fileLocks) share(locked node, ending filelock.Lock) {
+	ends := func(o filelock.Lock) bool {
+		return o.Exclusive && o.Owner == ending.Owner && o.First <= ending.Last && ending.First <= o.Last
+	}
+	l.mu.Lock()
+	f := l.mu.files[locked.id]
+	if f == nil || !slices.ContainsFunc(f.locks, ends) {
+		l.mu.Unlock()
+		return
+	}
+	h := f.holder
+	l.mu.Unlock()
+	var others errgroup.Group
+	others.SetLimit(followsAtOnce)
+	for _, n := range l.m.openDrafts() {
+		if n != locked && h.wrote(n) {
+			others.Go(func() error { n.shareOrWarn(); return nil })
+		}
+	}
+	_ = others.Wait()
+	locked.shareOrWarn()
+}
+
+func (n node) shareOrWarn() {
+	if err := n.share(); err != nil { // which the close of the file reports
+		n.m.unpublished(n.path(), err)
+	}
+}
+
+// openDrafts are the nodes that are open for writing.
+func (m *Mounted) openDrafts() (nodes []node) {
+	if m.changes != nil {
+		for _, number := range m.changes.files.OpenNumbers() {
+			nodes = append(nodes, node{m, m.staleInodes.identity(uint64(number))})
+		}
+	}
+	return nodes
+}
+
+// wrote says whether a file counts as written under the holder's lock.
+func (h holder) wrote(n node) bool {
+	o, f := n.m.openNodes.find(n.id), n.draft()
+	if o == nil || f == nil || o.changed.at.Load() < h.since {
+		return false
+	}
+	thread := o.changed.thread.Load()
+	return thread != 0 && thread == h.thread || !f.WrittenWhole() && mayBelongTo(thread, h.process)
+}
+
+// mayBelongTo is false if a thread is known to be of another process. Signal 0 only asks.
+func mayBelongTo(thread, process uint32) bool {
+	return thread == 0 || process != 0 && unix.Tgkill(int(process), int(thread), 0) != unix.ESRCH || unix.Kill(int(thread), 0) == unix.ESRCH
+}

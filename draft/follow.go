@@ -114,7 +114,11 @@ func (f *File) Lags() bool {
 func (f *File) ShrinksAtCatchUp() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.newer != nil && f.turn == nil && f.kept(f.newer.Length) < f.kept(f.info.Length)
+	return f.turn == nil && f.shrinksAtCatchUp()
+}
+
+func (f *File) shrinksAtCatchUp() bool {
+	return f.newer != nil && f.kept(f.newer.Length) < f.kept(f.info.Length)
 }
 
 // Publishing says whether a call to the cluster changes the file at this moment. That may wait for other hosts.

@@ -118,7 +118,7 @@ func (n node) askUntilShort(ctx context.Context, o *openNode, short func()) {
 		return
 	}
 	n.m.notifier.askUntil(ctx, path.Join(n.m.at.point, strings.TrimPrefix(at, n.m.opts.Root)), n.ino(), func(length int64) bool {
-		if length <= n.length() || !o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
+		if over := o.stretches.over(length); over && length <= n.length() || !o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
 			short()
 			return true
 		}

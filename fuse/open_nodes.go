@@ -24,7 +24,8 @@ type openNode struct {
 	following sync.Mutex
 	misplaced atomic.Bool // the kernel has put appended bytes into other pages than they are in
 
-	changed lastChange // see under_lock.go
+	changed   lastChange // see under_lock.go
+	stretches stretches  // see stretch.go
 
 	refills refills
 	reached atomic.Int64 // the last length that the kernel was made to take, see [node.lengthen]

@@ -15,15 +15,19 @@ import (
 func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	s.m.stats.reads.Add(1)
 	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
+	var changing *openNode
 	if s.m.changes != nil {
-		if o := s.m.openNodes.find(n.id); o != nil {
-			o.refills.reading(off, off+int64(len(buf)))
+		if changing = s.m.openNodes.find(n.id); changing != nil {
+			changing.refills.reading(off, off+int64(len(buf)))
 		}
 	}
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, in.Fh, buf, off)
 		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try == reloads {
 			return result, status(errno)
+		}
+		if changing != nil {
+			changing.stretches.readingEnd()
 		}
 		// The kernel fills the rest with zeros. They must be behind the end, for the kernel as for the version that is read by now.
 		if !n.shorten() && n.length() <= off+int64(result.Size()) {

@@ -101,6 +101,7 @@ func isSo(c client.Attributes, info client.Info) bool {
 
 // truncate sets the length of a file, which may not be open.
 func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn, size int64) syscall.Errno {
+	n.appendsEnded()
 	var f *draft.File
 	if fh, ok := in.GetFh(); ok {
 		f = s.writer(n.id, fh)

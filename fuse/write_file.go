@@ -55,6 +55,7 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 		return nil
 	}
 	n.noteChange(in.Pid)
+	n.appendsEnded()
 	empty := f.Info().Length == 0
 	err := f.Truncate(0)
 	if err == nil && empty {
@@ -125,6 +126,8 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	var err error
 	if appends {
 		err = n.append(f, data, off, in.Unique&^resentBit, direct)
+	} else if mapped {
+		err = f.WriteInside(data, off)
 	} else if err = n.mayGrow(f, off+int64(len(data))); err == nil {
 		_, err = f.WriteAt(data, off)
 	}
@@ -156,7 +159,7 @@ func (n node) append(f *draft.File, data []byte, believed int64, request uint64,
 	switch {
 	case err != nil:
 	case direct:
-		n.m.notifier.pagesFrom(n.id, off)
+		n.dropAppended(o, off, believed+int64(len(data)))
 	case off != believed:
 		o.misplaced.Store(true)
 		runFor(context.Background(), blockedAfter, n.showLatest) // a page that this write holds is not shown to anybody

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
@@ -148,5 +149,52 @@ func TestExtendTakesNothingAway(t *testing.T) {
 		if check(t, f.Extend(step[0]), f.Sync(t.Context(), "/f")); stat(t, c.Client(), "/f").Length != step[1] {
 			t.Errorf("extended to %d bytes, it has %d", step[0], stat(t, c.Client(), "/f").Length)
 		}
+	}
+}
+
+// Changed pages of a mapping do not make a file longer again that another host has shortened.
+func TestMappingUndoesNoTruncation(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	old := bytes.Repeat([]byte("z"), 16<<10)
+	for _, record := range []string{"", "record"} {
+		for _, at := range []int{4500, 9000} {
+			name := fmt.Sprint("/", at, record)
+			f, mapped := h.openWithRecord(t, h.dirs[0]+name, old, []byte(record))
+			check(t, mapped.write(at, []byte("M")), os.Truncate(h.dirs[1]+name, 5000), f.Close())
+			want := bytes.Clone(old)
+			want[at] = 'M'
+			stored(t, h, name, append(want[:5000], record...))
+		}
+	}
+}
+
+// Another host empties a log while this one appends to it. A reader here gets no zeros, though each append that was under way gives the
+// kernel the old length back.
+func TestNoZerosInATruncatedLog(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	for round := range 8 {
+		name := fmt.Sprint("/", round)
+		check(t, os.WriteFile(h.dirs[0]+name, bytes.Repeat([]byte("z"), 200_000), 0o644))
+		log, f := openAs(t, h.dirs[0]+name, os.O_WRONLY|os.O_APPEND), open(t, h.dirs[0]+name)
+		var programs errgroup.Group
+		var over atomic.Bool
+		programs.Go(func() (err error) {
+			for ; err == nil && !over.Load(); time.Sleep(time.Duration(round%2) * time.Millisecond) {
+				_, err = log.WriteString("zzzzzzzzzzz")
+			}
+			return err
+		})
+		var err error
+		for i, buf := 0, make([]byte, 1<<20); i < 20 && err == nil; i++ {
+			if i == 3 {
+				programs.Go(func() error { return os.Truncate(h.dirs[1]+name, 0) })
+			}
+			var n int
+			if n, err = unix.Pread(int(f.Fd()), buf, 0); err == nil && bytes.IndexByte(buf[:n], 0) >= 0 {
+				err = fmt.Errorf("round %d, read %d: %d of %d bytes are zeros", round, i, bytes.Count(buf[:n], []byte{0}), n)
+			}
+		}
+		over.Store(true)
+		check(t, err, programs.Wait(), log.Close())
 	}
 }

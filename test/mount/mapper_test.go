@@ -69,9 +69,13 @@ func (m mapping) read(at, n int) (got []byte, err error) {
 	return got, err
 }
 
+func (m mapping) write(at int, p []byte) error {
+	return m.calls.Call("Memory.Write", Range{At: at, Bytes: p}, nil)
+}
+
 // writeAndSync changes bytes, and calls msync.
 func (m mapping) writeAndSync(at int, p []byte) error {
-	return m.calls.Call("Memory.WriteAndSync", Range{At: at, Bytes: p}, nil)
+	return errors.Join(m.write(at, p), m.calls.Call("Memory.Sync", 0, nil))
 }
 
 // close also closes the mapper's descriptor of the file.
@@ -133,9 +137,11 @@ func (m *Memory) Read(r Range, got *[]byte) error {
 	return copyMapped(*got, m.bytes[r.At:][:r.Length])
 }
 
-func (m *Memory) WriteAndSync(r Range, _ *struct{}) error {
-	return errors.Join(copyMapped(m.bytes[r.At:][:len(r.Bytes)], r.Bytes), unix.Msync(m.bytes, unix.MS_SYNC))
+func (m *Memory) Write(r Range, _ *struct{}) error {
+	return copyMapped(m.bytes[r.At:][:len(r.Bytes)], r.Bytes)
 }
+
+func (m *Memory) Sync(int, *struct{}) error { return unix.Msync(m.bytes, unix.MS_SYNC) }
 
 func (m *Memory) Close(int, *struct{}) error {
 	return errors.Join(unix.Munmap(m.bytes), unix.Close(m.fd))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/extent"
 )
 
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
@@ -53,6 +54,8 @@ type File struct {
 	since    time.Time // of the first change that is not published
 	mapped   bool      // pages of a mapping were written, see [File.Mapped]
 	appended uint64    // the last request that has appended, see [File.Append]
+
+	onlyMapped extent.Spans // of Written, as far as this process knows: no write call has changed them, see mapped.go
 
 	followers int // reads during which nothing is appended, see read_placed.go
 

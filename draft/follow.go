@@ -23,6 +23,7 @@ func (f *File) observe(info client.Info) {
 		f.files.identified(f, identityOf(info))
 	case info.Revision > f.info.Revision && (f.newer == nil || info.Revision >= f.newer.Revision):
 		f.newer = &info
+		f.cutMapped(info.Length)
 		f.catchUp()
 	}
 }

@@ -121,7 +121,7 @@ func (f *File) settle(info client.Info, upTo int64, foreign bool) {
 	defer f.countCut(f.size())
 	emptied := f.Anew && info.Length == 0
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
-	f.mapped = f.mapped && f.Dirty
+	f.mapped, f.onlyMapped = f.mapped && f.Dirty, nil
 	f.adopt(info, foreign)
 	if emptied { // a shell closes the file of "> FILE" once before the command writes it
 		f.Anew, f.AnewAt = true, info.Revision

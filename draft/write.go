@@ -19,30 +19,6 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// WriteInside writes pages of a mapping. Those never make a file longer: what is behind its end has been cut off by another host.
-func (f *File) WriteInside(p []byte, off int64) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	inside := func() []byte { return p[:max(0, min(int64(len(p)), f.mappedEnd()-off))] }
-	if p = inside(); len(p) == 0 {
-		return nil
-	}
-	err := f.awaitWritable(&off, int64(len(p))) // which may bring a later version
-	if p = inside(); err == nil && len(p) > 0 {
-		_, err = f.store(p, &off, 0)
-	}
-	return err
-}
-
-// mappedEnd is where the pages of a mapping end. If appended bytes have yet to move down, those pages must not cover their new place.
-func (f *File) mappedEnd() int64 {
-	if !f.shrinksAtCatchUp() || f.Tail == nil {
-		return f.size()
-	}
-	_, below := f.splitTail()
-	return below.length(f.newer.Length)
-}
-
 // Append writes p at the end of the file, and says where that is here. Others may append meanwhile: then p will be behind their bytes.
 // request, unless it is 0, tells a call that is repeated after the death of a process from a new one.
 func (f *File) Append(p []byte, request uint64) (off int64, err error) {
@@ -76,6 +52,7 @@ func (f *File) store(p []byte, at *int64, request uint64) (off int64, err error)
 	written, length := extent.Span{From: off, To: off + int64(len(p))}, f.size()
 	f.touch()
 	f.write(written, length, at == nil)
+	f.onlyMapped = f.onlyMapped.Without(written.From, written.To)
 	if at == nil {
 		f.appended = request
 	}

@@ -95,3 +95,31 @@ func TestSpans(t *testing.T) {
 		t.Errorf("next: %d, %t; spans %v", to, in, r)
 	}
 }
+
+func TestSpansAgreeWithASetOfBytes(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	var r Spans
+	var has [60]bool
+	for step := range 2000 {
+		from, add := random.Int64N(50), random.IntN(2) == 0
+		to := from + random.Int64N(10)
+		if add {
+			r = r.Add(from, to)
+		} else {
+			r = r.Without(from, to)
+		}
+		for at := from; at < to; at++ {
+			has[at] = add
+		}
+		from, to = random.Int64N(60), random.Int64N(61)
+		var want Spans
+		for at := from; at < to; at++ {
+			if has[at] {
+				want = want.Add(at, at+1)
+			}
+		}
+		if got := r.Within(from, to); !r.Valid() || !slices.Equal(got, want) {
+			t.Fatalf("step %d: %v has %v from %d to %d, want %v", step, r, got, from, to, want)
+		}
+	}
+}

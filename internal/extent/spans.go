@@ -9,7 +9,7 @@ import (
 // Span is the bytes from one offset up to another.
 type Span struct{ From, To int64 }
 
-// Spans are in order, and none touches the next. Add and Cut change them in place.
+// Spans are in order, and none touches the next. Add, Without and Cut change them in place.
 type Spans []Span
 
 // Add returns the spans with the bytes from one offset up to another.
@@ -26,6 +26,25 @@ func (r Spans) Add(from, to int64) Spans {
 	return slices.Replace(r, first, last, Span{from, to})
 }
 
+// Without returns the spans without the bytes from one offset up to another.
+func (r Spans) Without(from, to int64) Spans {
+	first, last := r.overlapping(from, to)
+	if first == last {
+		return r
+	}
+	left := slices.DeleteFunc(Spans{{r[first].From, from}, {to, r[last-1].To}}, func(s Span) bool { return s.From >= s.To })
+	return slices.Replace(r, first, last, left...)
+}
+
+// overlapping gives the bounds of the spans that have bytes between two offsets.
+func (r Spans) overlapping(from, to int64) (first, last int) {
+	first = sort.Search(len(r), func(i int) bool { return r[i].To > from })
+	for last = first; from < to && last < len(r) && r[last].From < to; {
+		last++
+	}
+	return first, last
+}
+
 // Cut returns the spans without what is behind an offset.
 func (r Spans) Cut(end int64) Spans {
 	for len(r) > 0 && r[len(r)-1].From >= end {
@@ -39,10 +58,9 @@ func (r Spans) Cut(end int64) Spans {
 
 // Within is a copy of the part between two offsets.
 func (r Spans) Within(from, to int64) (part Spans) {
-	for _, s := range r {
-		if s = (Span{max(s.From, from), min(s.To, to)}); s.From < s.To {
-			part = append(part, s)
-		}
+	first, last := r.overlapping(from, to)
+	for _, s := range r[first:last] {
+		part = append(part, Span{max(s.From, from), min(s.To, to)})
 	}
 	return part
 }

@@ -152,18 +152,25 @@ func TestExtendTakesNothingAway(t *testing.T) {
 	}
 }
 
-// Changed pages of a mapping do not make a file longer again that another host has shortened.
+// Changed pages of a mapping do not make a file longer again that another host has shortened. An earlier change of that host has the kernel
+// hand them to the mount before.
 func TestMappingUndoesNoTruncation(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	old := bytes.Repeat([]byte("z"), 16<<10)
 	for _, record := range []string{"", "record"} {
 		for _, at := range []int{4500, 9000} {
-			name := fmt.Sprint("/", at, record)
-			f, mapped := h.openWithRecord(t, h.dirs[0]+name, old, []byte(record))
-			check(t, mapped.write(at, []byte("M")), os.Truncate(h.dirs[1]+name, 5000), f.Close())
-			want := bytes.Clone(old)
-			want[at] = 'M'
-			stored(t, h, name, append(want[:5000], record...))
+			for _, lengths := range [][]int64{{5000}, {20_000, 5000}} {
+				name := fmt.Sprint("/", at, record, lengths)
+				f, mapped := h.openWithRecord(t, h.dirs[0]+name, old, []byte(record))
+				check(t, mapped.write(at, []byte("M")))
+				for _, length := range lengths {
+					check(t, os.Truncate(h.dirs[1]+name, length))
+				}
+				check(t, f.Close())
+				want := bytes.Clone(old)
+				want[at] = 'M'
+				stored(t, h, name, append(want[:5000], record...))
+			}
 		}
 	}
 }

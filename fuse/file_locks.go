@@ -57,6 +57,16 @@ func (l *fileLocks) close() {
 	l.mu.kept = nil
 }
 
+// has says whether a program of this mount has a lock of a node.
+func (l *fileLocks) has(node uint64) bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.files[node] != nil
+}
+
 // SetLk takes a lock at once or not at all, or gives one up.
 func (s *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
 	return s.setLock(cancel, in, false)

@@ -67,6 +67,9 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	if out.BackingID = s.m.pass(h, in.Unique); out.BackingID != 0 {
 		out.OpenFlags = gofuse.FOPEN_PASSTHROUGH | gofuse.FOPEN_NOFLUSH
 	}
+	if s.m.changes != nil && s.m.locks.has(n.id) { // each close ends its program's locks by fcntl
+		out.OpenFlags &^= gofuse.FOPEN_NOFLUSH
+	}
 	out.Fh = s.m.handles.addFile(h, out.BackingID != 0)
 	return gofuse.OK
 }

@@ -192,3 +192,16 @@ func TestOnlyTheHolderPublishes(t *testing.T) {
 	check(t, unix.Flock(int(holder.Fd()), unix.LOCK_SH))
 	readOnce(t, h.dirs[1]+"/f", []byte("half"))
 }
+
+// A program that opens and closes a file ends its locks by fcntl, as POSIX has it, also if it only reads.
+func TestCloseOfAReaderEndsALock(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	here, there := openToLock(t, h.dirs[0]+"/f"), openToLock(t, h.dirs[1]+"/f")
+	lock := func(f *os.File) error { return unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}) }
+	check(t, lock(here))
+	_, err := here.WriteString("new")
+	check(t, err)
+	readOnce(t, h.dirs[0]+"/f", []byte("new"))
+	check(t, lock(there))
+	same(t, "for the next holder", there, []byte("new"))
+}

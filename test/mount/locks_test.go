@@ -197,7 +197,9 @@ func TestOnlyTheHolderPublishes(t *testing.T) {
 func TestCloseOfAReaderEndsALock(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	here, there := openToLock(t, h.dirs[0]+"/f"), openToLock(t, h.dirs[1]+"/f")
-	lock := func(f *os.File) error { return unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}) }
+	lock := func(f *os.File) error {
+		return unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
+	}
 	check(t, lock(here))
 	_, err := here.WriteString("new")
 	check(t, err)

@@ -196,7 +196,7 @@ func (l *fileLocks) takeNow(ctx context.Context, n node, in *gofuse.LkIn, want f
 		f.handles[want.Program] = in.Fh
 	}
 	if want.Exclusive {
-		l.noteHolder(f, in.Pid, want.PID)
+		l.noteHolder(f, want, in.Pid)
 	}
 	l.mu.set(n.id, f, filelock.With(f.locks, want))
 	return reply, nil

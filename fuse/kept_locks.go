@@ -36,7 +36,7 @@ type lockedFile struct {
 	locks   []filelock.Lock
 	handles map[uint64]uint64 // by which a program took its last lock by fcntl
 	slots   []int
-	holder  holder
+	holders map[filelock.Owner]holder
 }
 
 func newLockTable(k *kept) *lockTable {

@@ -13,11 +13,11 @@ import (
 // The next holder of a lock is to see what the last one wrote, also in other files that it keeps open. The end of a lock must not publish
 // the unfinished work of other programs, though. So the mount notes which thread has changed a file last, and when.
 
-// holder is who took an exclusive lock of a file last. Its thread and process are 0 if they are not known: the program is outside the PID
+// holder is the thread that took an owner's last exclusive lock of a file. Its thread and process are 0 if they are not known: the program is outside the PID
 // namespace of the mount, or an earlier process of the mount gave it the lock.
 type holder struct {
 	thread, process uint32
-	since           uint64 // [fileLocks.taken] from which on the file has been locked
+	since           uint64 // [fileLocks.taken] from which on the owner has had such a lock
 }
 
 // lastChange is the last change that a program made to an open file.
@@ -35,11 +35,19 @@ func (n node) noteChange(thread uint32) {
 }
 
 // noteHolder is called with the lock of the table, before a thread gets an exclusive lock.
-func (l *fileLocks) noteHolder(f *lockedFile, thread, process uint32) {
-	f.holder.thread, f.holder.process = thread, process
-	if !slices.ContainsFunc(f.locks, func(o filelock.Lock) bool { return o.Exclusive }) {
-		f.holder.since = l.taken.Add(1)
+func (l *fileLocks) noteHolder(f *lockedFile, want filelock.Lock, thread uint32) {
+	holders := make(map[filelock.Owner]holder) // without those whose locks have ended
+	for _, o := range f.locks {
+		if o.Exclusive {
+			holders[o.Owner] = f.holders[o.Owner]
+		}
 	}
+	h, holds := holders[want.Owner]
+	if !holds {
+		h.since = l.taken.Add(1)
+	}
+	h.thread, h.process = thread, want.PID
+	holders[want.Owner], f.holders = h, holders
 }
 
 // share is called before a program gives up a range or makes it a shared one. If it had some of that exclusively, whoever locks the file
@@ -54,7 +62,7 @@ func (l *fileLocks) share(locked node, ending filelock.Lock) {
 		l.mu.Unlock()
 		return
 	}
-	h := f.holder
+	h := f.holders[ending.Owner]
 	l.mu.Unlock()
 	var others errgroup.Group
 	others.SetLimit(followsAtOnce)

@@ -207,3 +207,33 @@ func TestCloseOfAReaderEndsALock(t *testing.T) {
 	check(t, lock(there))
 	same(t, "for the next holder", there, []byte("new"))
 }
+
+// Two threads hold different ranges of one lock file. The end of one lock publishes its holder's work, and not the other's.
+func TestEachRangeHasItsHolder(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	lock := func(f *os.File, kind int16, at int64) error {
+		return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: kind, Start: at, Len: 1})
+	}
+	var guards, files [2]*os.File
+	for i, name := range []string{"/first", "/second"} {
+		check(t, os.WriteFile(h.dirs[0]+name, []byte("old one"), 0o644))
+		guards[i], files[i] = openToLock(t, h.dirs[0]+"/lock"), openAs(t, h.dirs[0]+name, os.O_WRONLY)
+	}
+	rewrite := func(i int) error {
+		locked, emptied := lock(guards[i], unix.F_WRLCK, int64(i)), files[i].Truncate(0)
+		_, err := files[i].WriteString("new")
+		return errors.Join(locked, emptied, err)
+	}
+	check(t, rewrite(0))
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		done <- rewrite(1)
+	}()
+	check(t, <-done, lock(guards[0], unix.F_UNLCK, 0))
+	readOnce(t, h.dirs[1]+"/first", []byte("new"))
+	readOnce(t, h.dirs[1]+"/second", []byte("old one"))
+}

@@ -46,7 +46,7 @@ STEPS = prepare,clients+check unit race+systemd,test-clients,test-hadoop upgrade
 
 test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
-	@$(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict) $(STEPS)
+	@$(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict) $(STEPS)
 
 # quick is the loop of a contributor: gofmt and the short tests, without root and installations. It leaves out the packages whose tests are
 # mostly whole clusters. Go runs only those packages again that a change touches.

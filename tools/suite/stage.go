@@ -84,7 +84,7 @@ func (s *stage) endPackage(pkg string, failed bool) {
 		if t.pkg != pkg {
 			continue
 		}
-		if output := s.open[t]; failed && len(output) > 0 {
+		if output := s.open[t]; failed {
 			s.failures = append(s.failures, "--- did not end: "+t.pkg+" "+t.name+"\n"+strings.Join(output, ""))
 		}
 		delete(s.open, t)

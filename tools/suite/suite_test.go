@@ -121,6 +121,13 @@ func TestAnInterruptStartsNothing(t *testing.T) {
 	}
 }
 
+func TestASilentTestThatHangsIsNamed(t *testing.T) {
+	s := newStage("unit")
+	s.read(`{"Action":"run","Package":"m/p","Test":"TestHangs"}`)
+	s.end()
+	want(t, strings.Join(s.failures, ""), "did not end: m/p TestHangs")
+}
+
 func TestAnExpectedSkipNeedsAReason(t *testing.T) {
 	for _, line := range []string{"m/good * | slow", "m/good * | slow | "} {
 		if _, err := parseExpected(line); err == nil {

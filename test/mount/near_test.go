@@ -87,20 +87,22 @@ func TestSecondReadIsDirectOnAnyHost(t *testing.T) {
 
 // Near copies make nothing go that a worker owns. What has no room for one is read from its owner.
 func TestNearCopyWithoutRoom(t *testing.T) {
-	c := threeHosts(t, rolestest.Options{Quota: 16 << 20})
+	const size = 32 << 20 // workers have random ids: of fewer stripes, one may own more than it can hold
+	c := threeHosts(t, rolestest.Options{Quota: 2 * size})
 	f := c.ClientOn(0)
 	dir, _ := show(t, f)
 	for i := range 3 { // so much that each worker is half full of its own
-		data := randomBytes(uint64(50+i), 8<<20)
+		data := randomBytes(uint64(50+i), size)
 		name := fmt.Sprintf("f%d", i)
 		write(t, c, name, data)
 		if err := f.Load(t.Context(), stat(t, f, "/"+name), nil); err != nil {
 			t.Fatal(err)
 		}
+		eventually(t, "the masters know that it is cached", func() bool { return stat(t, f, "/"+name).Percent == 100 })
 	}
 	for range 2 {
 		for i := range 3 {
-			readOnce(t, filepath.Join(dir, fmt.Sprintf("f%d", i)), randomBytes(uint64(50+i), 8<<20))
+			readOnce(t, filepath.Join(dir, fmt.Sprintf("f%d", i)), randomBytes(uint64(50+i), size))
 		}
 	}
 	for i := range 3 {

@@ -1,14 +1,21 @@
 package draft
 
-import "context"
+import (
+	"context"
+	"io"
+)
 
 // Appended bytes get their place when they are published, behind those of other hosts. A program that follows the file, such as tail -f,
 // must not read them earlier: it would get some lines twice, and miss others.
 
 // ReadPlaced is [File.ReadAt] for a program that only reads. Appended bytes that it would get are published first.
 func (f *File) ReadPlaced(ctx context.Context, p []byte, off int64) (int, error) {
-	if !f.WorthPlacing(off + int64(len(p))) {
-		return f.ReadAt(ctx, p, off)
+	if length := f.Info().Length; !f.WorthPlacing(off + int64(len(p))) {
+		n, err := f.ReadAt(ctx, p[:max(0, min(int64(len(p)), length-off))], off) // without what is appended meanwhile
+		if err == nil && n < len(p) {
+			err = io.EOF
+		}
+		return n, err
 	}
 	f.mu.Lock()
 	f.followers++

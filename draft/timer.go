@@ -42,15 +42,18 @@ func (x *Files) openFiles() []*File {
 
 // isLog says whether the file has only new bytes at its end, which may be published though no program has asked for it.
 func (f *File) isLog() bool {
-	streaming := f.upload != nil && time.Since(f.time) < publishAfter // it is written in one go, and is best published as a whole
-	return f.Dirty && !f.Edited && !f.replaces(f.info) && !streaming && f.stage != removed && f.piece == 0
+	streaming := f.inOneGo() && (f.piece != 0 || time.Since(f.time) < publishAfter)
+	return f.Dirty && !f.Edited && !f.replaces(f.info) && !streaming && f.stage != removed
 }
+
+// inOneGo says whether a large file is being written, which is best published as a whole. Appended records never are, however many come.
+func (f *File) inOneGo() bool { return f.Tail == nil && (f.upload != nil || f.piece != 0) }
 
 // WrittenWhole says whether the file is being written anew, or in one go. Only its writer can say when such a file is worth publishing.
 func (f *File) WrittenWhole() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.replaces(f.info) || f.upload != nil || f.piece != 0
+	return f.replaces(f.info) || f.inOneGo()
 }
 
 func (f *File) publishIfDue(ctx context.Context) error {

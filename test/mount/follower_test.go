@@ -75,3 +75,31 @@ func TestFollowerDoesWithoutALeader(t *testing.T) {
 		t.Errorf("the follower got %q; %v", seen, err)
 	}
 }
+
+// Megabytes of records are on their way to a worker before they are published. A reader gets them only in their final place all the same.
+func TestFollowerOfABusyLog(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
+	here, there := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), openAs(t, h.dirs[1]+"/log", os.O_WRONLY|os.O_APPEND)
+	for i := range uint64(16) {
+		_, err := here.Write(randomBytes(i, 300_001))
+		check(t, err)
+	}
+	seen, err := os.ReadFile(h.dirs[0] + "/log")
+	_, failed := there.WriteString("there")
+	check(t, err, failed, there.Close(), here.Close())
+	stored(t, h, "/log", append(seen, "there"...))
+}
+
+// A log is published though its writer never pauses.
+func TestBusyLogIsPublished(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	log := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND|os.O_CREATE)
+	_, err := log.Write(make([]byte, 5<<20))
+	check(t, err)
+	eventually(t, "the masters have records", func() bool {
+		_, err := log.WriteString("more")
+		check(t, err)
+		return stat(t, h.admin, "/log").Length > 5<<20
+	})
+}

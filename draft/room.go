@@ -41,10 +41,12 @@ const (
 type shortage struct {
 	tries, fruitless int
 	since            time.Time // of the last progress
+	last             progress
 }
 
 // goesOn decides whether another try is made, after a wait for progress.
 func (s *shortage) goesOn(p progress, began, now time.Time) bool {
+	s.last = p
 	if s.tries++; s.tries == 1 {
 		s.since = began
 	}
@@ -52,7 +54,7 @@ func (s *shortage) goesOn(p progress, began, now time.Time) bool {
 		s.fruitless, s.since = 0, now
 	}
 	switch {
-	case s.tries == mostTries:
+	case s.tries >= mostTries:
 		return false
 	case p == storeFails:
 		return now.Sub(s.since) < storePatience
@@ -71,7 +73,7 @@ func (f *File) awaitRoom(ctx context.Context, s *shortage) (again bool) {
 		return false
 	}
 	f.unlocked(func() { again = s.await(ctx, f.files, needed, smaller) })
-	return again
+	return again || s.last == nothingPending && f.resortToPieces()
 }
 
 // await is [File.awaitRoom] for so many bytes. smaller says that they are fewer than last time.

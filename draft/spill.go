@@ -72,6 +72,17 @@ func (f *File) beginPieces() bool {
 	return true
 }
 
+// resortToPieces is for a smaller file that no wait helps: what fills the cache stays there, as pinned files do. It says whether the file is
+// published in pieces from now on. One that changes published bytes is not, so that it fails as a whole.
+func (f *File) resortToPieces() bool {
+	unsent := f.unsent().Bytes()
+	if f.piece != 0 || !f.stored() || unsent <= leastPiece || f.Edited && f.info.Length > 0 {
+		return false
+	}
+	f.piece = max(leastPiece, unsent/2)
+	return true
+}
+
 // shrinkPieces is for a piece that the workers have no room for. It says whether there are smaller ones.
 func (f *File) shrinkPieces() bool {
 	if f.piece <= max(leastPiece, f.cache/32) {

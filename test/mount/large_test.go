@@ -152,17 +152,35 @@ func TestLinksWaitForRoom(t *testing.T) {
 	stored(t, h, "/3", want)
 }
 
+// occupy fills so many bytes of the cache with what cannot be evicted.
+func (h hosts) occupy(t *testing.T, size int) {
+	t.Helper()
+	w, err := h.admin.CreateFile(t.Context(), "/only-cached", client.CreateOptions{Type: client.MustCache})
+	check(t, err)
+	_, err = w.Write(randomBytes(1, size))
+	check(t, err, w.Close())
+}
+
+// A new file has no version to lose, so it goes through the little room that is left in pieces.
+func TestNewFileBesideWhatStaysCached(t *testing.T) {
+	h, want := littleRoom(t), randomBytes(2, 5<<20)
+	h.occupy(t, smallCache-3<<20)
+	check(t, os.WriteFile(h.dirs[0]+"/f", want, 0o644))
+	stored(t, h, "/f", want)
+}
+
 // No wait helps if the cache is full of what no store is to get. The old version stays, in the store too.
 func TestCacheWithoutRoom(t *testing.T) {
 	h := littleRoom(t)
 	check(t, os.WriteFile(h.dirs[0]+"/f", []byte("good"), 0o644))
-	w, err := h.admin.CreateFile(t.Context(), "/only-cached", client.CreateOptions{Type: client.MustCache})
-	check(t, err)
-	_, err = w.Write(randomBytes(1, smallCache-3<<20))
-	check(t, err, w.Close())
+	h.occupy(t, smallCache-3<<20)
 	if err := os.WriteFile(h.dirs[0]+"/f", randomBytes(2, 5<<20), 0o644); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the write gives %v", err)
 	}
 	readOnce(t, h.dirs[1]+"/f", []byte("good"))
 	stored(t, h, "/f", []byte("good"))
+	eventually(t, "the writer's host shows the old version", func() bool {
+		got, _ := os.ReadFile(h.dirs[0] + "/f")
+		return string(got) == "good"
+	})
 }

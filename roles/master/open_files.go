@@ -81,6 +81,21 @@ func (m *Master) protect(ctx context.Context, p string, tree bool) (r metastore.
 	}
 }
 
+// storeBeforeReplacing has the store take a pending file under its present name, if it is to replace an open file and the cache is too small for
+// both. Otherwise each would wait for the other: the open file for room in the cache, and the pending one for its name in the store.
+func (m *Master) storeBeforeReplacing(ctx context.Context, next, old *metastore.Inode) {
+	t := m.currentTerm()
+	if t == nil || next == nil || old == nil || next.Persistence != metastore.ToBePersisted || next.Length <= metastore.MaxContent {
+		return
+	}
+	if _, capacity := m.registry.Loaders(); next.Length+old.Length <= capacity-capacity/3 {
+		return
+	}
+	if t.keeper.Table.Poll(ctx); t.keeper.Table.UseOf(old.FileNumber()) != sessions.Unused {
+		_ = t.writeback.AwaitFile(ctx, next.ID) // or it stays pending until the open file is closed
+	}
+}
+
 // deleteOpenFiles removes, one by one, the open files below a directory that a command is about to remove.
 func (m *Master) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bool) error {
 	t := m.currentTerm()

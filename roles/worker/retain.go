@@ -22,6 +22,7 @@ type retained struct {
 type retention struct {
 	stop context.CancelFunc // nil: no order is being obeyed
 	last *clusterpb.RetainedBlocks
+	size int64 // bytes that it may pin
 }
 
 // begin notes an order. The context is nil if one about that file is being obeyed.
@@ -39,11 +40,30 @@ func (r *retained) begin(ctx context.Context, file int64) (context.Context, *ret
 	return ctx, one
 }
 
+// admit decides whether a file may pin so many bytes of a cache. A third is left to writers: a mount publishes a file of that size in one step.
+func (r *retained) admit(one *retention, size, cache int64) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	left := cache - cache/3
+	for _, other := range r.files {
+		if other != one {
+			left -= other.size
+		}
+	}
+	if size > max(left, one.size) {
+		return fmt.Errorf("removed files may take two thirds of its cache, and %d bytes of that are left: %w", max(left, 0), syscall.ENOSPC)
+	}
+	one.size = size
+	return nil
+}
+
 func (r *retained) end(one *retention, outcome *clusterpb.RetainedBlocks) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	one.stop()
-	one.stop, one.last = nil, outcome
+	if one.stop, one.last = nil, outcome; outcome.GetFailure() != "" {
+		one.size = 0
+	}
 }
 
 // forget stops the work for files, and says whether any was retained.
@@ -93,7 +113,7 @@ func (w *Worker) retain(o *clusterpb.RetainOrder) {
 	}
 	w.wg.Go(func() {
 		outcome := &clusterpb.RetainedBlocks{FileId: file, Blocks: o.GetBlocks()}
-		if err := w.cacheAndPin(ctx, file, o.GetBlocks()); err != nil {
+		if err := w.cacheAndPin(ctx, one, file, o.GetBlocks()); err != nil {
 			w.pin([]int64{file}, false) // a part of it is of no use
 			outcome.Failure = err.Error()
 		}
@@ -102,7 +122,7 @@ func (w *Worker) retain(o *clusterpb.RetainOrder) {
 	})
 }
 
-func (w *Worker) cacheAndPin(ctx context.Context, id int64, blocks []int64) error {
+func (w *Worker) cacheAndPin(ctx context.Context, one *retention, id int64, blocks []int64) error {
 	w.pin([]int64{id}, true)
 	x, err := w.open(ctx, wire.BlockID(id, 0), true)
 	if err != nil {
@@ -111,18 +131,18 @@ func (w *Worker) cacheAndPin(ctx context.Context, id int64, blocks []int64) erro
 	defer x.cached.Release()
 	size := x.info.BlockSize
 	var wanted, room int64
-	blocks = slices.DeleteFunc(slices.Clone(blocks), func(i int64) bool {
-		return w.cachedWritten(wire.BlockID(id, i)) == min(size, x.info.Length-i*size)
-	})
 	for _, i := range blocks {
 		wanted += min(size, x.info.Length-i*size)
 	}
 	for _, t := range w.cache.Usage() {
 		room += t.Quota
 	}
-	if wanted > room {
-		return fmt.Errorf("its cache holds %d bytes: %w", room, syscall.ENOSPC)
+	if err := w.retained.admit(one, wanted, room); err != nil {
+		return err
 	}
+	blocks = slices.DeleteFunc(slices.Clone(blocks), func(i int64) bool {
+		return w.cachedWritten(wire.BlockID(id, i)) == min(size, x.info.Length-i*size)
+	})
 	for _, i := range blocks {
 		for _, n := range []int64{1, min(size, x.info.Length-i*size)} { // only what is cached can be pinned
 			if err := w.fills.ensure(ctx, x, i*size, n); err != nil {

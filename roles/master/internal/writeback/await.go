@@ -151,6 +151,9 @@ func (l *Log) AwaitPlace(ctx context.Context, path string) error {
 			return true, nil
 		}
 		e := l.mu.entry(r)
+		if e.caching { // nothing has moved, and the caller may be the very worker that the move waits for
+			return true, nil
+		}
 		if e.try != nil || e.failure == nil || e.urgent {
 			return false, nil
 		}

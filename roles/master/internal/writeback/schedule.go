@@ -93,6 +93,7 @@ type entry struct {
 	try     *try // that runs
 	aside   bool // somebody decides about it: no try starts
 	unsure  bool // a try may have had its effect
+	caching bool // it waits for workers to cache an open file
 	late    lateness
 
 	failures int
@@ -280,6 +281,7 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	if until := l.patchDueLocked(r); until.After(at) {
 		at = until
 	}
+	e.caching = false
 	switch {
 	case e.try != nil || e.aside || !l.wanted(r):
 	case blocker != 0 && e.withdraw == nil:
@@ -293,6 +295,8 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	case at.After(now):
 		s.sleep(seq, e, at)
 	case !l.secureLocked(r, e):
+		e.caching = true
+		l.changedLocked()
 		s.sleep(seq, e, now.Add(tickLength))
 	case e.urgent || r.Held != "":
 		e.queued, q.urgent = true, append(q.urgent, seq)

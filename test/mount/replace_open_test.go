@@ -1,0 +1,59 @@
+package mount
+
+import (
+	"context"
+	"os"
+	"testing"
+	"time"
+
+	"goosefs/roles/rolestest"
+)
+
+// A rename that waits for the store has the open file cached that it replaces. The worker must not wait for the rename in turn.
+func TestWaitingRenameOverAnOpenFile(t *testing.T) {
+	h, old := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1}), randomBytes(1, 3<<20)
+	write(t, h.Cluster, "next", []byte("new"))
+	write(t, h.Cluster, "f", old)
+	f := openAs(t, h.dirs[1]+"/f", os.O_RDWR) // which reads nothing ahead
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	check(t, h.admin.Replace(ctx, "/next", "/f"))
+	stored(t, h, "/f", []byte("new"))
+	same(t, "the replaced file", f, old)
+}
+
+// Removed files that are open leave a third of the cache to writers. The others stay in the store until they are closed.
+func TestRemovedFilesLeaveRoom(t *testing.T) {
+	h := littleRoom(t)
+	old, next := randomBytes(1, 7<<20), randomBytes(2, 5<<20)
+	for _, name := range []string{"a", "b", "other"} {
+		write(t, h.Cluster, name, old)
+	}
+	a, b := open(t, h.dirs[1]+"/a"), open(t, h.dirs[1]+"/b")
+	check(t, os.Remove(h.dirs[0]+"/a"), h.flush(t.Context(), "/"), os.Remove(h.dirs[0]+"/b"))
+	if err := h.admin.Drain(t.Context(), "/", 0, nil); err == nil {
+		t.Error("the store has dropped both files")
+	}
+	check(t, os.WriteFile(h.dirs[0]+"/other", next, 0o644))
+	same(t, "the cached file", a, old)
+	same(t, "the file in the store", b, old)
+	check(t, a.Close(), b.Close())
+	stored(t, h, "/other", next)
+	if left, err := os.ReadDir(h.Root); err != nil || len(left) != 1 {
+		t.Errorf("the store has %v; %v", left, err)
+	}
+}
+
+// A checkpoint is saved again and again, while a reader keeps the first one, which takes most of the cache.
+func TestSavesBesideAReader(t *testing.T) {
+	const size = 10 << 20
+	h := littleRoom(t)
+	write(t, h.Cluster, "f", randomBytes(0, size))
+	f := open(t, h.dirs[1]+"/f")
+	for i := range uint64(3) {
+		check(t, os.WriteFile(h.dirs[0]+"/next", randomBytes(i+1, size), 0o644))
+		check(t, os.Rename(h.dirs[0]+"/next", h.dirs[0]+"/f"))
+	}
+	stored(t, h, "/f", randomBytes(3, size))
+	same(t, "the first checkpoint", f, randomBytes(0, size))
+}

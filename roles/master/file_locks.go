@@ -217,7 +217,7 @@ func (m *Master) lockedFile(path string, number int64) (names []string, err erro
 	switch {
 	case f.ID == 0 && number == 0:
 		return []string{byPath}, nil
-	case m.store.Format() < metastore.FilesFormat:
+	case m.store.Format() < metastore.FilesFormat && !m.knowFormat(metastore.FilesFormat): // otherwise the first write raises it
 		return []string{byPath, byNumber}, nil
 	case f.ID == 0:
 		return []string{byNumber}, nil

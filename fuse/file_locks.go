@@ -84,11 +84,12 @@ func (s *fileSystem) setLock(cancel <-chan struct{}, in *gofuse.LkIn, wait bool)
 	}
 	n := node{s.m, in.NodeId}
 	if in.Lk.Typ == syscall.F_UNLCK {
-		l.giveUp(n, l.lockOf(in))
-		return gofuse.OK
+		return status(l.giveUp(n, l.lockOf(in)))
 	}
 	if in.Lk.Typ == syscall.F_RDLCK {
-		l.share(n, l.lockOf(in))
+		if errno := l.share(n, l.lockOf(in)); errno != 0 {
+			return status(errno)
+		}
 	}
 	return status(l.take(cancel, n, in, wait))
 }
@@ -248,9 +249,9 @@ func (l *fileLocks) place(n node) (at string, file client.LockedFile) {
 	return at, file
 }
 
-// giveUp gives up what a program has in a range.
-func (l *fileLocks) giveUp(n node, lock filelock.Lock) {
-	l.share(n, lock)
+// giveUp gives up what a program has in a range, in any case. It returns the error of [fileLocks.share].
+func (l *fileLocks) giveUp(n node, lock filelock.Lock) syscall.Errno {
+	unshared := l.share(n, lock)
 	l.calls.RLock()
 	defer l.calls.RUnlock()
 	at, _ := l.place(n)
@@ -258,7 +259,7 @@ func (l *fileLocks) giveUp(n node, lock filelock.Lock) {
 	f := l.mu.files[n.id]
 	if f == nil || !slices.ContainsFunc(f.locks, func(o filelock.Lock) bool { return o.Owner == lock.Owner }) {
 		l.mu.Unlock()
-		return
+		return unshared
 	}
 	l.mu.set(n.id, f, filelock.Without(f.locks, lock.Owner, lock.First, lock.Last))
 	l.mu.Unlock()
@@ -266,6 +267,7 @@ func (l *fileLocks) giveUp(n node, lock filelock.Lock) {
 		l.m.log.Debug("cannot give up a lock yet", "path", at, "err", err)
 		l.tellAgain()
 	}
+	return unshared
 }
 
 // tellAgain has the masters told of all locks soon.

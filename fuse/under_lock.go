@@ -1,8 +1,10 @@
 package fuse
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"goosefs/filelock"
 
@@ -51,8 +53,8 @@ func (l *fileLocks) noteHolder(f *lockedFile, want filelock.Lock, thread uint32)
 }
 
 // share is called before a program gives up a range or makes it a shared one. If it had some of that exclusively, whoever locks the file
-// next is to see what was written.
-func (l *fileLocks) share(locked node, ending filelock.Lock) {
+// next is to see what was written. An error says why that is not so.
+func (l *fileLocks) share(locked node, ending filelock.Lock) syscall.Errno {
 	ends := func(o filelock.Lock) bool {
 		return o.Exclusive && o.Owner == ending.Owner && o.First <= ending.Last && ending.First <= o.Last
 	}
@@ -60,7 +62,7 @@ func (l *fileLocks) share(locked node, ending filelock.Lock) {
 	f := l.mu.files[locked.id]
 	if f == nil || !slices.ContainsFunc(f.locks, ends) {
 		l.mu.Unlock()
-		return
+		return 0
 	}
 	h := f.holders[ending.Owner]
 	l.mu.Unlock()
@@ -68,17 +70,18 @@ func (l *fileLocks) share(locked node, ending filelock.Lock) {
 	others.SetLimit(followsAtOnce)
 	for _, n := range l.m.openDrafts() {
 		if n != locked && h.wrote(n) {
-			others.Go(func() error { n.shareOrWarn(); return nil })
+			others.Go(n.shareOrWarn)
 		}
 	}
-	_ = others.Wait()
-	locked.shareOrWarn()
+	return errnoOf(cmp.Or(others.Wait(), locked.shareOrWarn()))
 }
 
-func (n node) shareOrWarn() {
-	if err := n.share(); err != nil { // which the close of the file reports
+func (n node) shareOrWarn() error {
+	err := n.share()
+	if err != nil {
 		n.m.unpublished(n.path(), err)
 	}
+	return err
 }
 
 // openDrafts are the nodes that are open for writing.

@@ -237,3 +237,20 @@ func TestEachRangeHasItsHolder(t *testing.T) {
 	readOnce(t, h.dirs[1]+"/first", []byte("new"))
 	readOnce(t, h.dirs[1]+"/second", []byte("old one"))
 }
+
+// If the next holder cannot see what was written under a lock, its end says so. The lock ends all the same.
+func TestUnlockReportsUnpublishedWrites(t *testing.T) {
+	h := littleRoom(t)
+	check(t, os.WriteFile(h.dirs[0]+"/f", []byte("good"), 0o644))
+	h.occupy(t, smallCache-3<<20)
+	f, want := openToLock(t, h.dirs[0]+"/f"), randomBytes(2, 3<<20+1<<19)
+	check(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
+	_, err := f.Write(want)
+	check(t, err)
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_UN); err != unix.ENOSPC {
+		t.Errorf("the end of the lock: %v", err)
+	}
+	check(t, unix.Flock(int(open(t, h.dirs[1]+"/f").Fd()), unix.LOCK_EX|unix.LOCK_NB))
+	check(t, os.Remove(h.dirs[0]+"/only-cached"), f.Close())
+	stored(t, h, "/f", want)
+}

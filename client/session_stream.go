@@ -94,6 +94,9 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 			}
 			unsettled <- n.GetSequence()
 		}
+		if n.GetAnnounce() != 0 {
+			go c.announce(ctx, n.GetAnnounce()) // it may wait for the next leader, and must not hold up the stream to that
+		}
 	}
 }
 
@@ -189,6 +192,13 @@ func (c *sessionStream) acknowledge(ctx context.Context, unsettled <-chan uint64
 			return
 		}
 	}
+}
+
+func (c *sessionStream) announce(ctx context.Context, asked uint64) {
+	if a, is := c.observer.(Announcer); is {
+		a.Announce(ctx)
+	}
+	c.send(&clusterpb.SessionReport{Announced: asked}, false)
 }
 
 // hear takes a notice in. Dooms end, and the lease goes on, only after the observer has heard of the changes before.

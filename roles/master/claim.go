@@ -46,8 +46,8 @@ func (m *Master) claimsOf(t *term, began time.Time) *claims.Table {
 }
 
 // admit returns when no other client believes that it alone adds the names of a change. It comes before all locks of paths. done is
-// called when the change is over.
-func (m *Master) admit(ctx context.Context, change claims.Change) (done func(), err error) {
+// called when the change is over. A change that announces a file waits for no name lease, because others wait for it.
+func (m *Master) admit(ctx context.Context, change claims.Change, announces bool) (done func(), err error) {
 	t, err := m.leads()
 	if err != nil {
 		return nil, err
@@ -56,21 +56,30 @@ func (m *Master) admit(ctx context.Context, change claims.Change) (done func(), 
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	done, err = t.claims().Admit(waiting, change)
-	if err != nil && t.ctx.Err() != nil {
-		err = wire.NotLeader(m.leaderAddress())
+	admitted, err := t.claims().Admit(waiting, change)
+	recalled := func() {}
+	if err == nil && !announces {
+		if recalled, err = t.recallNames(waiting, change); err != nil {
+			admitted()
+		}
 	}
-	return done, err
+	switch {
+	case err == nil:
+		return func() { recalled(); admitted() }, nil
+	case t.ctx.Err() != nil:
+		return nil, wire.NotLeader(m.leaderAddress())
+	}
+	return nil, err
 }
 
 // admitName is admit for a change that adds one path.
 func (m *Master) admitName(ctx context.Context, p string) (done func(), err error) {
-	return m.admit(ctx, claims.Change{Names: []string{clean(p)}})
+	return m.admit(ctx, claims.Change{Names: []string{clean(p)}}, false)
 }
 
 // admitMove is admit for a rename.
 func (m *Master) admitMove(ctx context.Context, src, dst string) (done func(), err error) {
-	return m.admit(ctx, claims.Change{Trees: []string{clean(src), clean(dst)}})
+	return m.admit(ctx, claims.Change{Trees: []string{clean(src), clean(dst)}}, false)
 }
 
 // admitPublished is admit for a file that is published at a path.
@@ -78,7 +87,7 @@ func (m *Master) admitPublished(ctx context.Context, req *clusterpb.PublishReque
 	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE {
 		return func() {}, nil
 	}
-	return m.admit(ctx, claims.Change{Claim: req.GetClaim(), Names: []string{p}})
+	return m.admit(ctx, claims.Change{Claim: req.GetClaim(), Names: []string{p}}, req.GetDirectory() != 0)
 }
 
 // Claim makes the caller the only client that adds names in a tree, and tells it the names that are there.

@@ -5,7 +5,6 @@ import (
 	"path"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/claims"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -22,7 +21,7 @@ func (s *filesService) Link(ctx context.Context, req *clusterpb.LinkRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	admitted, err := s.m.admit(ctx, claims.Change{Names: []string{p}})
+	admitted, err := s.m.admitName(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,8 @@ import (
 	"goosefs/wire/pb"
 )
 
-// A client that fills a directory gets a lease of its names, and need not ask whether the next one is free. A lease is never called
-// back. It is short, and the answer to another client that adds a name waits for its end. So a file that was closed is seen everywhere.
+// A client that fills a directory gets a lease of its names, and need not ask whether the next one is free. A lease is short, and the
+// answer to another client that adds a name waits for its end. So a file that was closed is seen everywhere. See also recall_names.go.
 
 const (
 	nameLeaseFor  = 50 * time.Millisecond
@@ -28,9 +28,11 @@ const (
 type nameLeases struct {
 	inherited time.Time // when those of the leader before are over
 
-	mu    sync.Mutex
-	dirs  map[string]*nameLease
-	swept time.Time
+	mu          sync.Mutex
+	dirs        map[string]*nameLease
+	unannounced map[string]*nameLease   // by directory: its holder may have made files that the leader does not know
+	changes     map[*claims.Change]bool // under way
+	swept       time.Time
 }
 
 type nameLease struct {
@@ -41,7 +43,10 @@ type nameLease struct {
 }
 
 func newNameLeases(now time.Time) *nameLeases {
-	return &nameLeases{inherited: now.Add(nameLeaseFor), dirs: make(map[string]*nameLease)}
+	inherited := now.Add(nameLeaseFor)
+	return &nameLeases{
+		inherited: inherited, dirs: map[string]*nameLease{}, unannounced: map[string]*nameLease{anyDir: {until: inherited}}, changes: map[*claims.Change]bool{},
+	}
 }
 
 // grant renews the lease that a client has, or gives it a new one if mayBegin is set. It returns the number of the lease; 0 is none.
@@ -49,8 +54,15 @@ func (l *nameLeases) grant(dir, client string, has uint64, mayBegin bool, now ti
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Sub(l.swept) > nameLeaseKept {
-		maps.DeleteFunc(l.dirs, func(_ string, one *nameLease) bool { return now.Sub(one.until) > nameLeaseKept })
+		old := func(_ string, one *nameLease) bool { return now.Sub(one.until) > nameLeaseKept }
+		maps.DeleteFunc(l.dirs, old)
+		maps.DeleteFunc(l.unannounced, old)
 		l.swept = now
+	}
+	for c := range l.changes {
+		if concerns(c, dir, client) {
+			return 0
+		}
 	}
 	one := l.dirs[dir]
 	switch {
@@ -63,6 +75,7 @@ func (l *nameLeases) grant(dir, client string, has uint64, mayBegin bool, now ti
 	if until := now.Add(nameLeaseFor); until.After(one.until) {
 		one.until = until
 	}
+	l.unannounced[dir] = one
 	return one.number
 }
 

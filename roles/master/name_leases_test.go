@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/claims"
 )
 
 func TestWhatBreaksANameLease(t *testing.T) {
@@ -53,5 +54,40 @@ func TestNameLeaseAfterItsEnd(t *testing.T) {
 	l.breakFor("other", added, now)
 	if l.grant("/d", "other", 0, true, now.Add(time.Second)) != 0 || l.grant("/d", "other", 0, true, now.Add(3*nameLeaseKept)) == 0 {
 		t.Error("a directory with two writers gets a lease at once, or never again")
+	}
+}
+
+func TestWhatWaitsForUnannouncedFiles(t *testing.T) {
+	for what, c := range map[string]struct {
+		claims.Change
+		waits bool
+	}{
+		"a new file":          {claims.Change{Names: []string{"/a/d/f"}}, true},
+		"a file of its own":   {claims.Change{Client: "holder", Names: []string{"/a/d/f"}}, false},
+		"a file further down": {claims.Change{Names: []string{"/a/d/e/f"}}, false},
+		"a move into it":      {claims.Change{Trees: []string{"/b", "/a/d/f"}}, true},
+		"a move above it":     {claims.Change{Trees: []string{"/a", "/b"}}, true},
+		"a move beside it":    {claims.Change{Trees: []string{"/b", "/a/dd"}}, false},
+	} {
+		now := time.Now()
+		l := newNameLeases(now)
+		dirs, _ := l.recall(&c.Change, now)
+		if len(dirs) != 1 {
+			t.Errorf("%s does not wait for the leases of the leader before", what)
+		}
+		l.announced(dirs)
+		l.changed(&c.Change)
+		l.grant("/a/d", "holder", 0, true, now)
+		now = now.Add(time.Second) // the files of a lease outlast it
+		if dirs, _ = l.recall(&c.Change, now); (len(dirs) > 0) != c.waits || (l.grant("/a/d", "holder", 0, true, now) == 0) != c.waits {
+			t.Errorf("%s waits for %q, or is overtaken by a lease", what, dirs)
+		}
+		l.announced(dirs)
+		if dirs, _ = l.recall(&c.Change, now); len(dirs) > 0 {
+			t.Errorf("%s waits twice", what)
+		}
+		if l.changed(&c.Change); l.grant("/a/d", "holder", 0, true, now) == 0 {
+			t.Errorf("no lease after %s", what)
+		}
 	}
 }

@@ -33,6 +33,7 @@ type SessionReport struct {
 	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
 	Point         string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
 	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
+	Announced     uint64                 `protobuf:"varint,10,opt,name=announced,proto3" json:"announced,omitempty"` // the last SessionNotice.announce that the mount has obeyed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +131,13 @@ func (x *SessionReport) GetRelease() string {
 	return ""
 }
 
+func (x *SessionReport) GetAnnounced() uint64 {
+	if x != nil {
+		return x.Announced
+	}
+	return 0
+}
+
 type SessionNotice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`              // rises if there is something to acknowledge
@@ -139,6 +147,7 @@ type SessionNotice struct {
 	Renewal       uint64                 `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`                // the last one that is granted
 	LeaseMs       int64                  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // from when that was sent
 	Retains       bool                   `protobuf:"varint,7,opt,name=retains,proto3" json:"retains,omitempty"`                // the cluster keeps the bytes of open files
+	Announce      uint64                 `protobuf:"varint,8,opt,name=announce,proto3" json:"announce,omitempty"`              // not 0: the mount is to tell of the files that it has made under name leases; rises
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +229,13 @@ func (x *SessionNotice) GetRetains() bool {
 		return x.Retains
 	}
 	return false
+}
+
+func (x *SessionNotice) GetAnnounce() uint64 {
+	if x != nil {
+		return x.Announce
+	}
+	return 0
 }
 
 type FindRequest struct {
@@ -956,7 +972,7 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\xed\x01\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x8b\x02\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
@@ -966,7 +982,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x03end\x18\x06 \x01(\bR\x03end\x12\x12\n" +
 	"\x04host\x18\a \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\b \x01(\tR\x05point\x12\x18\n" +
-	"\arelease\x18\t \x01(\tR\arelease\"\xbe\x01\n" +
+	"\arelease\x18\t \x01(\tR\arelease\x12\x1c\n" +
+	"\tannounced\x18\n" +
+	" \x01(\x04R\tannounced\"\xda\x01\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -974,7 +992,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x06doomed\x18\x04 \x03(\x03R\x06doomed\x12\x18\n" +
 	"\arenewal\x18\x05 \x01(\x04R\arenewal\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x03R\aleaseMs\x12\x18\n" +
-	"\aretains\x18\a \x01(\bR\aretains\"%\n" +
+	"\aretains\x18\a \x01(\bR\aretains\x12\x1a\n" +
+	"\bannounce\x18\b \x01(\x04R\bannounce\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\"_\n" +
 	"\tFoundFile\x12>\n" +

@@ -70,17 +70,22 @@ func (t *Table) Await(ctx context.Context, caller string) {
 		}
 	}
 	for _, a := range all {
-		for a.acknowledged < a.sequence && !a.leased.IsZero() && time.Now().Before(a.until) && ctx.Err() == nil {
-			changed, over := t.changed, time.NewTimer(time.Until(a.until))
-			t.mu.Unlock()
-			select {
-			case <-changed:
-			case <-over.C:
-			case <-ctx.Done():
-			}
-			over.Stop()
-			t.mu.Lock()
+		t.awaitLocked(ctx, a.session, a.until, func() bool { return a.acknowledged >= a.sequence })
+	}
+}
+
+// awaitLocked waits without the lock until a session has answered or ended, but not beyond a time.
+func (t *Table) awaitLocked(ctx context.Context, s *session, until time.Time, answered func() bool) {
+	for !answered() && !s.leased.IsZero() && time.Now().Before(until) && ctx.Err() == nil {
+		changed, over := t.changed, time.NewTimer(time.Until(until))
+		t.mu.Unlock()
+		select {
+		case <-changed:
+		case <-over.C:
+		case <-ctx.Done():
 		}
+		over.Stop()
+		t.mu.Lock()
 	}
 }
 

@@ -73,7 +73,7 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, open []int
 		s.open[number] = true
 	}
 	s.leased, s.ends = time.Now().Add(Lease), time.Now().Add(openFor)
-	s.noticeLocked()
+	s.noticeLocked().Announce = t.announce
 	offer(t.closed)
 	return s
 }
@@ -106,6 +106,10 @@ func (t *Table) hear(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 	}
 	if s.ends = time.Now().Add(openFor); r.GetAcknowledged() > s.acknowledged {
 		s.acknowledged = min(r.GetAcknowledged(), s.sent)
+		t.changedLocked()
+	}
+	if r.GetAnnounced() > s.announced {
+		s.announced = min(r.GetAnnounced(), t.announce)
 		t.changedLocked()
 	}
 	return true

@@ -49,6 +49,7 @@ type Table struct {
 	mu       sync.Mutex
 	sessions map[uint64]*session
 	doomed   map[int64]int // how often, by number
+	announce uint64        // counts the calls of [Table.Announce]
 	changed  chan struct{} // closed and replaced when a session acknowledges something, or ends
 }
 
@@ -62,6 +63,7 @@ type session struct {
 	open   map[int64]bool // nil: not known
 
 	sent, acknowledged uint64
+	announced          uint64 // see [Table.Announce]
 }
 
 // stream is a connection of a session. Table.mu guards its notice.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"time"
 
+	"goosefs/wire"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -40,6 +42,12 @@ func (f *FS) Touch(ctx context.Context, path string) error {
 
 // Remove removes path from the cache and, unless o.CacheOnly, from the under file system.
 func (f *FS) Remove(ctx context.Context, path string, o RemoveOptions) error {
+	_, err := f.RemoveTimed(ctx, path, o)
+	return err
+}
+
+// RemoveTimed is Remove that says when it happened. With o.Quiet that is the modification time that the masters gave the directory.
+func (f *FS) RemoveTimed(ctx context.Context, path string, o RemoveOptions) (time.Time, error) {
 	req := &pb.DeletePRequest{Path: &path, Options: &pb.DeletePOptions{
 		Recursive: &o.Recursive, GoosefsOnly: &o.CacheOnly, Unchecked: &o.Unchecked, CommonOptions: newOperation(),
 	}}
@@ -48,8 +56,9 @@ func (f *FS) Remove(ctx context.Context, path string, o RemoveOptions) error {
 		ctx = f.quietly(ctx)
 	}
 	sent := time.Now()
+	var trailer metadata.MD
 	err := change(ctx, f, "remove", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.Remove(ctx, req)
+		_, err := c.Remove(ctx, req, grpc.Trailer(&trailer))
 		return err
 	})
 	done()
@@ -58,7 +67,7 @@ func (f *FS) Remove(ctx context.Context, path string, o RemoveOptions) error {
 	} else if o.CacheOnly || o.Recursive {
 		f.note(path, anything, sent)
 	}
-	return err
+	return wire.ChangeTime(trailer), err
 }
 
 // Free drops the bytes of path from all workers. Names, attributes and the under file system stay. It returns when no

@@ -42,10 +42,16 @@ func (x *Files) Create(ctx context.Context, path string, mode uint32) (*File, er
 
 // CreateAs is Create with more to say.
 func (x *Files) CreateAs(ctx context.Context, at string, as NewFile) (*File, error) {
+	return x.CreateNumbered(ctx, at, as, func(int64) {})
+}
+
+// CreateNumbered is CreateAs that calls numbered with the file's number before any other client can find the file.
+func (x *Files) CreateNumbered(ctx context.Context, at string, as NewFile, numbered func(number int64)) (*File, error) {
 	id, err := x.fs.Reserve(ctx)
 	if err != nil {
 		return nil, err
 	}
+	numbered(id.ID)
 	if !as.Replace {
 		x.claimFor(ctx, at)
 	}
@@ -231,7 +237,7 @@ func (f *File) announce(ctx context.Context, publish bool) (err error) {
 		f.useVersion(info)
 		defer f.announced(publishedOpen)
 		return f.completeAttributes(ctx, as)
-	case errors.Is(err, syscall.EEXIST) && as.Replace: // another client came just after this one: they are two writers of one file
+	case errors.Is(err, syscall.EEXIST) && as.Replace: // the store has the name, or this host was silent for too long: see [File.gone]
 	case errors.Is(err, syscall.EAGAIN): // the id is used: an earlier try was carried out
 	default:
 		return err
@@ -256,6 +262,9 @@ func (f *File) publishNew(ctx context.Context, p client.Publication) (info clien
 }
 
 func (f *File) announced(e event) {
+	if tell := f.files.created; tell != nil {
+		f.unlocked(func() { tell(f) }) // before calls go on that have waited for the announcement
+	}
 	f.step(e)
 	f.noteIfPossible()
 	f.changed.Broadcast()

@@ -35,6 +35,7 @@ type Files struct {
 	fs        *client.FS
 	opts      Options
 	published func(*File)  // see [Files.OnPublished]; nil: nobody is told
+	created   func(*File)  // see [Files.OnAnnounced]; nil: nobody is told
 	journal   *journal     // nil: files end with this process
 	refusedAt atomic.Int64 // when the masters last took no patch, Unix nanoseconds
 
@@ -74,6 +75,9 @@ func New(fs *client.FS, o Options) *Files {
 
 // OnPublished has tell called for each file that gets another version from here, without the file's lock. It is called before any file is opened.
 func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
+
+// OnAnnounced is OnPublished for each file that was unannounced, when the masters have made it. tell must not change the file.
+func (x *Files) OnAnnounced(tell func(*File)) { x.created = tell }
 
 // Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {

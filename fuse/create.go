@@ -21,7 +21,6 @@ func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 		f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 		if errno == 0 {
 			s.m.retries.end(in.Pid)
-			node{s.m, out.NodeId}.hold(ctx)
 			s.openWriter(f, in.Flags, &out.OpenOut)
 		}
 		if errno != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
@@ -102,6 +101,7 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 	if errno != 0 {
 		return status(errno)
 	}
+	defer node{s.m, out.NodeId}.release()
 	defer f.Close()
 	if err := f.Publish(ctx, ""); err != nil { // no close of a program follows
 		return status(s.m.failed("mknod", f.Info().Path, err))
@@ -109,6 +109,7 @@ func (s *fileSystem) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name stri
 	return gofuse.OK
 }
 
+// create makes a file. Unless it fails, the caller closes the file and releases its node.
 func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name string, mode, flags uint32, out *gofuse.EntryOut) (*draft.File, syscall.Errno) {
 	dir, errno := s.changeable(header.NodeId, name, header.Pid)
 	if errno != 0 {
@@ -124,8 +125,10 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 	}
 	asked := s.m.trust.now()
 	var f *draft.File
+	hold, release := s.m.holdNew(ctx)
+	defer release()
 	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
-		f, err = s.m.changes.files.CreateAs(ctx, at, as)
+		f, err = s.m.changes.files.CreateNumbered(ctx, at, as, hold)
 		return err
 	})
 	if errnoOf(err) == syscall.EEXIST && repeated(header) {
@@ -144,5 +147,22 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 		f.Close()
 		return nil, errno
 	}
+	node{s.m, out.NodeId}.hold(ctx)
 	return f, 0
+}
+
+// holdNew is [node.hold] for files that have no node yet. Another host may remove one before its creation has returned here.
+func (m *Mounted) holdNew(ctx context.Context) (hold func(number int64), release func()) {
+	var held []int64
+	hold = func(number int64) {
+		if m.session != nil {
+			m.session.Open(ctx, number, nil)
+			held = append(held, number)
+		}
+	}
+	return hold, func() {
+		for _, number := range held {
+			m.session.Close(number)
+		}
+	}
 }

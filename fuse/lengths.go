@@ -2,8 +2,6 @@ package fuse
 
 import (
 	"context"
-	"path"
-	"strings"
 	"syscall"
 	"time"
 
@@ -113,11 +111,11 @@ func (n node) shorten() (doubted bool) {
 
 // askUntilShort calls short when the kernel has a length that is not too large.
 func (n node) askUntilShort(ctx context.Context, o *openNode, short func()) {
-	at, believed := n.path(), int64(-1)
+	at, believed := n.hostPath(), int64(-1)
 	if at == "" {
 		return
 	}
-	n.m.notifier.askUntil(ctx, path.Join(n.m.at.point, strings.TrimPrefix(at, n.m.opts.Root)), n.ino(), func(length int64) bool {
+	n.m.notifier.askUntil(ctx, at, n.ino(), func(length int64) bool {
 		if over := o.stretches.over(length); over && length <= n.length() || !o.overlong.CompareAndSwap(believed, length) { // which fails if nobody waits any more
 			short()
 			return true

@@ -139,7 +139,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	shares, _ := tree.(sharer)
 	prefetcher := newPrefetcher(tree, o)
 	var m *Mounted
-	changes, err := newChanges(tree, o, func(f *draft.File) { m.published(f) })
+	changes, err := newChanges(tree, o, func(f *draft.File) { m.announced(f) }, func(f *draft.File) { m.published(f) })
 	if err != nil {
 		nodes.close()
 		k.unmap()

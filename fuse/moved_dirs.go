@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"context"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -76,4 +77,17 @@ func (n node) sendBack(thread uint32) syscall.Errno {
 		}
 	}
 	return 0
+}
+
+// pathWait bounds how long other hosts wait for [node.showPath]. A directory on the way may be held by a call that waits for them.
+const pathWait = 4 * blockedAfter
+
+// showPath has the kernel look up a directory that has just been moved. Until then getcwd gives its old path, which may lead to another one.
+func (n node) showPath(ctx context.Context) {
+	if !n.m.movedDirs.has(n.id) {
+		return
+	}
+	if at := n.hostPath(); at != "" {
+		runFor(ctx, pathWait, func() { n.m.notifier.lookUp(at) })
+	}
 }

@@ -2,6 +2,8 @@ package fuse
 
 import (
 	"context"
+	"path"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,6 +29,15 @@ func (n node) kind() uint32 {
 
 // path is where the node is in the tree, by the newest name it was found at; empty if that is gone.
 func (n node) path() string { return n.m.nodes.path(n.m.opts.Root, n.id) }
+
+// hostPath is path as the programs of this host write it.
+func (n node) hostPath() string {
+	at := n.path()
+	if at == "" {
+		return ""
+	}
+	return path.Join(n.m.at.point, strings.TrimPrefix(at, n.m.opts.Root))
+}
 
 // learn takes note of what was found, by a question asked at the moment asked; the answer came at learned.
 func (n node) learn(info client.Info, asked moment, learned time.Time) {

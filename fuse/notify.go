@@ -78,6 +78,13 @@ func (n *notifier) lengthen(node uint64, length int64) {
 	n.pagesFrom(node, length-1) // a reader would fill the empty page itself, and keep it while the file grows further
 }
 
+// lookUp has the kernel walk a path of this host. It moves its entry of a directory that it knew by another name.
+func (n *notifier) lookUp(path string) {
+	n.busy.RLock()
+	defer n.busy.RUnlock()
+	_ = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &unix.Statx_t{}) // it may have moved again
+}
+
 // askPause is how often the mount looks whether the kernel has taken a length.
 const askPause = 100 * time.Microsecond
 

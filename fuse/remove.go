@@ -34,8 +34,10 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 		return s.m.failed("remove", childPath(dir.path(), name), err)
 	}
 	masters := s.m.changes.masters(ctx)
-	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) error {
-		return masters.Remove(ctx, at, client.RemoveOptions{Quiet: true})
+	when := time.Now()
+	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		when, err = masters.RemoveTimed(ctx, at, client.RemoveOptions{Quiet: true})
+		return err
 	})
 	if err != nil && !(repeated(header) && errnoOf(err) == syscall.ENOENT) {
 		return dir.refuseChange("remove", header.Pid, at, err)
@@ -45,7 +47,7 @@ func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, nam
 		s.m.pushes.note(known.node, s.m.trust.tick(), false)
 	}
 	s.m.nodes.loseName(dir.id, name)
-	dir.removed(at, time.Now())
+	dir.removed(at, when)
 	return 0
 }
 

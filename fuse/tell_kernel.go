@@ -124,11 +124,11 @@ func (f *invalidator) run(ctx context.Context) {
 		}
 		f.follow(ctx, b.nodes)
 		f.names.add(b)
-		again.add(batch{paths: b.paths})
+		again.add(batch{paths: b.paths, nodes: b.nodes})
 	})
 }
 
-// repeat tells the kernel of paths once more, after a while.
+// repeat tells the kernel of paths and moved directories once more, after a while.
 func (f *invalidator) repeat(ctx context.Context, b batch) {
 	select {
 	case <-time.After(repeatAfter):
@@ -137,6 +137,9 @@ func (f *invalidator) repeat(ctx context.Context, b batch) {
 	}
 	for _, p := range b.paths {
 		f.m.notify(p)
+	}
+	for _, id := range b.nodes { // a new name may have been locked, or cached as that of another directory
+		node{f.m, id}.showPath(ctx)
 	}
 }
 
@@ -191,6 +194,7 @@ func (n node) follow(ctx context.Context) {
 	if f == nil {
 		n.show(info)
 		n.showShorter()
+		n.showPath(ctx)
 		return
 	}
 	runUntil(f.Publishing, n.showLatest) // a request that publishes may hold a page, and wait for the very host that waits for this one

@@ -42,7 +42,7 @@ func (c *changes) masters(ctx context.Context) *client.FS {
 }
 
 // newChanges is nil for a mount that takes none.
-func newChanges(tree Tree, o Options, published func(*draft.File)) (*changes, error) {
+func newChanges(tree Tree, o Options, announced, published func(*draft.File)) (*changes, error) {
 	if o.ReadOnly {
 		return nil, nil
 	}
@@ -51,6 +51,7 @@ func newChanges(tree Tree, o Options, published func(*draft.File)) (*changes, er
 		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
 	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType})
+	files.OnAnnounced(announced)
 	files.OnPublished(published)
 	return &changes{fs: w.Writer(), files: files}, nil
 }
@@ -113,6 +114,14 @@ func (c *changes) shown(info client.Info) client.Info {
 	}
 	f.Observe(info)
 	return f.Stat(info)
+}
+
+// announced takes note of the time that the masters have given to the directory of a new file.
+func (m *Mounted) announced(f *draft.File) {
+	n := node{m, m.staleInodes.identity(uint64(f.Number()))}
+	if at := n.path(); at != "" {
+		node{m, m.nodes.parent(n.id)}.created(at, f.Published().Created)
+	}
 }
 
 // published takes note of a version that this mount has made. The masters push nothing to it about that.

@@ -230,7 +230,6 @@ func (n node) publish(f *draft.File, do func(ctx context.Context, path string) e
 		return err
 	}
 	if unannounced {
-		node{n.m, n.m.nodes.parent(n.id)}.created(at, f.Published().Created)
 		n.m.published(f)
 	}
 	return nil

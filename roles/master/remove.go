@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/pb"
 )
 
@@ -41,6 +42,7 @@ func (s *fileService) remove(ctx context.Context, c metastore.Delete) error {
 	switch {
 	case err == nil:
 		s.settings.follow(ctx, c.Path, "")
+		wire.TellChangeTime(ctx, c.Time)
 	case errnoOf(err) == syscall.ESTALE:
 		s.lookAgain(ctx, c.Path) // so that the caller can see what is there, and remove that
 	}

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -50,7 +51,8 @@ type fills struct {
 	wg         sync.WaitGroup      // flights
 
 	counts  *counts
-	refused atomic.Int64 // when the cache last refused bytes, Unix nanoseconds
+	refused atomic.Int64  // when the cache last refused bytes, Unix nanoseconds
+	frees   atomic.Uint64 // counts the calls of [fills.forget]
 
 	mu struct {
 		sync.Mutex
@@ -350,6 +352,10 @@ func (f *fills) forget(files []int64) {
 	f.mu.Lock()
 	for _, id := range files {
 		flights = append(flights, f.mu.flights[id]...)
+	}
+	freed := f.frees.Add(1)
+	for _, fl := range flights {
+		fl.freed = cmp.Or(fl.freed, freed)
 	}
 	f.mu.Unlock()
 	for _, fl := range flights {

@@ -91,6 +91,10 @@ func TestFreedInFlight(t *testing.T) {
 	}
 	<-fl.ended
 	b.cached(1, 0)
+	if err := b.fills.ensure(t.Context(), b.open(1), 0, mib); err != nil {
+		t.Errorf("a call that begins afterwards: %v", err)
+	}
+	b.cached(1, mib)
 }
 
 // A source that proves its bytes only by the last of them: until then nobody sees one, and if the proof fails, nobody

@@ -82,7 +82,7 @@ func (b *testFills) open(id int64) *file {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	x := &file{info: src.info(), keep: true, src: src}
+	x := &file{info: src.info(), keep: true, frees: b.fills.frees.Load(), src: src}
 	if x.cached, err = b.cache.Acquire(x.info); err != nil {
 		b.t.Fatal(err)
 	}

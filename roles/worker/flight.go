@@ -18,6 +18,8 @@ type flight struct {
 
 	owner *clusterpb.BlockOwner // the worker that the bytes are fetched from, for near copies; nil: the under file system
 
+	freed uint64 // [fills.frees] from which on its file counts as freed; 0: it does not. The lock of the fills guards it
+
 	keeping struct {
 		sync.Mutex      // held while bytes are put into the cache
 		forgotten  bool // no more are

@@ -88,8 +88,10 @@ func (f *fills) ownerOf(src *source, x *file, off int64) *clusterpb.BlockOwner {
 }
 
 // avoids says that a reader must not wait for a flight. Who does not read for this host may be another worker, and what comes from
-// a third may come from that one: each would wait for the other.
-func (x *file) avoids(fl *flight) bool { return fl.owner != nil && !x.near }
+// a third may come from that one: each would wait for the other. And a flight caches nothing if its file was freed, so later calls fetch anew.
+func (x *file) avoids(fl *flight) bool {
+	return fl.owner != nil && !x.near || fl.freed != 0 && fl.freed <= x.frees
+}
 
 // fetchNear fetches a flight's bytes from the worker that owns them, or from others that have copies, if many read the file.
 func (f *fills) fetchNear(src *source, fl *flight) error {

@@ -108,7 +108,7 @@ func (s *prefetchService) fetch(ctx context.Context, src *source, epoch int) err
 		return err
 	}
 	defer cached.Release()
-	x := &file{info: src.info(), cached: cached, keep: true, epoch: epoch, src: src}
+	x := &file{info: src.info(), cached: cached, keep: true, epoch: epoch, frees: s.worker.fills.frees.Load(), src: src}
 	return s.worker.fills.ensure(ctx, x, 0, src.GetLength())
 }
 

@@ -36,7 +36,7 @@ func (w *Worker) open(ctx context.Context, block int64, keep bool) (*file, error
 	if block <= 0 {
 		return nil, invalid(block)
 	}
-	x := &file{keep: keep, epoch: w.sources.epoch()}
+	x := &file{keep: keep, epoch: w.sources.epoch(), frees: w.fills.frees.Load()}
 	var known bool
 	x.info, known = w.cache.Info(wire.FileID(block))
 	if !known || !w.cache.Has(wire.FileID(block)) { // it may be known only because somebody else asks for it

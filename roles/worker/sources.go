@@ -53,6 +53,7 @@ type file struct {
 	cached *blockcache.File
 	keep   bool    // what is fetched is offered to the cache
 	epoch  int     // in which it was opened: later its id may mean something else
+	frees  uint64  // [fills.frees] when it was opened
 	src    *source // nil until something is missing
 	near   bool    // what other workers own is fetched from them, see near.go
 	copies bool    // and there is room for it

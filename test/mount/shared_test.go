@@ -96,13 +96,14 @@ func (s *scene) begin(random *rand.Rand, name string, content []byte) error {
 // Programs work side by side on two mounts, with descriptors, mappings and locks, while the store follows and the cache loses what the store
 // has. Each checks the promises of docs/semantics.md as it goes. In the end both mounts and the store have the same files.
 func TestSharedMounts(t *testing.T) {
-	playSeeds(t, appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints)
+	playSeeds(t, appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints,
+		churnOneName, readBusyLog)
 }
 
 // sceneProgram works in a scene, and checks what it sees.
 type sceneProgram func(*scene, *rand.Rand) error
 
-// playSeeds runs up to three of the programs for each seed, and four seeds at once.
+// playSeeds runs up to three of the programs for each seed, and four seeds at once. In every fourth seed, calls wait for the store.
 func playSeeds(t *testing.T, programs ...sceneProgram) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: 1 << 20, Quota: 256 << 20})
 	var all errgroup.Group
@@ -135,6 +136,12 @@ func playSeed(ctx context.Context, h hosts, seed uint64, programs []sceneProgram
 	s := &scene{hosts: h, path: fmt.Sprint("/", seed), want: map[string][]byte{}}
 	if err := errors.Join(os.Mkdir(s.on(int(seed), ""), 0o755), h.flush(ctx, s.path)); err != nil {
 		return err
+	}
+	if seed%4 == 0 {
+		through := map[string]string{"goosefs.user.file.writetype.default": "CACHE_THROUGH"}
+		if err := h.admin.ChangeSettings(ctx, s.path, client.SettingsChange{Properties: through}); err != nil {
+			return err
+		}
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	var running errgroup.Group

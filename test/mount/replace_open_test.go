@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/client"
 	"goosefs/roles/rolestest"
 )
 
@@ -56,4 +57,20 @@ func TestSavesBesideAReader(t *testing.T) {
 	}
 	stored(t, h, "/f", randomBytes(3, size))
 	same(t, "the first checkpoint", f, randomBytes(0, size))
+}
+
+// The room of a removed file is free for the next one as soon as it is closed.
+func TestClosedFileLeavesItsRoom(t *testing.T) {
+	h, want := littleRoom(t), randomBytes(1, 7<<20)
+	names := []string{"/a", "/b", "/c", "/d"}
+	for _, name := range names {
+		write(t, h.Cluster, name, want)
+	}
+	for _, name := range names {
+		f := open(t, h.dirs[1]+name)
+		check(t, h.admin.Remove(t.Context(), name, client.RemoveOptions{}))
+		same(t, name, f, want)
+		check(t, f.Close())
+		eventually(t, "the mount has heard of the close", func() bool { return h.mounts[1].Stats().Open == 0 })
+	}
 }

@@ -109,6 +109,7 @@ func (k *Keeper) look(ctx context.Context) {
 		k.Table.Poll(ctx)
 	}
 	var closed []int64
+	var open []metastore.Part
 	needed := map[int64]bool{}
 	for i, f := range append(retained, wished...) {
 		use := k.Table.UseOf(f.Number)
@@ -116,9 +117,8 @@ func (k *Keeper) look(ctx context.Context) {
 			closed = append(closed, f.Number)
 		}
 		for _, part := range f.Stored {
-			if needed[part.ID] = use != Unused; use == Open && time.Since(k.ordered[part.ID]) > orderEvery {
-				k.ordered[part.ID] = time.Now()
-				k.Cache.Retain(part)
+			if needed[part.ID] = use != Unused; use == Open {
+				open = append(open, part)
 			}
 		}
 	}
@@ -127,10 +127,28 @@ func (k *Keeper) look(ctx context.Context) {
 			k.Log.Warn("cannot free removed files that have been closed", "files", len(closed), "err", err)
 		}
 	}
+	k.order(open, needed)
+}
+
+// order has the workers let go of the parts that are not needed, and only then retain those of open files: they may need that room.
+func (k *Keeper) order(open []metastore.Part, needed map[int64]bool) {
+	freed := false
 	for id := range k.ordered {
 		if !needed[id] {
 			delete(k.ordered, id)
 			k.Cache.Unretain(id)
+			freed = true
+		}
+	}
+	for _, part := range open {
+		due := time.Since(k.ordered[part.ID]) > orderEvery
+		if freed && !due {
+			_, failure := k.Cache.Retained(part)
+			due = failure != ""
+		}
+		if due {
+			k.ordered[part.ID] = time.Now()
+			k.Cache.Retain(part)
 		}
 	}
 }

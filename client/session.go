@@ -17,12 +17,6 @@ type Observer interface {
 	Settle(ctx context.Context)
 }
 
-// Announcer is an [Observer] that makes files where [FS.KnownAbsent] allows it, and tells the masters of them later.
-type Announcer interface {
-	// Announce returns when the masters have heard of all those files. Other clients wait for that.
-	Announce(ctx context.Context)
-}
-
 // Session is [FS.Watch] for a mount. The masters answer a change only when the mount has taken note of it, or its lease has ended. And they
 // keep the bytes of the files that it says are open. With older masters it is only a Watch.
 type Session struct {

@@ -94,8 +94,8 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 			}
 			unsettled <- n.GetSequence()
 		}
-		if n.GetAnnounce() != 0 {
-			go c.announce(ctx, n.GetAnnounce()) // it may wait for the next leader, and must not hold up the stream to that
+		for _, d := range n.GetDemands() {
+			go c.meet(ctx, d) // it may wait for the next leader, and must not hold up the stream to that
 		}
 	}
 }
@@ -109,6 +109,7 @@ func (c *sessionStream) begin() {
 	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
 	c.current = c
 	c.mu.Unlock()
+	_, r.Holds = c.observer.(Holder)
 	if m := c.fs.mount.Load(); m != nil {
 		r.Host, r.Point, r.Release = m.Host, m.Point, m.Release
 	}
@@ -192,13 +193,6 @@ func (c *sessionStream) acknowledge(ctx context.Context, unsettled <-chan uint64
 			return
 		}
 	}
-}
-
-func (c *sessionStream) announce(ctx context.Context, asked uint64) {
-	if a, is := c.observer.(Announcer); is {
-		a.Announce(ctx)
-	}
-	c.send(&clusterpb.SessionReport{Announced: asked}, false)
 }
 
 // hear takes a notice in. Dooms end, and the lease goes on, only after the observer has heard of the changes before.

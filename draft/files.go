@@ -9,7 +9,7 @@
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
 //	room.go                the wait for room in the cache
 //	follow.go              versions that others have published
-//	timer.go               open files that are published without being asked
+//	timer.go, yield.go     open files that are published without being asked
 //	journal.go, resume.go  what outlives the process
 package draft
 

@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"context"
 	"path"
 	"strings"
 	"syscall"
@@ -49,13 +48,6 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 	if len(paths)+len(nodes) > 0 || lost {
 		f.m.stats.forgotten.Add(int64(len(paths)))
 		f.forget(paths, nodes, lost)
-	}
-}
-
-// Announce implements [client.Announcer].
-func (f *invalidator) Announce(ctx context.Context) {
-	if f.m.changes != nil {
-		f.m.changes.files.Announce(ctx)
 	}
 }
 

@@ -152,7 +152,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	m = &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
 	m.invalidator = newInvalidator(m)
 	if m.sharer = shares; shares != nil {
-		m.session = shares.NewSession(k.session.Load(), m.invalidator)
+		m.session = shares.NewSession(k.session.Load(), m.observer())
 		m.trust.leased = m.session.Leased
 	}
 	m.capacity.tree, m.prefetcher = tree, prefetcher

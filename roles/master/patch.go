@@ -27,6 +27,9 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
+	if t, d := s.m.currentTerm(), demandBefore(c, f.Inode); t != nil && d != nil {
+		t.keeper.Table.Demand(ctx, wire.ClientOf(ctx), d)
+	}
 	makesBase := c.Same && c.Persist && f.Persistence == metastore.Persisted
 	if makesBase {
 		_ = s.m.withLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/roles/master/internal/claims"
+	"goosefs/wire/clusterpb"
 )
 
 // Under a name lease a mount makes files, and announces them only later. Another client must not take one of their names meanwhile: there
@@ -75,7 +76,7 @@ func (t *term) recallNames(ctx context.Context, c claims.Change) (done func(), e
 	}
 	if t.keeper.Table.Len() > 0 {
 		pause(ctx, time.Until(end))
-		t.keeper.Table.Announce(ctx)
+		t.keeper.Table.Demand(ctx, "", &clusterpb.Demand{})
 	}
 	if err := ctx.Err(); err != nil {
 		done()

@@ -53,7 +53,8 @@ func (r *reservations) holderOf(id int64) (user string, known bool) {
 
 // Reserve gives a client ids for files that it will write.
 func (s *writesService) Reserve(ctx context.Context, _ *clusterpb.ReserveRequest) (*clusterpb.ReservedIDs, error) {
-	if _, err := s.leads(); err != nil {
+	t, err := s.leads()
+	if err != nil {
 		return nil, err
 	}
 	r := &s.reservations
@@ -68,6 +69,7 @@ func (s *writesService) Reserve(ctx context.Context, _ *clusterpb.ReserveRequest
 				return nil, err
 			}
 		}
+		t.keeper.Table.Record(ctx) // which the format may allow only now: the next leader has to wait for these mounts
 		result, err := s.propose(ctx, metastore.ReserveIDs{Header: s.head(nil)})
 		if err != nil {
 			return nil, err

@@ -33,7 +33,8 @@ type SessionReport struct {
 	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
 	Point         string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
 	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
-	Announced     uint64                 `protobuf:"varint,10,opt,name=announced,proto3" json:"announced,omitempty"` // the last SessionNotice.announce that the mount has obeyed
+	Holds         bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"` // in the first report: the mount holds changes back, and meets demands
+	Met           uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`     // not 0: the id of a demand that it has carried out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,9 +132,16 @@ func (x *SessionReport) GetRelease() string {
 	return ""
 }
 
-func (x *SessionReport) GetAnnounced() uint64 {
+func (x *SessionReport) GetHolds() bool {
 	if x != nil {
-		return x.Announced
+		return x.Holds
+	}
+	return false
+}
+
+func (x *SessionReport) GetMet() uint64 {
+	if x != nil {
+		return x.Met
 	}
 	return 0
 }
@@ -147,7 +155,7 @@ type SessionNotice struct {
 	Renewal       uint64                 `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`                // the last one that is granted
 	LeaseMs       int64                  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // from when that was sent
 	Retains       bool                   `protobuf:"varint,7,opt,name=retains,proto3" json:"retains,omitempty"`                // the cluster keeps the bytes of open files
-	Announce      uint64                 `protobuf:"varint,8,opt,name=announce,proto3" json:"announce,omitempty"`              // not 0: the mount is to tell of the files that it has made under name leases; rises
+	Demands       []*Demand              `protobuf:"bytes,8,rep,name=demands,proto3" json:"demands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,9 +239,86 @@ func (x *SessionNotice) GetRetains() bool {
 	return false
 }
 
-func (x *SessionNotice) GetAnnounce() uint64 {
+func (x *SessionNotice) GetDemands() []*Demand {
 	if x != nil {
-		return x.Announce
+		return x.Demands
+	}
+	return nil
+}
+
+// Demand has a mount publish what it holds back, because another client's change has to come after that.
+type Demand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	File          int64                  `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`                         // its number; 0: the mount is to tell of all files that it has made under name leases
+	CutBelow      int64                  `protobuf:"varint,3,opt,name=cut_below,json=cutBelow,proto3" json:"cut_below,omitempty"` // changes are meant that shorten the file to less than this
+	Growth        bool                   `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                     // and those that make it longer, other than by appending
+	Emptied       int64                  `protobuf:"varint,5,opt,name=emptied,proto3" json:"emptied,omitempty"`                   // the revision at which it was last emptied
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Demand) Reset() {
+	*x = Demand{}
+	mi := &file_cluster_files_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Demand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Demand) ProtoMessage() {}
+
+func (x *Demand) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Demand.ProtoReflect.Descriptor instead.
+func (*Demand) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Demand) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Demand) GetFile() int64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *Demand) GetCutBelow() int64 {
+	if x != nil {
+		return x.CutBelow
+	}
+	return 0
+}
+
+func (x *Demand) GetGrowth() bool {
+	if x != nil {
+		return x.Growth
+	}
+	return false
+}
+
+func (x *Demand) GetEmptied() int64 {
+	if x != nil {
+		return x.Emptied
 	}
 	return 0
 }
@@ -247,7 +332,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_cluster_files_proto_msgTypes[2]
+	mi := &file_cluster_files_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -259,7 +344,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[2]
+	mi := &file_cluster_files_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -272,7 +357,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{2}
+	return file_cluster_files_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FindRequest) GetNumber() int64 {
@@ -292,7 +377,7 @@ type FoundFile struct {
 
 func (x *FoundFile) Reset() {
 	*x = FoundFile{}
-	mi := &file_cluster_files_proto_msgTypes[3]
+	mi := &file_cluster_files_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -304,7 +389,7 @@ func (x *FoundFile) String() string {
 func (*FoundFile) ProtoMessage() {}
 
 func (x *FoundFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[3]
+	mi := &file_cluster_files_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -317,7 +402,7 @@ func (x *FoundFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundFile.ProtoReflect.Descriptor instead.
 func (*FoundFile) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{3}
+	return file_cluster_files_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FoundFile) GetInfo() *pb.FileInfo {
@@ -346,7 +431,7 @@ type NewBytes struct {
 
 func (x *NewBytes) Reset() {
 	*x = NewBytes{}
-	mi := &file_cluster_files_proto_msgTypes[4]
+	mi := &file_cluster_files_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -358,7 +443,7 @@ func (x *NewBytes) String() string {
 func (*NewBytes) ProtoMessage() {}
 
 func (x *NewBytes) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[4]
+	mi := &file_cluster_files_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -371,7 +456,7 @@ func (x *NewBytes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewBytes.ProtoReflect.Descriptor instead.
 func (*NewBytes) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{4}
+	return file_cluster_files_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NewBytes) GetId() int64 {
@@ -419,7 +504,7 @@ type PatchRequest struct {
 
 func (x *PatchRequest) Reset() {
 	*x = PatchRequest{}
-	mi := &file_cluster_files_proto_msgTypes[5]
+	mi := &file_cluster_files_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +516,7 @@ func (x *PatchRequest) String() string {
 func (*PatchRequest) ProtoMessage() {}
 
 func (x *PatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[5]
+	mi := &file_cluster_files_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +529,7 @@ func (x *PatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchRequest.ProtoReflect.Descriptor instead.
 func (*PatchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{5}
+	return file_cluster_files_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PatchRequest) GetNumber() int64 {
@@ -566,7 +651,7 @@ type PatchedFile struct {
 
 func (x *PatchedFile) Reset() {
 	*x = PatchedFile{}
-	mi := &file_cluster_files_proto_msgTypes[6]
+	mi := &file_cluster_files_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +663,7 @@ func (x *PatchedFile) String() string {
 func (*PatchedFile) ProtoMessage() {}
 
 func (x *PatchedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[6]
+	mi := &file_cluster_files_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +676,7 @@ func (x *PatchedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchedFile.ProtoReflect.Descriptor instead.
 func (*PatchedFile) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{6}
+	return file_cluster_files_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PatchedFile) GetInfo() *pb.FileInfo {
@@ -649,7 +734,7 @@ type LinkRequest struct {
 
 func (x *LinkRequest) Reset() {
 	*x = LinkRequest{}
-	mi := &file_cluster_files_proto_msgTypes[7]
+	mi := &file_cluster_files_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +746,7 @@ func (x *LinkRequest) String() string {
 func (*LinkRequest) ProtoMessage() {}
 
 func (x *LinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[7]
+	mi := &file_cluster_files_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +759,7 @@ func (x *LinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRequest.ProtoReflect.Descriptor instead.
 func (*LinkRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{7}
+	return file_cluster_files_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LinkRequest) GetNumber() int64 {
@@ -722,7 +807,7 @@ type LayoutRequest struct {
 
 func (x *LayoutRequest) Reset() {
 	*x = LayoutRequest{}
-	mi := &file_cluster_files_proto_msgTypes[8]
+	mi := &file_cluster_files_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +819,7 @@ func (x *LayoutRequest) String() string {
 func (*LayoutRequest) ProtoMessage() {}
 
 func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[8]
+	mi := &file_cluster_files_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +832,7 @@ func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutRequest.ProtoReflect.Descriptor instead.
 func (*LayoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{8}
+	return file_cluster_files_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LayoutRequest) GetFileId() int64 {
@@ -777,7 +862,7 @@ type FileLayout struct {
 
 func (x *FileLayout) Reset() {
 	*x = FileLayout{}
-	mi := &file_cluster_files_proto_msgTypes[9]
+	mi := &file_cluster_files_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +874,7 @@ func (x *FileLayout) String() string {
 func (*FileLayout) ProtoMessage() {}
 
 func (x *FileLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[9]
+	mi := &file_cluster_files_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +887,7 @@ func (x *FileLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileLayout.ProtoReflect.Descriptor instead.
 func (*FileLayout) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{9}
+	return file_cluster_files_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FileLayout) GetPlain() bool {
@@ -853,7 +938,7 @@ type LayoutPiece struct {
 
 func (x *LayoutPiece) Reset() {
 	*x = LayoutPiece{}
-	mi := &file_cluster_files_proto_msgTypes[10]
+	mi := &file_cluster_files_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +950,7 @@ func (x *LayoutPiece) String() string {
 func (*LayoutPiece) ProtoMessage() {}
 
 func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[10]
+	mi := &file_cluster_files_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +963,7 @@ func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPiece.ProtoReflect.Descriptor instead.
 func (*LayoutPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{10}
+	return file_cluster_files_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LayoutPiece) GetOffset() int64 {
@@ -926,7 +1011,7 @@ type LayoutPart struct {
 
 func (x *LayoutPart) Reset() {
 	*x = LayoutPart{}
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1023,7 @@ func (x *LayoutPart) String() string {
 func (*LayoutPart) ProtoMessage() {}
 
 func (x *LayoutPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1036,7 @@ func (x *LayoutPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPart.ProtoReflect.Descriptor instead.
 func (*LayoutPart) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{11}
+	return file_cluster_files_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LayoutPart) GetInfo() *pb.FileInfo {
@@ -972,7 +1057,7 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x8b\x02\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x95\x02\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
@@ -982,9 +1067,10 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x03end\x18\x06 \x01(\bR\x03end\x12\x12\n" +
 	"\x04host\x18\a \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\b \x01(\tR\x05point\x12\x18\n" +
-	"\arelease\x18\t \x01(\tR\arelease\x12\x1c\n" +
-	"\tannounced\x18\n" +
-	" \x01(\x04R\tannounced\"\xda\x01\n" +
+	"\arelease\x18\t \x01(\tR\arelease\x12\x14\n" +
+	"\x05holds\x18\n" +
+	" \x01(\bR\x05holds\x12\x10\n" +
+	"\x03met\x18\v \x01(\x04R\x03met\"\xf4\x01\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -992,8 +1078,14 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x06doomed\x18\x04 \x03(\x03R\x06doomed\x12\x18\n" +
 	"\arenewal\x18\x05 \x01(\x04R\arenewal\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x03R\aleaseMs\x12\x18\n" +
-	"\aretains\x18\a \x01(\bR\aretains\x12\x1a\n" +
-	"\bannounce\x18\b \x01(\x04R\bannounce\"%\n" +
+	"\aretains\x18\a \x01(\bR\aretains\x124\n" +
+	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"{\n" +
+	"\x06Demand\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +
+	"\tcut_below\x18\x03 \x01(\x03R\bcutBelow\x12\x16\n" +
+	"\x06growth\x18\x04 \x01(\bR\x06growth\x12\x18\n" +
+	"\aemptied\x18\x05 \x01(\x03R\aemptied\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\"_\n" +
 	"\tFoundFile\x12>\n" +
@@ -1077,45 +1169,47 @@ func file_cluster_files_proto_rawDescGZIP() []byte {
 	return file_cluster_files_proto_rawDescData
 }
 
-var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_cluster_files_proto_goTypes = []any{
 	(*SessionReport)(nil), // 0: goosefs.cluster.v1.SessionReport
 	(*SessionNotice)(nil), // 1: goosefs.cluster.v1.SessionNotice
-	(*FindRequest)(nil),   // 2: goosefs.cluster.v1.FindRequest
-	(*FoundFile)(nil),     // 3: goosefs.cluster.v1.FoundFile
-	(*NewBytes)(nil),      // 4: goosefs.cluster.v1.NewBytes
-	(*PatchRequest)(nil),  // 5: goosefs.cluster.v1.PatchRequest
-	(*PatchedFile)(nil),   // 6: goosefs.cluster.v1.PatchedFile
-	(*LinkRequest)(nil),   // 7: goosefs.cluster.v1.LinkRequest
-	(*LayoutRequest)(nil), // 8: goosefs.cluster.v1.LayoutRequest
-	(*FileLayout)(nil),    // 9: goosefs.cluster.v1.FileLayout
-	(*LayoutPiece)(nil),   // 10: goosefs.cluster.v1.LayoutPiece
-	(*LayoutPart)(nil),    // 11: goosefs.cluster.v1.LayoutPart
-	(*pb.FileInfo)(nil),   // 12: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(*Demand)(nil),        // 2: goosefs.cluster.v1.Demand
+	(*FindRequest)(nil),   // 3: goosefs.cluster.v1.FindRequest
+	(*FoundFile)(nil),     // 4: goosefs.cluster.v1.FoundFile
+	(*NewBytes)(nil),      // 5: goosefs.cluster.v1.NewBytes
+	(*PatchRequest)(nil),  // 6: goosefs.cluster.v1.PatchRequest
+	(*PatchedFile)(nil),   // 7: goosefs.cluster.v1.PatchedFile
+	(*LinkRequest)(nil),   // 8: goosefs.cluster.v1.LinkRequest
+	(*LayoutRequest)(nil), // 9: goosefs.cluster.v1.LayoutRequest
+	(*FileLayout)(nil),    // 10: goosefs.cluster.v1.FileLayout
+	(*LayoutPiece)(nil),   // 11: goosefs.cluster.v1.LayoutPiece
+	(*LayoutPart)(nil),    // 12: goosefs.cluster.v1.LayoutPart
+	(*pb.FileInfo)(nil),   // 13: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_files_proto_depIdxs = []int32{
-	12, // 0: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	4,  // 1: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	12, // 2: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	4,  // 3: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	10, // 4: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
-	11, // 5: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
-	12, // 6: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	0,  // 7: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
-	2,  // 8: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
-	5,  // 9: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
-	7,  // 10: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
-	8,  // 11: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
-	1,  // 12: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
-	3,  // 13: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
-	6,  // 14: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
-	3,  // 15: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
-	9,  // 16: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	2,  // 0: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
+	13, // 1: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	5,  // 2: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	13, // 3: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	5,  // 4: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	11, // 5: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
+	12, // 6: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
+	13, // 7: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	0,  // 8: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
+	3,  // 9: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
+	6,  // 10: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
+	8,  // 11: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
+	9,  // 12: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
+	1,  // 13: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
+	4,  // 14: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
+	7,  // 15: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
+	4,  // 16: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
+	10, // 17: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
+	13, // [13:18] is the sub-list for method output_type
+	8,  // [8:13] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_files_proto_init() }
@@ -1123,14 +1217,14 @@ func file_cluster_files_proto_init() {
 	if File_cluster_files_proto != nil {
 		return
 	}
-	file_cluster_files_proto_msgTypes[5].OneofWrappers = []any{}
+	file_cluster_files_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_files_proto_rawDesc), len(file_cluster_files_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

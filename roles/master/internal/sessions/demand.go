@@ -3,21 +3,37 @@ package sessions
 import (
 	"context"
 	"time"
+
+	"goosefs/wire/clusterpb"
 )
 
-// Announce returns when all mounts have told the leader of the files that they have made by themselves, or their leases have ended. That has
-// an answer of its own, apart from acknowledgements: each of those files is a change that other mounts have to acknowledge.
-func (t *Table) Announce(ctx context.Context) {
+// demandWait bounds the wait for a mount that keeps its lease, but does not get its work published.
+const demandWait = 10 * time.Second
+
+// Demand has the writable mounts publish what they hold back, but for those of one client; empty is none. It returns when they have, or their
+// leases have ended. A demand has an answer of its own, apart from acknowledgements: it leads to changes that other mounts have to acknowledge.
+func (t *Table) Demand(ctx context.Context, except string, d *clusterpb.Demand) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.announce++
-	asked, leases := t.announce, map[*session]time.Time{}
-	for _, s := range t.sessions {
-		if leases[s] = s.leased; s.stream != nil { // the others are asked when they connect
-			s.stream.noticeLocked().Announce = asked
+	t.demands++
+	d.Id = t.demands
+	var asked []*session
+	for _, s := range t.othersLocked(except) {
+		if s.demands == nil {
+			continue
+		}
+		if s.demands[d.Id], asked = d, append(asked, s); s.stream != nil { // the others get it when they connect
+			n := s.stream.noticeLocked()
+			n.Demands = append(n.Demands, d)
 		}
 	}
-	for s, until := range leases {
-		t.awaitLocked(ctx, s, until, func() bool { return s.announced >= asked })
+	ctx, stop := context.WithTimeout(ctx, demandWait)
+	defer stop()
+	for _, s := range asked {
+		met := func() bool { return s.demands[d.Id] == nil }
+		for !met() && time.Now().Before(s.leased) && ctx.Err() == nil {
+			t.awaitLocked(ctx, s, s.leased, met)
+		}
+		delete(s.demands, d.Id)
 	}
 }

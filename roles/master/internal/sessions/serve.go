@@ -24,9 +24,9 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	id, c := first.GetSession(), &stream{wake: make(chan struct{}, 1), end: end}
-	s := t.connect(id, client, aboutOf(ctx, first), c, first.GetOpened())
+	s := t.connect(id, client, aboutOf(ctx, first), c, first)
 	defer t.disconnect(s, c)
-	t.record(ctx) // before the first lease
+	t.Record(ctx) // before the first lease
 	renewals := make(chan uint64, 1)
 	go t.renew(ctx, s, c, renewals)
 	go func() {
@@ -57,7 +57,8 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 }
 
 // connect gives a session a stream, in place of the one that it has. The mount has forgotten all.
-func (t *Table) connect(id uint64, client string, a about, c *stream, open []int64) *session {
+func (t *Table) connect(id uint64, client string, a about, c *stream, first *clusterpb.SessionReport) *session {
+	open := first.GetOpened()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.sessions[id]
@@ -73,7 +74,12 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, open []int
 		s.open[number] = true
 	}
 	s.leased, s.ends = time.Now().Add(Lease), time.Now().Add(openFor)
-	s.noticeLocked().Announce = t.announce
+	if !first.GetHolds() {
+		s.demands = nil
+	} else if s.demands == nil {
+		s.demands = map[uint64]*clusterpb.Demand{}
+	}
+	s.noticeLocked().Demands = slices.Collect(maps.Values(s.demands))
 	offer(t.closed)
 	return s
 }
@@ -108,8 +114,8 @@ func (t *Table) hear(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 		s.acknowledged = min(r.GetAcknowledged(), s.sent)
 		t.changedLocked()
 	}
-	if r.GetAnnounced() > s.announced {
-		s.announced = min(r.GetAnnounced(), t.announce)
+	if r.GetMet() != 0 {
+		delete(s.demands, r.GetMet())
 		t.changedLocked()
 	}
 	return true

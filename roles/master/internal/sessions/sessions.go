@@ -49,7 +49,7 @@ type Table struct {
 	mu       sync.Mutex
 	sessions map[uint64]*session
 	doomed   map[int64]int // how often, by number
-	announce uint64        // counts the calls of [Table.Announce]
+	demands  uint64        // the id of the last one
 	changed  chan struct{} // closed and replaced when a session acknowledges something, or ends
 }
 
@@ -63,7 +63,7 @@ type session struct {
 	open   map[int64]bool // nil: not known
 
 	sent, acknowledged uint64
-	announced          uint64 // see [Table.Announce]
+	demands            map[uint64]*clusterpb.Demand // that it has yet to meet, by id; nil: it is known to hold nothing back
 }
 
 // stream is a connection of a session. Table.mu guards its notice.
@@ -81,7 +81,7 @@ func New(leader Leader, inherited []uint64) *Table {
 		sessions: map[uint64]*session{}, doomed: map[int64]int{}, changed: make(chan struct{}),
 	}
 	for _, id := range inherited {
-		t.sessions[id] = &session{leased: time.Now().Add(Lease), ends: time.Now().Add(returnWithin)}
+		t.sessions[id] = &session{leased: time.Now().Add(Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*clusterpb.Demand{}}
 	}
 	return t
 }
@@ -94,7 +94,7 @@ func (t *Table) Run(ctx context.Context) {
 		select {
 		case now := <-tick.C:
 			t.expire(now)
-			t.record(ctx)
+			t.Record(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -121,8 +121,8 @@ func (t *Table) endLocked(id uint64) {
 	offer(t.closed)
 }
 
-// record brings the journal's list of sessions up to date.
-func (t *Table) record(ctx context.Context) {
+// Record brings the journal's list of sessions up to date.
+func (t *Table) Record(ctx context.Context) {
 	t.recording.Lock()
 	defer t.recording.Unlock()
 	t.mu.Lock()

@@ -1,0 +1,35 @@
+package client
+
+import (
+	"context"
+
+	"goosefs/wire/clusterpb"
+)
+
+// Holder is an [Observer] that holds changes back. Other clients wait for its methods.
+type Holder interface {
+	// Announce returns when the masters have heard of all files that were made where [FS.KnownAbsent] allowed it.
+	Announce(ctx context.Context)
+	// Yield returns when the changes that a demand means are published.
+	Yield(ctx context.Context, d Demand)
+}
+
+// Demand says which unpublished changes of a file have to come before a patch of another client.
+type Demand struct {
+	File     int64 // its number
+	CutBelow int64 // those that shorten it to less than this
+	Growth   bool  // and those that make it longer, other than by appending
+	Emptied  int64 // the revision at which it was last emptied
+}
+
+// meet carries out a demand, and tells the leader.
+func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
+	switch h, holds := c.observer.(Holder); {
+	case !holds:
+	case d.GetFile() == 0:
+		h.Announce(ctx)
+	default:
+		h.Yield(ctx, Demand{File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied()})
+	}
+	c.send(&clusterpb.SessionReport{Met: d.GetId()}, false)
+}

@@ -1,0 +1,38 @@
+package draft
+
+import (
+	"context"
+
+	"goosefs/client"
+)
+
+// Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work.
+func (f *File) Yield(ctx context.Context, d client.Demand) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for f.stage != removed && f.precedes(d, f.info.Length) {
+		if f.turn == nil {
+			return f.publish(ctx, "", placing)
+		}
+		f.changed.Wait()
+	}
+	return nil
+}
+
+// precedes says whether a demand means the changes of a version that is so long.
+func (c *changes) precedes(d client.Demand, length int64) bool {
+	if !c.Dirty || c.Behind {
+		return false
+	}
+	if c.Cut != nil {
+		if c.Anew { // of two hosts that write a file anew, the later close wins
+			return d.Growth || d.Emptied <= c.AnewAt
+		}
+		return *c.Cut < d.CutBelow
+	}
+	inPlace := c.Written
+	if c.Tail != nil {
+		inPlace = inPlace.Within(0, *c.Tail)
+	}
+	return d.Growth && max(c.Least, inPlace.End()) > length
+}

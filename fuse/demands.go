@@ -1,0 +1,30 @@
+package fuse
+
+import (
+	"context"
+
+	"goosefs/client"
+)
+
+// observer is what the mount's session talks to.
+func (m *Mounted) observer() client.Observer {
+	if m.opts.ReadOnly {
+		return m.invalidator
+	}
+	return writingObserver{m.invalidator}
+}
+
+// writingObserver is that of a mount that takes writes. It publishes them early if another host's change has to come after them.
+type writingObserver struct{ *invalidator }
+
+// Announce implements [client.Holder].
+func (o writingObserver) Announce(ctx context.Context) { o.m.changes.files.Announce(ctx) }
+
+// Yield implements [client.Holder].
+func (o writingObserver) Yield(ctx context.Context, d client.Demand) {
+	if f := o.m.changes.files.Version(d.File); f != nil {
+		if err := f.Yield(ctx, d); err != nil {
+			o.m.unpublished(f.Published().Path, err)
+		}
+	}
+}

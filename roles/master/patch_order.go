@@ -1,0 +1,27 @@
+package master
+
+import (
+	"math"
+
+	"goosefs/metastore"
+	"goosefs/wire/clusterpb"
+)
+
+// demandBefore decides which unpublished changes of other mounts have to come before a patch; nil: none. They would erase it otherwise.
+// Changes that empty a file come first, then those that shorten it, then writes beyond its end, and appends last. A patch waits only for an
+// earlier kind than its own, so no two wait for each other.
+func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
+	d := &clusterpb.Demand{File: c.Number, CutBelow: math.MaxInt64, Emptied: n.Emptied}
+	cuts := c.Cut != nil && !c.WasEmpty
+	switch {
+	case c.Same, cuts && *c.Cut == 0:
+		return nil
+	case cuts:
+		d.CutBelow = 1
+	case len(c.Writes) == 0 && c.Least == 0:
+		d.Growth = true
+	case n.Length == 0 && n.Revision == 0: // there has never been anything to cut
+		return nil
+	}
+	return d
+}

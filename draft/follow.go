@@ -35,6 +35,7 @@ func (f *File) catchUp() {
 	case n.Revision < f.info.Revision:
 		f.newer = nil
 	case f.turn != nil || f.doubt != nil || f.Behind || f.Tail != nil && f.kept(n.Length) != f.kept(f.info.Length):
+	case f.supersededBy(*n): // until a program looks at the file, it may yet be written in full here
 	default:
 		f.newer = nil
 		f.adopt(*n, n.Revision != f.info.Revision)
@@ -85,9 +86,11 @@ func (f *File) CatchUp(ctx context.Context) error {
 	return f.makeWay(ctx)
 }
 
-// makeWay gives the appended bytes their place, so that the later version is used.
+// makeWay gives the appended bytes their place, or drops a superseded truncation, so that the later version is used.
 func (f *File) makeWay(ctx context.Context) error {
-	f.awaitTurn()
+	if f.awaitTurn(); f.newer != nil && f.doubt == nil && f.Tail == nil && f.supersededBy(*f.newer) {
+		f.dropCut()
+	}
 	if f.catchUp(); f.newer != nil && f.stage != removed { // they may have been cut off since
 		if err := f.publish(ctx, "", placing); err != nil || f.stage != removed {
 			return err

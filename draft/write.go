@@ -146,7 +146,9 @@ func (f *File) setLength(length int64, cut bool) error {
 		return nil
 	}
 	f.touch()
-	f.resize(length, was)
+	if f.resize(length, was); f.info.Length == 0 && f.newer == nil {
+		f.Cut = nil // it takes only bytes that were written here
+	}
 	f.countCut(was)
 	f.sums.cut(length)
 	f.sendAhead(length)

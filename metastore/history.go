@@ -5,7 +5,7 @@ type History struct {
 	Revision int64 // 0 for a file that is as it was made or found
 	Edited   int64 // changed or removed bytes that were there
 	Emptied  int64 // made the file empty first
-	Begun    int64 // wrote the first byte
+	Begun    int64 // wrote the first byte, and was not [PatchFile.Partial]
 }
 
 // rewritten is the history after all of the file was replaced.

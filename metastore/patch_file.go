@@ -27,6 +27,7 @@ type PatchFile struct {
 	WasEmpty bool   // at Base
 	Least    int64  // the file gets zeros up to this length
 	Writes   extent.Spans
+	Partial  bool // it leaves room for other writers, so it does not count as writing the file from its start: see [History.cuts]
 
 	Exact bool // ESTALE unless the file is at Base
 	Same  bool // Writes has the bytes that were there at Base, so only their source changes; ESTALE if they may have changed
@@ -52,6 +53,7 @@ func (c PatchFile) fill(m *metapb.Command) {
 	body := &metapb.PatchFile{
 		Number: c.Number, Id: c.ID, Size: c.Size, BlockSize: c.BlockSize, Content: c.Content, Base: c.Base, Cut: c.Cut, WasEmpty: c.WasEmpty,
 		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
+		Partial: c.Partial,
 	}
 	m.Body = &metapb.Command_PatchFile{PatchFile: body}
 }
@@ -60,6 +62,7 @@ func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
 	return PatchFile{
 		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
 		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
+		Partial: m.Partial,
 	}
 }
 
@@ -148,7 +151,7 @@ func (c PatchFile) valid(length int64) bool {
 
 // kept is how many bytes from its start on a file keeps when it is cut.
 func (c PatchFile) kept(n *Inode) int64 {
-	begins := len(c.Writes) > 0 && c.Writes[0].From == 0
+	begins := !c.Partial && len(c.Writes) > 0 && c.Writes[0].From == 0
 	if c.Cut == nil || *c.Cut == 0 && !n.cuts(c.Base, c.WasEmpty, begins) {
 		return n.Length
 	}
@@ -176,6 +179,9 @@ func (c PatchFile) over(t *tree, f found) patched {
 	v.list = v.list.of(v.list.extents.Within(0, kept).With(mine))
 	if !c.Same {
 		v.history = n.History.after(n.Length, kept, mine)
+	}
+	if c.Partial {
+		v.history.Begun = n.Begun
 	}
 	return v
 }

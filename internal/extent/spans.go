@@ -147,3 +147,6 @@ func SpansOf(bounds []int64) (r Spans) {
 	}
 	return r
 }
+
+// Fill says whether they begin at 0, have no gap, and reach at least so far.
+func (r Spans) Fill(length int64) bool { return len(r) == 1 && r[0].From == 0 && r[0].To >= length }

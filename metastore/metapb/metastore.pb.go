@@ -3245,6 +3245,7 @@ type PatchFile struct {
 	ModNanos      int64                  `protobuf:"varint,13,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	Persist       bool                   `protobuf:"varint,14,opt,name=persist" json:"persist,omitempty"`
 	WasEmpty      bool                   `protobuf:"varint,15,opt,name=was_empty,json=wasEmpty" json:"was_empty,omitempty"`
+	Partial       bool                   `protobuf:"varint,16,opt,name=partial" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3380,6 +3381,13 @@ func (x *PatchFile) GetPersist() bool {
 func (x *PatchFile) GetWasEmpty() bool {
 	if x != nil {
 		return x.WasEmpty
+	}
+	return false
+}
+
+func (x *PatchFile) GetPartial() bool {
+	if x != nil {
+		return x.Partial
 	}
 	return false
 }
@@ -6699,7 +6707,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\apersist\x18\b \x01(\bR\apersist\x12\x18\n" +
 	"\acontent\x18\t \x01(\fR\acontent\x12\x1b\n" +
 	"\tmod_nanos\x18\n" +
-	" \x01(\x03R\bmodNanos\"\xf4\x02\n" +
+	" \x01(\x03R\bmodNanos\"\x8e\x03\n" +
 	"\tPatchFile\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x12\n" +
@@ -6717,7 +6725,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\bmod_time\x18\f \x01(\x03R\amodTime\x12\x1b\n" +
 	"\tmod_nanos\x18\r \x01(\x03R\bmodNanos\x12\x18\n" +
 	"\apersist\x18\x0e \x01(\bR\apersist\x12\x1b\n" +
-	"\twas_empty\x18\x0f \x01(\bR\bwasEmpty\"\xb1\x01\n" +
+	"\twas_empty\x18\x0f \x01(\bR\bwasEmpty\x12\x18\n" +
+	"\apartial\x18\x10 \x01(\bR\apartial\"\xb1\x01\n" +
 	"\x04Link\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +

@@ -81,6 +81,9 @@ func (m *Master) describeIdentity(info *pb.FileInfo, n *metastore.Inode, mount m
 	if n.Number != 0 {
 		info.FileNumber, info.Revision, info.Patched = &n.Number, &n.Revision, &n.Patched
 	}
+	if n.Emptied != 0 {
+		info.Emptied, info.Begun = &n.Emptied, &n.Begun
+	}
 	if n.Linked {
 		info.Links = new(int32(m.store.Links(n)))
 	}

@@ -72,6 +72,7 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 		Writes: extent.SpansOf(req.GetWrites()), Exact: req.GetExact(), Same: req.GetSame(),
 		ModTime: req.GetModifiedMs(), ModNanos: s.m.nanos(req.GetModifiedNanos()), Persist: persists(kind) && s.m.store.MountAt(f.Path).ID != 0,
 	}
+	c.Partial = !c.Writes.Fill(c.Least) || c.Size > c.Writes.Bytes()
 	copy(c.OpID[:], req.GetOperation())
 	if !s.m.store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil

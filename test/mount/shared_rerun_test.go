@@ -3,6 +3,7 @@ package mount
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -11,9 +12,10 @@ import (
 	"goosefs/roles/rolestest"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 )
 
-func TestPreparedFiles(t *testing.T) { playSeeds(t, prepareAndJoin) }
+func TestPreparedFiles(t *testing.T) { playSeeds(t, prepareAndJoin, emptyOnBothHosts) }
 
 // prepareAndJoin has one host prepare a file and keep it open, as the first rank of a job does. Then the other host adds its part. The result is
 // that of a local disk, whichever closes first.
@@ -56,6 +58,10 @@ func prepare(path string, random *rand.Rand, old []byte) (f *os.File, now []byte
 	}
 	head := randomBytes(random.Uint64(), []int{0, 4, 70_000}[random.IntN(3)])
 	_, failed := f.WriteAt(head, int64(len(now)))
+	if len(head) > 0 && random.IntN(3) == 0 {
+		head = head[:2]
+		failed = errors.Join(failed, f.Truncate(int64(len(now)+2)))
+	}
 	return f, slices.Concat(now, head), errors.Join(err, failed)
 }
 
@@ -87,4 +93,58 @@ func TestRewritersDoNotMix(t *testing.T) {
 	stored(t, h, "/f", []byte("bbbbbb"))
 	check(t, a.Close())
 	stored(t, h, "/f", []byte("aa"))
+
+	late := openAs(t, h.dirs[0]+"/f", anew)
+	check(t, os.WriteFile(h.dirs[1]+"/f", []byte("early one"), 0o644))
+	_, err = late.WriteString("late")
+	check(t, err, late.Close())
+	stored(t, h, "/f", []byte("late"))
+}
+
+// emptyOnBothHosts has both hosts open a file with O_TRUNC before either writes. Then they share it in one of the usual ways.
+func emptyOnBothHosts(s *scene, random *rand.Rand) error {
+	for i, share := range []func([2]*os.File, []byte, *rand.Rand) error{addUnderLock, addAfterOneHeader} {
+		name, want := fmt.Sprint("emptied", i), randomBytes(random.Uint64(), 8+sizeOf(random))
+		if err := s.begin(random, name, randomBytes(random.Uint64(), sizeOf(random))); err != nil {
+			return err
+		}
+		s.expect(name, want)
+		a, first := os.OpenFile(s.on(0, name), anew, 0)
+		b, second := os.OpenFile(s.on(1, name), anew, 0)
+		if err := errors.Join(first, second, share([2]*os.File{a, b}, want, random), a.Close(), b.Close()); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// addUnderLock has the hosts write at the end in turns.
+func addUnderLock(files [2]*os.File, want []byte, random *rand.Rand) error {
+	for part := range slices.Chunk(want, len(want)/3) {
+		f := files[random.IntN(2)]
+		locked := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		_, sought := f.Seek(0, io.SeekEnd)
+		_, written := f.Write(part)
+		if err := errors.Join(locked, sought, written, unix.Flock(int(f.Fd()), unix.LOCK_UN)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addAfterOneHeader has each host write the same first byte, and its half. When one has synced, the other reads all.
+func addAfterOneHeader(files [2]*os.File, want []byte, random *rand.Rand) error {
+	for host, f := range files {
+		from, to := host*len(want)/2, (host+1)*len(want)/2
+		_, header := f.WriteAt(want[:1], 0)
+		_, half := f.WriteAt(want[from:to], int64(from))
+		if err := errors.Join(header, half); err != nil {
+			return err
+		}
+	}
+	first := random.IntN(2)
+	if err := files[first].Sync(); err != nil || random.IntN(2) == 0 {
+		return err
+	}
+	return hasAt(files[1-first].Name(), want, 0)
 }

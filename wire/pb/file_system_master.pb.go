@@ -3424,7 +3424,10 @@ type FileInfo struct {
 	// Ours: it is in a read-only mount.
 	ReadOnly *bool `protobuf:"varint,1011,opt,name=readOnly" json:"readOnly,omitempty"`
 	// Ours: the goosefs.cluster.v1.ObjectDescription of what came by the S3 proxy.
-	Description   []byte `protobuf:"bytes,1012,opt,name=description" json:"description,omitempty"`
+	Description []byte `protobuf:"bytes,1012,opt,name=description" json:"description,omitempty"`
+	// Ours: the revisions at which it was last emptied, and last written from its start without a gap; unset if it was never emptied.
+	Emptied       *int64 `protobuf:"varint,1013,opt,name=emptied" json:"emptied,omitempty"`
+	Begun         *int64 `protobuf:"varint,1014,opt,name=begun" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3751,6 +3754,20 @@ func (x *FileInfo) GetDescription() []byte {
 		return x.Description
 	}
 	return nil
+}
+
+func (x *FileInfo) GetEmptied() int64 {
+	if x != nil && x.Emptied != nil {
+		return *x.Emptied
+	}
+	return 0
+}
+
+func (x *FileInfo) GetBegun() int64 {
+	if x != nil && x.Begun != nil {
+		return *x.Begun
+	}
+	return 0
 }
 
 type GetFilePathPResponse struct {
@@ -8515,7 +8532,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xae\r\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xe0\r\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8569,7 +8586,9 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\x11modificationNanos\x18\xf1\a \x01(\x05R\x11modificationNanos\x12!\n" +
 	"\vaccessNanos\x18\xf2\a \x01(\x05R\vaccessNanos\x12\x1b\n" +
 	"\breadOnly\x18\xf3\a \x01(\bR\breadOnly\x12!\n" +
-	"\vdescription\x18\xf4\a \x01(\fR\vdescription\x1a8\n" +
+	"\vdescription\x18\xf4\a \x01(\fR\vdescription\x12\x19\n" +
+	"\aemptied\x18\xf5\a \x01(\x03R\aemptied\x12\x15\n" +
+	"\x05begun\x18\xf6\a \x01(\x03R\x05begun\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

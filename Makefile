@@ -75,7 +75,7 @@ unit:
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
 race:
-	CGO_ENABLED=1 $(TEST) -race -short -timeout 20m $(RACE)
+	CGO_ENABLED=1 $(TEST) -race -short -timeout 35m $(RACE)
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:

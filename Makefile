@@ -12,8 +12,9 @@ test: export GOGC = 400
 TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # What also runs under the race detector, which takes five times as long: the packages that share state between goroutines. The longest
 # first, so that none is left alone at the end. make race RACE=./... runs all.
-RACE := ./roles/master ./test/mount ./raftlog/... ./client/... ./blockcache/... ./fuse/... ./metastore/... ./roles/worker ./roles/master/... \
-	./roles/csi ./roles/proxy ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
+# test/mount is the exception: beside the other stages of its step it comes close to its time limit.
+RACE := ./roles/master ./raftlog/... ./client/... ./blockcache/... ./fuse/... ./metastore/... ./roles/worker ./roles/master/... \
+	./roles/csi ./roles/proxy ./test/mount ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
 
 .PHONY: build jar packages image test quick clients check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
@@ -75,7 +76,7 @@ unit:
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
 race:
-	CGO_ENABLED=1 $(TEST) -race -short -timeout 35m $(RACE)
+	CGO_ENABLED=1 $(TEST) -race -short -timeout 20m $(RACE)
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:

@@ -20,14 +20,6 @@ import (
 
 const smallCache = 16 << 20
 
-// bulky marks a test that mostly copies bytes. The race detector would take minutes for that.
-func bulky(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("make unit runs it")
-	}
-}
-
 // smallFolder is a temporary folder with room for so much.
 func smallFolder(t *testing.T, size string) string {
 	small := t.TempDir()
@@ -48,7 +40,6 @@ func littleRoom(t *testing.T) hosts {
 
 // A file may be larger than the cache and than the folder for temporary files, however it is written.
 func TestLargerThanCacheAndFolder(t *testing.T) {
-	bulky(t)
 	const size, part = 30 << 20, 256 << 10
 	for name, c := range map[string]struct {
 		sized bool                    // before it is written, as by safetensors
@@ -88,7 +79,6 @@ func TestLargerThanCacheAndFolder(t *testing.T) {
 
 // Writers wait for room, while the store takes what they and others have written.
 func TestWritersShareASmallCache(t *testing.T) {
-	bulky(t)
 	for name, c := range map[string]struct{ writers, files, size int }{
 		"large files at once": {3, 1, 20 << 20},
 		"many files":          {2, 5, 4 << 20},
@@ -114,7 +104,6 @@ func TestWritersShareASmallCache(t *testing.T) {
 
 // A file that every worker has to keep has only the room of one.
 func TestCopiesCountAgainstTheCache(t *testing.T) {
-	bulky(t)
 	const quota, size = 8 << 20, 10 << 20
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 4, Quota: quota, BlockSize: 1 << 20})
 	f := c.ClientOn(0, func(o *client.Config) { o.DurableCopies = 4 })
@@ -155,7 +144,6 @@ func TestPiecesEndWithRecords(t *testing.T) {
 
 // A hard link is a copy, which waits for room like any other file.
 func TestLinksWaitForRoom(t *testing.T) {
-	bulky(t)
 	h, want := littleRoom(t), randomBytes(1, 5<<20)
 	check(t, os.WriteFile(h.dirs[0]+"/f", want, 0o644))
 	for i := range 4 {

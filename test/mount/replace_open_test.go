@@ -47,7 +47,6 @@ func TestRemovedFilesLeaveRoom(t *testing.T) {
 
 // A checkpoint is saved again and again, while a reader keeps the first one, which takes most of the cache.
 func TestSavesBesideAReader(t *testing.T) {
-	bulky(t)
 	const size = 10 << 20
 	h := littleRoom(t)
 	write(t, h.Cluster, "f", randomBytes(0, size))

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 16, "how many seeds each seeded test runs; half of them with -short")
+	seeds     = flag.Int("seeds", 16, "how many seeds each seeded test runs")
 	firstSeed = flag.Uint64("first", 1, "the first seed")
 )
 
@@ -108,11 +108,7 @@ func playSeeds(t *testing.T, programs ...sceneProgram) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: 1 << 20, Quota: 256 << 20})
 	var all errgroup.Group
 	all.SetLimit(4)
-	count := uint64(*seeds)
-	if testing.Short() {
-		count = (count + 1) / 2
-	}
-	for seed := *firstSeed; seed < *firstSeed+count && !t.Failed(); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(*seeds) && !t.Failed(); seed++ {
 		all.Go(func() error {
 			if err := playSeed(t.Context(), h, seed, programs); err != nil {
 				t.Errorf("seed %d: %v", seed, err)

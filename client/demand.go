@@ -10,8 +10,8 @@ import (
 type Holder interface {
 	// Announce returns when the masters have heard of all files that were made where [FS.KnownAbsent] allowed it.
 	Announce(ctx context.Context)
-	// Yield returns when the changes that a demand means are published.
-	Yield(ctx context.Context, d Demand)
+	// Yield returns when the changes that a demand means are published, unless it declines a timed one.
+	Yield(ctx context.Context, d Demand) (declined bool)
 }
 
 // Demand says which unpublished changes of a file have to come before a patch of another client.
@@ -20,16 +20,18 @@ type Demand struct {
 	CutBelow int64 // those that shorten it to less than this
 	Growth   bool  // and those that make it longer, other than by appending
 	Emptied  int64 // the revision at which it was last emptied
+	Timed    bool  // see [Patch]
 }
 
 // meet carries out a demand, and tells the leader.
 func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
+	r := &clusterpb.SessionReport{Met: d.GetId()}
 	switch h, holds := c.observer.(Holder); {
 	case !holds:
 	case d.GetFile() == 0:
 		h.Announce(ctx)
 	default:
-		h.Yield(ctx, Demand{File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied()})
+		r.Declined = h.Yield(ctx, Demand{File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed()})
 	}
-	c.send(&clusterpb.SessionReport{Met: d.GetId()}, false)
+	c.send(r, false)
 }

@@ -74,6 +74,7 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 	d := f.doubt
 	p := d.Patch
 	p.Default, p.Open, p.Unasked = f.files.opts.Type, why != closing, why >= placing || len(f.Written.Within(d.UpTo, noEnd)) > 0
+	p.Timed = why == timed && !repeated
 	done, err := f.apply(ctx, p, d)
 	if repeated && errors.Is(err, syscall.EAGAIN) {
 		done, err = f.applied(ctx, p, err)

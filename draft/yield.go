@@ -6,17 +6,21 @@ import (
 	"goosefs/client"
 )
 
-// Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work.
-func (f *File) Yield(ctx context.Context, d client.Demand) error {
+// Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work. It declines to publish
+// a half-written replacement for a timer.
+func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.stage != removed && f.precedes(d, f.info.Length) {
+		if d.Timed && f.replaces(f.info) {
+			return true, nil
+		}
 		if f.turn == nil {
-			return f.publish(ctx, "", placing)
+			return false, f.publish(ctx, "", placing)
 		}
 		f.changed.Wait()
 	}
-	return nil
+	return false, nil
 }
 
 // precedes says whether a demand means the changes of a version that is so long.

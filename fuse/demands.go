@@ -21,10 +21,14 @@ type writingObserver struct{ *invalidator }
 func (o writingObserver) Announce(ctx context.Context) { o.m.changes.files.Announce(ctx) }
 
 // Yield implements [client.Holder].
-func (o writingObserver) Yield(ctx context.Context, d client.Demand) {
-	if f := o.m.changes.files.Version(d.File); f != nil {
-		if err := f.Yield(ctx, d); err != nil {
-			o.m.unpublished(f.Published().Path, err)
-		}
+func (o writingObserver) Yield(ctx context.Context, d client.Demand) (declined bool) {
+	f := o.m.changes.files.Version(d.File)
+	if f == nil {
+		return false
 	}
+	declined, err := f.Yield(ctx, d)
+	if err != nil {
+		o.m.unpublished(f.Published().Path, err)
+	}
+	return declined
 }

@@ -247,6 +247,9 @@ func TestUnlockReportsUnpublishedWrites(t *testing.T) {
 	check(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
 	_, err := f.Write(want)
 	check(t, err)
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH); err != unix.ENOSPC {
+		t.Errorf("the change to a shared lock: %v", err)
+	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_UN); err != unix.ENOSPC {
 		t.Errorf("the end of the lock: %v", err)
 	}

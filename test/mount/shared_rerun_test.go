@@ -148,3 +148,23 @@ func addAfterOneHeader(files [2]*os.File, want []byte, random *rand.Rand) error 
 	}
 	return hasAt(files[1-first].Name(), want, 0)
 }
+
+// Another host's timer does not get a half-written replacement published. Its records wait, and follow the new contents.
+func TestTimerLeavesAReplacementAlone(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	write(t, h.Cluster, "f", []byte("good"))
+	model, log := openAs(t, h.dirs[0]+"/f", anew), openAs(t, h.dirs[1]+"/f", os.O_WRONLY|os.O_APPEND)
+	_, half := model.WriteString("ne")
+	_, appended := log.WriteString(" record")
+	check(t, half, appended)
+	clock := openAs(t, h.dirs[1]+"/clock", os.O_WRONLY|os.O_CREATE|os.O_APPEND)
+	for ticks := range int64(2) {
+		_, err := clock.WriteString("x")
+		check(t, err)
+		eventually(t, "the timer has run", func() bool { return stat(t, h.admin, "/clock").Length > ticks })
+	}
+	stored(t, h, "/f", []byte("good"))
+	_, err := model.WriteString("w")
+	check(t, err, model.Close(), log.Close())
+	stored(t, h, "/f", []byte("new record"))
+}

@@ -33,8 +33,9 @@ type SessionReport struct {
 	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
 	Point         string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
 	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
-	Holds         bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"` // in the first report: the mount holds changes back, and meets demands
-	Met           uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`     // not 0: the id of a demand that it has carried out
+	Holds         bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"`       // in the first report: the mount holds changes back, and meets demands
+	Met           uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`           // not 0: the id of a demand that it has carried out
+	Declined      bool                   `protobuf:"varint,12,opt,name=declined,proto3" json:"declined,omitempty"` // or has not, because it was timed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +147,13 @@ func (x *SessionReport) GetMet() uint64 {
 	return 0
 }
 
+func (x *SessionReport) GetDeclined() bool {
+	if x != nil {
+		return x.Declined
+	}
+	return false
+}
+
 type SessionNotice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`              // rises if there is something to acknowledge
@@ -254,6 +262,7 @@ type Demand struct {
 	CutBelow      int64                  `protobuf:"varint,3,opt,name=cut_below,json=cutBelow,proto3" json:"cut_below,omitempty"` // changes are meant that shorten the file to less than this
 	Growth        bool                   `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                     // and those that make it longer, other than by appending
 	Emptied       int64                  `protobuf:"varint,5,opt,name=emptied,proto3" json:"emptied,omitempty"`                   // the revision at which it was last emptied
+	Timed         bool                   `protobuf:"varint,6,opt,name=timed,proto3" json:"timed,omitempty"`                       // see PatchRequest: the mount declines if it is writing the file anew
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,6 +330,13 @@ func (x *Demand) GetEmptied() int64 {
 		return x.Emptied
 	}
 	return 0
+}
+
+func (x *Demand) GetTimed() bool {
+	if x != nil {
+		return x.Timed
+	}
+	return false
 }
 
 type FindRequest struct {
@@ -498,6 +514,7 @@ type PatchRequest struct {
 	Unasked       bool                   `protobuf:"varint,13,opt,name=unasked,proto3" json:"unasked,omitempty"`    // no program waits for it, so the call does not wait for the under file system
 	Quiet         bool                   `protobuf:"varint,14,opt,name=quiet,proto3" json:"quiet,omitempty"`        // no notice to the calling client
 	Operation     []byte                 `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"` // 16 random bytes: repeated calls with the same ones get the same answer
+	Timed         bool                   `protobuf:"varint,16,opt,name=timed,proto3" json:"timed,omitempty"`        // a timer sends it: EBUSY while another mount writes the file anew
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -635,6 +652,13 @@ func (x *PatchRequest) GetOperation() []byte {
 		return x.Operation
 	}
 	return nil
+}
+
+func (x *PatchRequest) GetTimed() bool {
+	if x != nil {
+		return x.Timed
+	}
+	return false
 }
 
 type PatchedFile struct {
@@ -1057,7 +1081,7 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x95\x02\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\xb1\x02\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
@@ -1070,7 +1094,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\arelease\x18\t \x01(\tR\arelease\x12\x14\n" +
 	"\x05holds\x18\n" +
 	" \x01(\bR\x05holds\x12\x10\n" +
-	"\x03met\x18\v \x01(\x04R\x03met\"\xf4\x01\n" +
+	"\x03met\x18\v \x01(\x04R\x03met\x12\x1a\n" +
+	"\bdeclined\x18\f \x01(\bR\bdeclined\"\xf4\x01\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -1079,13 +1104,14 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\arenewal\x18\x05 \x01(\x04R\arenewal\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x03R\aleaseMs\x12\x18\n" +
 	"\aretains\x18\a \x01(\bR\aretains\x124\n" +
-	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"{\n" +
+	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"\x91\x01\n" +
 	"\x06Demand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +
 	"\tcut_below\x18\x03 \x01(\x03R\bcutBelow\x12\x16\n" +
 	"\x06growth\x18\x04 \x01(\bR\x06growth\x12\x18\n" +
-	"\aemptied\x18\x05 \x01(\x03R\aemptied\"%\n" +
+	"\aemptied\x18\x05 \x01(\x03R\aemptied\x12\x14\n" +
+	"\x05timed\x18\x06 \x01(\bR\x05timed\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\"_\n" +
 	"\tFoundFile\x12>\n" +
@@ -1094,7 +1120,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\bNewBytes\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
-	"\acontent\x18\x03 \x01(\fR\acontent\"\xac\x03\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\xc2\x03\n" +
 	"\fPatchRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x122\n" +
 	"\x05bytes\x18\x02 \x01(\v2\x1c.goosefs.cluster.v1.NewBytesR\x05bytes\x12\x12\n" +
@@ -1112,7 +1138,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x04open\x18\f \x01(\bR\x04open\x12\x18\n" +
 	"\aunasked\x18\r \x01(\bR\aunasked\x12\x14\n" +
 	"\x05quiet\x18\x0e \x01(\bR\x05quiet\x12\x1c\n" +
-	"\toperation\x18\x0f \x01(\fR\toperationB\x06\n" +
+	"\toperation\x18\x0f \x01(\fR\toperation\x12\x14\n" +
+	"\x05timed\x18\x10 \x01(\bR\x05timedB\x06\n" +
 	"\x04_cut\"\xf2\x01\n" +
 	"\vPatchedFile\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12!\n" +

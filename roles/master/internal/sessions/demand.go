@@ -10,19 +10,26 @@ import (
 // demandWait bounds the wait for a mount that keeps its lease, but does not get its work published.
 const demandWait = 10 * time.Second
 
+// demand is one that is under way. Table.mu guards it.
+type demand struct {
+	message  *clusterpb.Demand
+	declined bool // by any mount
+}
+
 // Demand has the writable mounts publish what they hold back, but for those of one client; empty is none. It returns when they have, or their
 // leases have ended. A demand has an answer of its own, apart from acknowledgements: it leads to changes that other mounts have to acknowledge.
-func (t *Table) Demand(ctx context.Context, except string, d *clusterpb.Demand) {
+func (t *Table) Demand(ctx context.Context, except string, d *clusterpb.Demand) (declined bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.demands++
 	d.Id = t.demands
+	open := &demand{message: d}
 	var asked []*session
 	for _, s := range t.othersLocked(except) {
 		if s.demands == nil {
 			continue
 		}
-		if s.demands[d.Id], asked = d, append(asked, s); s.stream != nil { // the others get it when they connect
+		if s.demands[d.Id], asked = open, append(asked, s); s.stream != nil { // the others get it when they connect
 			n := s.stream.noticeLocked()
 			n.Demands = append(n.Demands, d)
 		}
@@ -36,4 +43,5 @@ func (t *Table) Demand(ctx context.Context, except string, d *clusterpb.Demand) 
 		}
 		delete(s.demands, d.Id)
 	}
+	return open.declined
 }

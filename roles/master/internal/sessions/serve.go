@@ -77,9 +77,12 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	if !first.GetHolds() {
 		s.demands = nil
 	} else if s.demands == nil {
-		s.demands = map[uint64]*clusterpb.Demand{}
+		s.demands = map[uint64]*demand{}
 	}
-	s.noticeLocked().Demands = slices.Collect(maps.Values(s.demands))
+	n := s.noticeLocked()
+	for _, d := range s.demands {
+		n.Demands = append(n.Demands, d.message)
+	}
 	offer(t.closed)
 	return s
 }
@@ -114,7 +117,8 @@ func (t *Table) hear(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 		s.acknowledged = min(r.GetAcknowledged(), s.sent)
 		t.changedLocked()
 	}
-	if r.GetMet() != 0 {
+	if d := s.demands[r.GetMet()]; d != nil {
+		d.declined = d.declined || r.GetDeclined()
 		delete(s.demands, r.GetMet())
 		t.changedLocked()
 	}

@@ -63,7 +63,7 @@ type session struct {
 	open   map[int64]bool // nil: not known
 
 	sent, acknowledged uint64
-	demands            map[uint64]*clusterpb.Demand // that it has yet to meet, by id; nil: it is known to hold nothing back
+	demands            map[uint64]*demand // that it has yet to meet, by id; nil: it is known to hold nothing back
 }
 
 // stream is a connection of a session. Table.mu guards its notice.
@@ -81,7 +81,7 @@ func New(leader Leader, inherited []uint64) *Table {
 		sessions: map[uint64]*session{}, doomed: map[int64]int{}, changed: make(chan struct{}),
 	}
 	for _, id := range inherited {
-		t.sessions[id] = &session{leased: time.Now().Add(Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*clusterpb.Demand{}}
+		t.sessions[id] = &session{leased: time.Now().Add(Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
 	}
 	return t
 }

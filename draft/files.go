@@ -4,6 +4,7 @@
 // those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
 //
 //	changes.go, write.go   what programs have done, and when they have to wait
+//	truncate.go            changes of the length; superseded.go is for those that come late
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere

@@ -45,10 +45,11 @@ func (f *File) unlocked(do func()) {
 type occasion uint8
 
 const (
-	closing occasion = iota // a program closes it
-	syncing                 // a program wants it durable, and keeps it open
-	placing                 // the mount needs that before it can go on: no program waits for the under file system
-	timed                   // it has been appended to for a while, and programs go on with that meanwhile
+	closing    occasion = iota // a program closes it
+	syncing                    // a program wants it durable, and keeps it open
+	placing                    // the mount needs that before it can go on: no program waits for the under file system
+	shortening                 // a program has cut off published bytes. From here on, only a patch is worth it
+	timed                      // it has been appended to for a while, and programs go on with that meanwhile
 )
 
 // Publish makes what was written part of the file, for all to see, and has the under file system get it. If nothing was, it does nothing.
@@ -92,7 +93,7 @@ func (f *File) publishInTurn(ctx context.Context, path string, why occasion) err
 	dirty := f.Dirty || f.doubt != nil
 	if dirty && f.stage != removed {
 		err := f.patch(ctx, path, why)
-		if errors.Is(err, errors.ErrUnsupported) && why != timed {
+		if errors.Is(err, errors.ErrUnsupported) && why < shortening {
 			err = f.publishWhole(ctx, path)
 		}
 		if err != nil {

@@ -113,53 +113,6 @@ func (f *File) touch() {
 	}
 }
 
-// Truncate makes the file so long: it loses what is behind, or gets zeros.
-func (f *File) Truncate(length int64) error { return f.setLength(length, true) }
-
-// Extend gives the file zeros up to a length, if it is shorter. It takes nothing away, whatever others write meanwhile.
-func (f *File) Extend(length int64) error { return f.setLength(length, false) }
-
-func (f *File) setLength(length int64, cut bool) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail); f.awaitTurn() {
-		if err := f.publish(context.Background(), "", placing); err != nil {
-			return err
-		}
-	}
-	if f.Tail != nil && length > *f.Tail {
-		if err := f.moveTail(); err != nil {
-			return err
-		}
-	}
-	was := f.size()
-	if length <= was && !cut {
-		return nil
-	}
-	if length == 0 && !f.replaces(f.info) {
-		f.Anew, f.AnewAt = true, f.info.Revision
-	}
-	if length == 0 {
-		f.whole, f.mapped = true, false
-	}
-	if length == was {
-		return nil
-	}
-	f.touch()
-	if f.resize(length, was); f.info.Length == 0 && f.newer == nil {
-		f.Cut = nil // it takes only bytes that were written here
-	}
-	f.countCut(was)
-	f.sums.cut(length)
-	f.sendAhead(length)
-	err := f.note()
-	if length < f.used && f.data != nil {
-		f.used = length
-		err = errors.Join(err, f.data.Truncate(length))
-	}
-	return err
-}
-
 // SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.
 func (f *File) SetTime(t time.Time) bool {
 	f.mu.Lock()

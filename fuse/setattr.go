@@ -108,7 +108,13 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 	}
 	if f != nil {
 		n.noteChange(in.Pid)
-		return n.resize(f, size, f.Truncate)
+		if errno := n.resize(f, size, f.Truncate); errno != 0 {
+			return errno
+		}
+		if err := f.ShareCut(context.Background()); err != nil {
+			return s.m.failed("truncate", n.path(), err)
+		}
+		return 0
 	}
 	_, info, err := n.enter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
 	if err != nil {

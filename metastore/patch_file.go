@@ -149,10 +149,15 @@ func (c PatchFile) valid(length int64) bool {
 		(!c.Same || written == c.Size && c.Cut == nil && c.Least == 0)
 }
 
+// Empties says whether the patch takes all bytes from a file with a history.
+func (c PatchFile) Empties(h History) bool {
+	begins := !c.Partial && len(c.Writes) > 0 && c.Writes[0].From == 0
+	return c.Cut != nil && *c.Cut == 0 && h.cuts(c.Base, c.WasEmpty, begins)
+}
+
 // kept is how many bytes from its start on a file keeps when it is cut.
 func (c PatchFile) kept(n *Inode) int64 {
-	begins := !c.Partial && len(c.Writes) > 0 && c.Writes[0].From == 0
-	if c.Cut == nil || *c.Cut == 0 && !n.cuts(c.Base, c.WasEmpty, begins) {
+	if c.Cut == nil || *c.Cut == 0 && !c.Empties(n.History) {
 		return n.Length
 	}
 	return min(n.Length, *c.Cut)

@@ -14,9 +14,9 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 	d := &clusterpb.Demand{File: c.Number, CutBelow: math.MaxInt64, Emptied: n.Emptied}
 	cuts := c.Cut != nil && !c.WasEmpty
 	switch {
-	case c.Same, cuts && *c.Cut == 0:
+	case c.Same, cuts && c.Empties(n.History):
 		return nil
-	case cuts:
+	case cuts: // also if another mount has emptied the file first: that one may have done so again
 		d.CutBelow = 1
 	case len(c.Writes) == 0 && c.Least == 0:
 		d.Growth = true

@@ -182,7 +182,7 @@ const (
 // judge decides what the bytes behind the last good record are. end is their offset in the file, err what
 // the decoder said of them. The package comment has the rule about batches.
 func judge(rest []byte, end int64, err error) (verdict, string) {
-	if len(bytes.TrimRight(rest, "\x00")) == 0 {
+	if bytes.Count(rest, []byte{0}) == len(rest) { // up to a whole segment: Count is vectorized
 		return clean, ""
 	}
 	if !unfinished(rest, end) {

@@ -6,8 +6,11 @@ GO ?= go
 export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 TOOLS := $(CURDIR)/bin
+IDLE := nice -n 19
 # Compilers and linters take a fifth less time with this. Tests run with the default.
 test: export GOGC = 400
+# No debugger reads what is built for tests.
+test: export GOFLAGS += -gcflags=all=-dwarf=false
 # How a stage of make test runs tests: it sets TESTFLAGS=-json, and reads the results. check has vetted them.
 TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # What also runs under the race detector, which takes five times as long: the packages that share state between goroutines. The longest
@@ -16,7 +19,7 @@ TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 RACE := ./roles/master ./raftlog/... ./client/... ./blockcache/... ./fuse/... ./metastore/... ./roles/worker ./roles/master/... \
 	./roles/csi ./roles/proxy ./test/mount ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
 
-.PHONY: build jar packages image test quick clients check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test quick clients compile check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -41,9 +44,10 @@ image:
 	tools/image $(VERSION)
 
 # The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
+# check has the lowest priority, and uses the time in which the tests of unit wait.
 # systemd and test-kubernetes mostly wait. They cannot run beside each other: both write to dist. The busiest test of
 # Kubernetes comes last, and needs the machine for itself.
-STEPS = prepare,clients+check unit race+systemd,test-clients,test-hadoop upgrade,sim+test-kubernetes
+STEPS = prepare,clients+compile unit+check race+systemd,test-clients,test-hadoop upgrade,sim+test-kubernetes
 
 test:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
@@ -65,18 +69,24 @@ prepare:
 clients:
 	tools/clients
 
+# compile fills Go's cache with what both unit and check need. Side by side, each would compile it.
+compile:
+	$(GO) list -export -deps -test ./... >/dev/null
+	cd kubernetes && $(GO) list -export -deps -test ./... >/dev/null
+
 # What needs no running: format, vet and staticcheck in every module, the released Go names, generated code.
 check: tools generated
-	tools/lint
-	$(TOOLS)/api check test/released/testdata
+	$(IDLE) tools/lint
+	$(IDLE) $(TOOLS)/api check test/released/testdata
 
 # unit runs the tests of every module, the longest first. Those of the operator start API servers, and need no root.
 unit:
 	@$(TEST) -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
+# Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which costs a quarter of the time.
 race:
-	CGO_ENABLED=1 $(TEST) -race -short -timeout 20m $(RACE)
+	CGO_ENABLED=1 GORACE="clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -short -timeout 20m $(RACE)
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:
@@ -190,7 +200,7 @@ microbench:
 
 tools:
 	@mkdir -p $(TOOLS)
-	cd tools && $(GO) build -o $(TOOLS)/ tool ./api
+	cd tools && $(IDLE) $(GO) build -o $(TOOLS)/ tool ./api
 
 # generate makes the code of the protos anew. generated says whether it is what is checked in.
 generate: tools

@@ -25,9 +25,10 @@ type Session struct {
 	observer Observer
 	began    time.Time
 
-	leased  atomic.Int64 // until when, as a duration since began
-	older   atomic.Bool  // the leader knows no sessions
-	retains atomic.Bool
+	leased   atomic.Int64 // until when, as a duration since began
+	unbroken atomic.Int64 // since when the lease has had no gap, likewise
+	older    atomic.Bool  // the leader knows no sessions
+	retains  atomic.Bool
 
 	mu      sync.Mutex
 	open    map[int64]int  // how often, by number
@@ -46,6 +47,11 @@ func (f *FS) NewSession(id uint64, o Observer) *Session {
 // Leased says whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
 func (s *Session) Leased() bool {
 	return s.older.Load() || time.Since(s.began) < time.Duration(s.leased.Load())
+}
+
+// LeasedSince says whether [Session.Leased] has been true all the time since a moment.
+func (s *Session) LeasedSince(t time.Time) bool {
+	return s.older.Load() || s.Leased() && t.Sub(s.began) >= time.Duration(s.unbroken.Load())
 }
 
 // LeasedWithin says whether the mount has had a lease at most so long ago. A new session counts as having had one at its start.

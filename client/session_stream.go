@@ -207,6 +207,9 @@ func (c *sessionStream) hear(n *clusterpb.SessionNotice) {
 	}
 	c.doomed = n.GetDoomed()
 	for ; len(c.renewals) > 0 && c.renewals[0].number <= n.GetRenewal(); c.renewals = c.renewals[1:] {
+		if !c.Leased() {
+			c.unbroken.Store(int64(time.Since(c.began)))
+		}
 		c.leased.Store(int64(c.renewals[0].sent + time.Duration(n.GetLeaseMs())*time.Millisecond))
 		close(c.renewals[0].granted)
 	}

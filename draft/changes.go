@@ -26,6 +26,8 @@ type changes struct {
 	Anew   bool  `json:",omitempty"`
 	AnewAt int64 `json:",omitempty"`
 
+	emptying emptying // not in the journal, see overtaken.go
+
 	// Behind says that all below SentTo is published, but that the new version cannot be used yet: others have appended too, so the
 	// rest of the tail is not where it will be.
 	Behind bool  `json:",omitempty"`

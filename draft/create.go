@@ -237,7 +237,7 @@ func (f *File) announce(ctx context.Context, publish bool) (err error) {
 		f.useVersion(info)
 		defer f.announced(publishedOpen)
 		return f.completeAttributes(ctx, as)
-	case errors.Is(err, syscall.EEXIST) && as.Replace: // the store has the name, or this host was silent for too long: see [File.gone]
+	case errors.Is(err, syscall.EEXIST) && as.Replace && x.askedSince(f.info.Created): // no client took the name, but the store: see [File.gone]
 	case errors.Is(err, syscall.EAGAIN): // the id is used: an earlier try was carried out
 	default:
 		return err

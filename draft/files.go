@@ -4,7 +4,7 @@
 // those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
 //
 //	changes.go, write.go   what programs have done, and when they have to wait
-//	truncate.go            changes of the length; superseded.go is for those that come late
+//	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
@@ -35,10 +35,11 @@ type Options struct {
 type Files struct {
 	fs        *client.FS
 	opts      Options
-	published func(*File)  // see [Files.OnPublished]; nil: nobody is told
-	created   func(*File)  // see [Files.OnAnnounced]; nil: nobody is told
-	journal   *journal     // nil: files end with this process
-	refusedAt atomic.Int64 // when the masters last took no patch, Unix nanoseconds
+	published func(*File)     // see [Files.OnPublished]; nil: nobody is told
+	created   func(*File)     // see [Files.OnAnnounced]; nil: nobody is told
+	session   *client.Session // see [Files.UseSession]; nil: none
+	journal   *journal        // nil: files end with this process
+	refusedAt atomic.Int64    // when the masters last took no patch, Unix nanoseconds
 
 	mu struct {
 		sync.Mutex
@@ -79,6 +80,9 @@ func (x *Files) OnPublished(tell func(*File)) { x.published = tell }
 
 // OnAnnounced is OnPublished for each file that was unannounced, when the masters have made it. tell must not change the file.
 func (x *Files) OnAnnounced(tell func(*File)) { x.created = tell }
+
+// UseSession names the session by which the leader demands what is held back here. It is called before any file is opened.
+func (x *Files) UseSession(s *client.Session) { x.session = s }
 
 // Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {

@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 
 	"goosefs/client"
@@ -23,10 +24,14 @@ func (f *File) observe(info client.Info) {
 		f.files.identified(f, identityOf(info))
 	case info.Revision > f.info.Revision && (f.newer == nil || info.Revision >= f.newer.Revision):
 		f.newer = &info
+		f.orderAgainst(info)
 		f.cutMapped(info.Length)
 		f.catchUp()
 	}
 }
+
+// latest is the last version that the mount has heard of.
+func (f *File) latest() client.Info { return *cmp.Or(f.newer, &f.info) }
 
 // catchUp uses the later version, if there is one and that is possible.
 func (f *File) catchUp() {

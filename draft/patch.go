@@ -46,7 +46,7 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 		case errors.Is(err, errors.ErrUnsupported):
 			f.files.refused()
 			return err
-		case try >= patchTries:
+		case try >= patchTries, errors.Is(err, errOvertaken):
 			return err
 		case errors.Is(err, syscall.ESTALE):
 			if err := f.lookAgain(ctx); err != nil {
@@ -75,7 +75,7 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 	p := d.Patch
 	p.Default, p.Open, p.Unasked = f.files.opts.Type, why != closing, why >= placing || len(f.Written.Within(d.UpTo, noEnd)) > 0
 	p.Timed = why == timed && !repeated
-	done, err := f.apply(ctx, p, d)
+	done, err := f.applyInOrder(ctx, p, d)
 	if repeated && errors.Is(err, syscall.EAGAIN) {
 		done, err = f.applied(ctx, p, err)
 	}
@@ -104,6 +104,9 @@ func refused(err error) bool {
 
 // prepare brings the bytes of a patch on their way, and notes it as in doubt.
 func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
+	if f.orderAgainst(f.latest()); f.emptying.overtaken {
+		return errOvertaken
+	}
 	if upTo, err = f.nextPiece(ctx, min(upTo, f.size())); err != nil {
 		return err
 	}

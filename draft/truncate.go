@@ -1,9 +1,9 @@
 package draft
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"time"
 )
 
 // Truncate makes the file so long: it loses what is behind, or gets zeros.
@@ -19,7 +19,8 @@ func (f *File) Truncate(length int64) error {
 		return err
 	}
 	if length == 0 {
-		f.Anew, f.AnewAt, f.whole, f.mapped = true, cmp.Or(f.newer, &f.info).Revision, true, false
+		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
+		f.whole, f.mapped = true, false
 	}
 	if length == f.size() && f.Cut == nil {
 		return nil

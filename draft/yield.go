@@ -2,6 +2,7 @@ package draft
 
 import (
 	"context"
+	"time"
 
 	"goosefs/client"
 )
@@ -9,14 +10,18 @@ import (
 // Yield publishes a file that another host is about to change, if its unpublished changes would erase that host's work. It declines to publish
 // a half-written replacement for a timer.
 func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err error) {
+	due := time.Now().Add(yieldWithin)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.stage != removed && f.precedes(d, f.info.Length) {
+	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) {
 		if d.Timed && f.replaces(f.info) {
 			return true, nil
 		}
-		if f.turn == nil {
-			return false, f.publish(ctx, "", placing)
+		if f.emptying.dueBy(due); f.turn == nil {
+			if err = f.publish(ctx, "", placing); err != nil {
+				f.emptying.dueBy(time.Now())
+			}
+			return false, err
 		}
 		f.changed.Wait()
 	}

@@ -154,6 +154,9 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	if m.sharer = shares; shares != nil {
 		m.session = shares.NewSession(k.session.Load(), m.observer())
 		m.trust.leased = m.session.Leased
+		if changes != nil {
+			changes.files.UseSession(m.session)
+		}
 	}
 	m.capacity.tree, m.prefetcher = tree, prefetcher
 	m.localReads, m.quotas.tree = localReads, quotas

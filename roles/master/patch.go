@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path"
-	"syscall"
 
 	"goosefs/internal/extent"
 	"goosefs/metastore"
@@ -28,11 +27,8 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
-	if t, d := s.m.currentTerm(), demandBefore(c, f.Inode); t != nil && d != nil {
-		d.Timed = req.GetTimed()
-		if declined := t.keeper.Table.Demand(ctx, wire.ClientOf(ctx), d); declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied
-			return nil, refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
-		}
+	if err := s.awaitOtherMounts(ctx, c, f, req.GetTimed()); err != nil {
+		return nil, err
 	}
 	makesBase := c.Same && c.Persist && f.Persistence == metastore.Persisted
 	if makesBase {

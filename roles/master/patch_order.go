@@ -1,9 +1,14 @@
 package master
 
 import (
+	"context"
 	"math"
+	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/sessions"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -24,4 +29,19 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 		return nil
 	}
 	return d
+}
+
+// awaitOtherMounts returns when they have published what comes before a patch, or have had their time for that.
+func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) error {
+	t, d := s.m.currentTerm(), demandBefore(c, f.Inode)
+	if t == nil || d == nil {
+		return nil
+	}
+	if d.Timed = timed; !timed { // a timer comes again and again, and must not hold up the store
+		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, sessions.DemandWait); return nil }) // or the change fails too
+	}
+	if declined := t.keeper.Table.Demand(ctx, wire.ClientOf(ctx), d); declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied
+		return refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
+	}
+	return nil
 }

@@ -145,9 +145,7 @@ func TestOpenFileOutlivesItsObject(t *testing.T) {
 // A mount that is cut off delays a change for its lease only, and opens no old version meanwhile. Its open files outlive the leader.
 func TestSilentHost(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 3, Workers: 1})
-	far, m := showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }), fuse.Options{Writable: true, UID: -1, GID: -1})
-	eventually(t, "the mount has a session", func() bool { return m.Stats().Watched })
-	h.dirs[1] = far
+	h.dirs[1], _ = h.farHost(t)
 	check(t, os.WriteFile(h.dirs[0]+"/f", []byte("old"), 0o644), os.WriteFile(h.dirs[0]+"/open", []byte("kept"), 0o644))
 	readOnce(t, h.dirs[1]+"/f", []byte("old"))
 	kept, err := os.Open(h.dirs[1] + "/open")

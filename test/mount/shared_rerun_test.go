@@ -66,7 +66,7 @@ func prepare(path string, random *rand.Rand, old []byte) (f *os.File, now []byte
 }
 
 func addPart(path string, flags int, part []byte, at int) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|flags, 0)
+	f, err := os.OpenFile(path, os.O_WRONLY|flags, 0o644)
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,9 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// demandWait bounds the wait for a mount that keeps its lease, but does not get its work published.
-const demandWait = 10 * time.Second
+// DemandWait bounds the wait for a mount that keeps its lease, but does not get its work published. Mounts rely on it: see yieldWithin
+// in package draft.
+const DemandWait = 10 * time.Second
 
 // demand is one that is under way. Table.mu guards it.
 type demand struct {
@@ -34,7 +35,7 @@ func (t *Table) Demand(ctx context.Context, except string, d *clusterpb.Demand) 
 			n.Demands = append(n.Demands, d)
 		}
 	}
-	ctx, stop := context.WithTimeout(ctx, demandWait)
+	ctx, stop := context.WithTimeout(ctx, DemandWait)
 	defer stop()
 	for _, s := range asked {
 		met := func() bool { return s.demands[d.Id] == nil }

@@ -17,7 +17,7 @@ func TestHowLongADemandWaits(t *testing.T) {
 		"a mount that only reads": {renews: true, want: time.Second},
 		"one that publishes":      {holds: true, meets: true, want: time.Second},
 		"one that falls silent":   {holds: true, want: time.Second + Lease},
-		"one that cannot publish": {holds: true, renews: true, want: demandWait},
+		"one that cannot publish": {holds: true, renews: true, want: DemandWait},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			table, began := New(leader{}, []uint64{1}), time.Now()

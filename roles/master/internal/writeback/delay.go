@@ -55,6 +55,15 @@ func (l *Log) AwaitPatch(number int64) {
 	l.mu.bases[number] = now.Add(patchWait)
 }
 
+// PatchDelayed prolongs the wait of [Log.AwaitPatch], if there is one: the patch has come, and may have to wait so long itself.
+func (l *Log) PatchDelayed(number int64, by time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now := time.Now(); l.mu.bases[number].After(now) {
+		l.mu.bases[number] = now.Add(by + patchWait)
+	}
+}
+
 // Patched ends the wait of [Log.AwaitPatch].
 func (l *Log) Patched(number int64) {
 	l.mu.Lock()

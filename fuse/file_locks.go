@@ -132,17 +132,28 @@ func (l *fileLocks) lockOf(in *gofuse.LkIn) filelock.Lock {
 }
 
 const (
-	lockWait     = time.Second          // for others, in one call to the masters
-	closingPause = 2 * time.Millisecond // a program of this mount may have closed the file, and the kernel is about to say so
-	closingTries = 5
+	lockWait = time.Second          // for others, in one call to the masters
+	lockPoll = 2 * time.Millisecond // where the masters cannot do the waiting
 )
+
+// closingWait is how long a call that does not want to wait does so all the same. The holder may have closed its file: the kernel tells its mount
+// of that only after close has returned. Most locks by fcntl end before that, so only those of this mount get a moment.
+func closingWait(held, want filelock.Lock) time.Duration {
+	switch {
+	case held.Flock:
+		return 50 * time.Millisecond
+	case held.Session == want.Session:
+		return 10 * time.Millisecond
+	}
+	return 0
+}
 
 // take gives a program a lock. Others are waited for if it wants that, or as long as the masters do not know all locks.
 func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait bool) syscall.Errno {
 	ctx, stop := l.m.change(cancel, &in.InHeader)
 	defer stop()
 	want := l.lockOf(in)
-	for try := 1; ; try++ {
+	for waited := false; ; {
 		stream := l.m.trust.since.Load()
 		reply, err := l.takeNow(ctx, n, in, want)
 		if err != nil {
@@ -157,10 +168,13 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 				return l.m.failed("lock", n.path(), err)
 			}
 			return 0
-		case c != nil && !wait && (c.Session != want.Session || try > closingTries):
-			return syscall.EAGAIN
 		case c != nil && !wait:
-			time.Sleep(closingPause)
+			patience := closingWait(*c, want)
+			if waited || patience == 0 {
+				return syscall.EAGAIN
+			}
+			_, _ = l.ask(ctx, n, want, true, patience) // the next try has the answer
+			waited = true
 			continue
 		}
 		waiting := request(cancel, &in.InHeader)
@@ -223,10 +237,10 @@ func (l *fileLocks) ask(ctx context.Context, n node, want filelock.Lock, test bo
 			}
 		}
 		l.mu.Unlock()
-		if wait -= closingPause; reply.Conflict == nil || wait <= 0 || ctx.Err() != nil {
+		if wait -= lockPoll; reply.Conflict == nil || wait <= 0 || ctx.Err() != nil {
 			return reply, nil
 		}
-		time.Sleep(closingPause)
+		time.Sleep(lockPoll)
 	}
 }
 

@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,7 +17,9 @@ import (
 // withoutLocks are masters that are older than the mount.
 type withoutLocks struct{ *memTree }
 
-func (withoutLocks) Lock(context.Context, string, client.LockedFile, filelock.Lock, bool, time.Duration) (client.LockReply, error) {
+var _ locker = withoutLocks{}
+
+func (withoutLocks) LockNumber(context.Context, string, int64, client.LockedFile, filelock.Lock, bool, time.Duration) (client.LockReply, error) {
 	return client.LockReply{}, syscall.ENOTSUP
 }
 
@@ -60,6 +63,35 @@ func TestLocksWithOlderMasters(t *testing.T) {
 	}
 	if err := <-got; err != nil {
 		t.Errorf("whoever waits gets it: %v", err)
+	}
+}
+
+// closingHolder are masters that hear of the end of another host's flock only while a call waits for that.
+type closingHolder struct {
+	withoutLocks
+	ended atomic.Bool
+}
+
+func (m *closingHolder) LockNumber(_ context.Context, _ string, _ int64, _ client.LockedFile, l filelock.Lock, _ bool, wait time.Duration) (client.LockReply, error) {
+	if m.ended.CompareAndSwap(false, wait > 0); m.ended.Load() {
+		return client.LockReply{}, nil
+	}
+	l.Session++
+	return client.LockReply{Conflict: &l}, nil
+}
+
+// HDF5 closes a locked file on one host, and then tries the lock once on another.
+func TestLockOfAClosedFileIsFree(t *testing.T) {
+	tree := newMemTree()
+	tree.put("/f", []byte("x"))
+	dir, _ := mounted(t, &closingHolder{withoutLocks: withoutLocks{tree}}, Options{})
+	f, err := os.Open(dir + "/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -21,6 +21,8 @@ type Demand struct {
 	Growth   bool  // and those that make it longer, other than by appending
 	Emptied  int64 // the revision at which it was last emptied
 	Timed    bool  // see [Patch]
+
+	Applied []int64 // ids of patches that are in the file, though their senders have no answer yet
 }
 
 // meet carries out a demand, and tells the leader.
@@ -31,7 +33,9 @@ func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
 	case d.GetFile() == 0:
 		h.Announce(ctx)
 	default:
-		r.Declined = h.Yield(ctx, Demand{File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed()})
+		r.Declined = h.Yield(ctx, Demand{
+			File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed(), Applied: d.GetApplied(),
+		})
 	}
 	c.send(r, false)
 }

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"goosefs/client"
@@ -13,7 +14,7 @@ func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err e
 	due := time.Now().Add(yieldWithin)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) {
+	for f.stage != removed && !f.emptying.overtaken && f.precedes(d, f.info.Length) && !f.allIn(d.Applied) {
 		if d.Timed && f.replaces(f.info) {
 			return true, nil
 		}
@@ -26,6 +27,11 @@ func (f *File) Yield(ctx context.Context, d client.Demand) (declined bool, err e
 		f.changed.Wait()
 	}
 	return false, nil
+}
+
+// allIn says whether one of some patches has all changes.
+func (f *File) allIn(patches []int64) bool {
+	return f.doubt != nil && f.doubt.UpTo >= f.Written.End() && slices.Contains(patches, f.doubt.Bytes.ID)
 }
 
 // precedes says whether a demand means the changes of a version that is so long.

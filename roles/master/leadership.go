@@ -31,6 +31,7 @@ type term struct {
 	ready bool          // the root is mounted; guarded by the lock of leadership
 	locks *fileLocks
 	names *nameLeases
+	cuts  unansweredCuts
 
 	claims func() *claims.Table // only when it is ready
 

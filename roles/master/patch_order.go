@@ -3,6 +3,8 @@ package master
 import (
 	"context"
 	"math"
+	"slices"
+	"sync"
 	"syscall"
 
 	"goosefs/metastore"
@@ -34,9 +36,13 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 // awaitOtherMounts returns when they have published what comes before a patch, or have had their time for that.
 func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) error {
 	t, d := s.m.currentTerm(), demandBefore(c, f.Inode)
+	if t != nil && c.Cut != nil && !c.WasEmpty {
+		t.cuts.add(ctx, c.ID, c.Number)
+	}
 	if t == nil || d == nil {
 		return nil
 	}
+	d.Applied = slices.DeleteFunc(t.cuts.of(c.Number), s.m.store.Reserved)
 	if d.Timed = timed; !timed { // a timer comes again and again, and must not hold up the store
 		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, sessions.DemandWait); return nil }) // or the change fails too
 	}
@@ -44,4 +50,25 @@ func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFi
 		return refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
 	}
 	return nil
+}
+
+// unansweredCuts are the patches under way that shorten a file. Their answer waits until other mounts have published their appended bytes.
+// So those must not wait for that answer, and a demand names the patches that are applied.
+type unansweredCuts struct {
+	files sync.Map // the file's number, by the id of the patch
+}
+
+// add notes a patch until its call ends.
+func (u *unansweredCuts) add(call context.Context, id, file int64) {
+	u.files.Store(id, file)
+	context.AfterFunc(call, func() { u.files.Delete(id) })
+}
+
+func (u *unansweredCuts) of(file int64) (ids []int64) {
+	for id, number := range u.files.Range {
+		if number == file {
+			ids = append(ids, id.(int64))
+		}
+	}
+	return ids
 }

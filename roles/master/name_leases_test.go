@@ -1,11 +1,13 @@
 package master
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/sessions"
 )
 
 func TestWhatBreaksANameLease(t *testing.T) {
@@ -89,5 +91,19 @@ func TestWhatWaitsForUnannouncedFiles(t *testing.T) {
 		if l.changed(&c.Change); l.grant("/a/d", "holder", 0, true, now) == 0 {
 			t.Errorf("no lease after %s", what)
 		}
+	}
+}
+
+// A change that is canceled has not waited for the files, so the next one does.
+func TestCanceledRecall(t *testing.T) {
+	leading := &term{names: newNameLeases(time.Now()), keeper: &sessions.Keeper{Table: sessions.New(nil, []uint64{1})}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	c := claims.Change{Names: []string{"/d/f"}}
+	if _, err := leading.recallNames(ctx, c); err != context.Canceled || len(leading.names.changes) > 0 {
+		t.Fatalf("%d changes hold up leases; %v", len(leading.names.changes), err)
+	}
+	if dirs, _ := leading.names.recall(&c, time.Now()); len(dirs) == 0 {
+		t.Error("the files count as announced")
 	}
 }

@@ -286,12 +286,12 @@ func (t *nodeTable) excess(listed, used int) (drop []uint64) {
 	return drop
 }
 
-// moveName notes that a name was given to another place, over what had that.
-func (t *nodeTable) moveName(dir uint64, name string, newDir uint64, newName string) {
+// moveName notes that a node's name was given to another place, over what had that. The masters' push may have put the node there already.
+func (t *nodeTable) moveName(node, dir uint64, name string, newDir uint64, newName string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	at, other := t.findNameLocked(dir, name), t.findNameLocked(newDir, newName)
-	if at == other {
+	if at == other || other != 0 && t.row(other).node == node {
 		return
 	}
 	if other != 0 {

@@ -177,3 +177,13 @@ func BenchmarkNodeTable(b *testing.B) {
 		})
 	}
 }
+
+// The push of a rename may come before its answer. The node keeps its new name, or later pushes would not find what is in it.
+func TestRenameThatWasPushedFirst(t *testing.T) {
+	_, table := newTable(t)
+	table.told(rootIno, "old", 2, syscall.S_IFDIR, 0, 0)
+	table.place(rootIno, "new", 2, 0)
+	if table.moveName(2, rootIno, "old", rootIno, "new"); table.path("/", 2) != "/new" {
+		t.Errorf("it is at %q", table.path("/", 2))
+	}
+}

@@ -60,7 +60,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
 		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
 	}
-	s.m.nodes.moveName(from.id, oldName, to.id, newName)
+	s.m.nodes.moveName(moved.node, from.id, oldName, to.id, newName)
 	if !to.learnRenamed(node{s.m, moved.node}, info, asked) {
 		s.m.mark(dst, s.m.trust.tick(), false) // it has another time of change
 		from.changed(src)

@@ -79,7 +79,7 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 		asked, before := n.m.trust.now(), n.path()
 		info, err := n.m.sharer.Find(ctx, n.number())
 		if errors.Is(err, syscall.ENOENT) && n.kind() == syscall.S_IFDIR {
-			n.m.movedDirs.add(n.id)
+			n.noteMove()
 			n.m.nodes.unname(n.id) // or calls in it would reach the next directory of that name
 		}
 		if errors.Is(err, syscall.ENOENT) || errors.Is(err, errors.ErrUnsupported) {
@@ -106,7 +106,7 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 		return
 	}
 	if info.Dir {
-		m.movedDirs.add(n.id)
+		n.noteMove()
 	}
 	if !m.shows(info) {
 		m.nodes.unname(n.id)

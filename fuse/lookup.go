@@ -106,6 +106,11 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 	if f := child.draft(); f != nil {
 		info = f.Stat(info)
 	}
+	if info.Dir {
+		if was := n.m.nodes.parent(child.id); was != 0 && was != n.id { // its push is yet to come
+			child.noteMove()
+		}
+	}
 	if !n.m.nodes.told(n.id, name, child.id, typeOf(info), lengthInRow(info), info.BlockSize) {
 		return syscall.ENOMEM
 	}

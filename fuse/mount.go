@@ -50,6 +50,7 @@ type Mounted struct {
 	openNodes   openNodes
 	retries     retries
 	movedDirs   movedDirs
+	renames     renames
 	absent      absentNames
 	sharer      sharer          // nil: the tree is none
 	session     *client.Session // the same

@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"context"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -21,22 +20,34 @@ type movedDirs struct {
 	last atomic.Pointer[time.Time] // nil: none ever has
 
 	mu    sync.Mutex
-	nodes map[uint64]time.Time
+	nodes map[uint64]move
 	swept time.Time
 }
 
-func (d *movedDirs) add(node uint64) {
+// move is when a directory lost a name, and which.
+type move struct {
+	at   time.Time
+	from knownNode
+}
+
+// noteMove is called before a directory loses its name in the table of nodes.
+func (n node) noteMove() {
+	from, _ := n.m.nodes.get(n.id)
+	n.m.movedDirs.add(n.id, from)
+}
+
+func (d *movedDirs) add(node uint64, from knownNode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	if d.nodes == nil {
-		d.nodes = map[uint64]time.Time{}
+		d.nodes = map[uint64]move{}
 	}
 	if now.Sub(d.swept) > movedFor {
-		maps.DeleteFunc(d.nodes, func(_ uint64, at time.Time) bool { return now.Sub(at) > movedFor })
+		maps.DeleteFunc(d.nodes, func(_ uint64, m move) bool { return now.Sub(m.at) > movedFor })
 		d.swept = now
 	}
-	d.nodes[node] = now
+	d.nodes[node] = move{now, from}
 	d.last.Store(&now)
 }
 
@@ -46,13 +57,18 @@ func (d *movedDirs) any() bool {
 }
 
 func (d *movedDirs) has(node uint64) bool {
+	_, moved := d.origin(node)
+	return moved
+}
+
+func (d *movedDirs) origin(node uint64) (from knownNode, moved bool) {
 	if !d.any() {
-		return false
+		return from, false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at, moved := d.nodes[node]
-	return moved && time.Since(at) < movedFor
+	m, moved := d.nodes[node]
+	return m.from, moved && time.Since(m.at) < movedFor
 }
 
 // movedAbove lists those of the node and the directories above it that have just lost a name.
@@ -77,17 +93,4 @@ func (n node) sendBack(thread uint32) syscall.Errno {
 		}
 	}
 	return 0
-}
-
-// pathWait bounds how long other hosts wait for [node.showPath]. A directory on the way may be held by a call that waits for them.
-const pathWait = 4 * blockedAfter
-
-// showPath has the kernel look up a directory that has just been moved. Until then getcwd gives its old path, which may lead to another one.
-func (n node) showPath(ctx context.Context) {
-	if !n.m.movedDirs.has(n.id) {
-		return
-	}
-	if at := n.hostPath(); at != "" {
-		runFor(ctx, pathWait, func() { n.m.notifier.lookUp(at) })
-	}
 }

@@ -79,10 +79,10 @@ func (n *notifier) lengthen(node uint64, length int64) {
 }
 
 // lookUp has the kernel walk a path of this host. It moves its entry of a directory that it knew by another name.
-func (n *notifier) lookUp(path string) {
+func (n *notifier) lookUp(path string) error {
 	n.busy.RLock()
 	defer n.busy.RUnlock()
-	_ = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &unix.Statx_t{}) // it may have moved again
+	return unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, 0, &unix.Statx_t{})
 }
 
 // askPause is how often the mount looks whether the kernel has taken a length.

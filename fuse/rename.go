@@ -40,6 +40,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 		ctx, done, err = s.losingName(ctx, to, newName)
 	}
 	moved, _ := s.m.nodes.child(from.id, oldName)
+	defer s.m.renames.begin(moved.node)()
 	asked, info := s.m.trust.now(), client.Info{}
 	var src, dst string
 	if err == nil {

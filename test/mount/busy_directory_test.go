@@ -105,6 +105,22 @@ func TestMovedDirectoryInABusyOne(t *testing.T) {
 	}
 }
 
+// The kernel moves no directory to another parent during a rename. One that no program uses is found all the same, and an open one afterwards.
+func TestDirectoryMovesDuringARename(t *testing.T) {
+	h, free := busyDirectory(t)
+	check(t, os.MkdirAll(h.dirs[0]+"/from/unused", 0o755), os.Mkdir(h.dirs[0]+"/from/open", 0o755), os.Mkdir(h.dirs[0]+"/to", 0o755))
+	check(t, unix.Access(h.dirs[1]+"/from/unused", unix.F_OK))
+	held := open(t, h.dirs[1]+"/from/open")
+	for _, name := range []string{"/unused", "/open"} {
+		check(t, os.Rename(h.dirs[0]+"/from"+name, h.dirs[0]+"/to"+name))
+	}
+	eventually(t, "the unused directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/unused", unix.F_OK) == nil })
+	failsWith(t, unix.ESTALE, unix.Access(h.dirs[1]+"/to/open", unix.F_OK)) // so the rename has not ended by itself
+	free()
+	eventually(t, "the open directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/open", unix.F_OK) == nil })
+	check(t, unix.Mkdirat(int(held.Fd()), "new", 0o755), unix.Access(h.dirs[0]+"/to/open/new", unix.F_OK))
+}
+
 // A process does not leave the mount to another while the kernel holds one of its threads.
 func TestHushWaitsForTheKernel(t *testing.T) {
 	h, free := busyDirectory(t)

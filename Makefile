@@ -84,7 +84,7 @@ unit:
 	@$(TEST) -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
-# Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which costs a quarter of the time.
+# Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which is slow.
 race:
 	CGO_ENABLED=1 GORACE="clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -short -timeout 20m $(RACE)
 

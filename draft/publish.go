@@ -48,7 +48,7 @@ const (
 	closing    occasion = iota // a program closes it
 	syncing                    // a program wants it durable, and keeps it open
 	placing                    // the mount needs that before it can go on: no program waits for the under file system
-	shortening                 // a program has cut off published bytes. From here on, only a patch is worth it
+	shortening                 // a program has cut off published bytes. For this and timed, older masters get nothing
 	timed                      // it has been appended to for a while, and programs go on with that meanwhile
 )
 

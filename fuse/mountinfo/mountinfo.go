@@ -38,8 +38,14 @@ func At(point string) (m Mount, ok bool, err error) {
 	return m, ok, err
 }
 
+// An entry is a mount with its place in the tree of mounts.
+type entry struct {
+	Mount
+	id, parent string
+}
+
 func parse(text string) ([]Mount, error) {
-	var all []Mount
+	var all []entry
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
 		dash := 6 // after it come any number of optional fields and a dash
@@ -49,15 +55,39 @@ func parse(text string) ([]Mount, error) {
 		if dash+2 >= len(fields) {
 			return nil, fmt.Errorf("mountinfo: cannot read %q", line)
 		}
-		all = append(all, Mount{
+		all = append(all, entry{id: fields[0], parent: fields[1], Mount: Mount{
 			ReadOnly: strings.HasPrefix(fields[5], "ro"),
 			Dev:      fields[2],
 			Point:    unescape(fields[4]),
 			Type:     fields[dash+1],
 			Source:   unescape(fields[dash+2]),
-		})
+		}})
 	}
-	return all, nil
+	return stacked(all), nil
+}
+
+// stacked lists each mount after the one that it covers. The kernel lists them by age, which differs after MOVE_MOUNT_BENEATH.
+func stacked(table []entry) []Mount {
+	index := make(map[string]int, len(table))
+	for i, e := range table {
+		index[e.id] = i
+	}
+	all, listed := make([]Mount, 0, len(table)), make([]bool, len(table))
+	var list func(i int)
+	list = func(i int) {
+		if listed[i] {
+			return
+		}
+		listed[i] = true
+		if below, ok := index[table[i].parent]; ok && table[below].Point == table[i].Point {
+			list(below)
+		}
+		all = append(all, table[i].Mount)
+	}
+	for i := range table {
+		list(i)
+	}
+	return all
 }
 
 // unescape undoes the kernel's octal escapes of white space and backslashes.

@@ -163,9 +163,10 @@ func TestFrozenDirectly(t *testing.T) {
 	open := open(t, dir+"/file-3")
 	goosefs(t, c, "fs", "load", frozen.Dir+"/all/"+frozen.Data)
 	show(t, f) // any new mount has the mount look whether it can do better
-	eventually(t, "a new image", func() bool {
-		now, shown, err := mountinfo.At(dir)
-		return err == nil && shown && !slices.Contains(first, now)
+	eventually(t, "a new image, and only that", func() bool {
+		now, err := mountinfo.Read()
+		here := slices.DeleteFunc(now, func(m mountinfo.Mount) bool { return m.Point != dir })
+		return err == nil && len(here) == 1 && !slices.Contains(first, here[0])
 	})
 	if err := f.Free(t.Context(), frozen.Dir+"/all/"+frozen.Data, false); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -127,12 +126,13 @@ func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, 
 
 // isMounted says whether something is mounted at a path.
 func isMounted(path string) bool {
-	table, err := os.ReadFile("/proc/self/mountinfo")
-	escaped := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(path)
-	return err == nil && slices.ContainsFunc(strings.Split(string(table), "\n"), func(line string) bool {
-		fields := strings.Fields(line)
-		return len(fields) > 4 && fields[4] == escaped
-	})
+	_, mounted, err := mountinfo.At(path)
+	return err == nil && mounted
+}
+
+// isOurs says whether goosefs has made a mount: through FUSE, or as the image of a frozen state.
+func isOurs(m mountinfo.Mount) bool {
+	return m.Type == "fuse.goosefs-fuse" || m.Type == "erofs" && strings.Contains(m.Source, "/goosefs-frozen-")
 }
 
 func (h thisFuseHost) signal(pid int, what syscall.Signal) error { return syscall.Kill(pid, what) }
@@ -140,13 +140,17 @@ func (h thisFuseHost) signal(pid int, what syscall.Signal) error { return syscal
 func (h thisFuseHost) users(mountPoint string) []mountinfo.User { return mountinfo.Users(mountPoint) }
 
 func (h thisFuseHost) detach(mountPoint string) error {
-	if !isMounted(mountPoint) {
-		return fmt.Errorf("nothing is mounted there")
+	m, mounted, err := mountinfo.At(mountPoint)
+	switch {
+	case err != nil:
+		return err
+	case !mounted:
+		return errors.New("nothing is mounted there")
+	case !isOurs(m):
+		return fmt.Errorf("the mount there has type %s and is not from goosefs", m.Type)
 	}
-	if m, ok, err := mountinfo.At(mountPoint); err == nil && ok {
-		servers.AbortUnserved(m) // or programs that wait for it would wait for ever
-	}
-	err := unix.Unmount(mountPoint, unix.MNT_DETACH)
+	servers.AbortUnserved(m) // or programs that wait for it would wait for ever
+	err = unix.Unmount(mountPoint, unix.MNT_DETACH)
 	if errors.Is(err, syscall.EPERM) {
 		err = exec.Command("fusermount3", "-u", "-z", mountPoint).Run()
 	}

@@ -1,0 +1,21 @@
+package shell
+
+import (
+	"testing"
+
+	"goosefs/fuse/mountinfo"
+)
+
+func TestOnlyOurMountsAreDetached(t *testing.T) {
+	for m, want := range map[mountinfo.Mount]bool{
+		{Type: "fuse.goosefs-fuse", Source: "any name"}:                    true,
+		{Type: "erofs", Source: "/tmp/goosefs-frozen-7-12/files/metadata"}: true,
+		{Type: "erofs", Source: "/dev/loop0"}:                              false,
+		{Type: "fuse.sshfs", Source: "host:/goosefs-frozen-7"}:             false,
+		{Type: "tmpfs", Source: "goosefs-fuse"}:                            false,
+	} {
+		if got := isOurs(m); got != want {
+			t.Errorf("%+v is ours: %t", m, got)
+		}
+	}
+}

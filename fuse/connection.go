@@ -52,6 +52,7 @@ func Attach(ctx context.Context, tree Tree, mountpoint string, o Options) (*Conn
 	if err != nil {
 		return nil, errors.Join(err, kept.Close())
 	}
+	recordDevice(kept, at.point)
 	return &Connection{Point: at.point, Device: os.NewFile(uintptr(fd), "/dev/fuse"), Kept: kept}, nil
 }
 
@@ -75,12 +76,14 @@ func (c *Connection) Abort() {
 	}
 }
 
-// Alive says whether the mount is still there, without using it.
+// Alive says whether the mount is still at its mount point, without using it.
 func (c *Connection) Alive() bool {
 	poll := []unix.PollFd{{Fd: int32(c.Device.Fd())}}
 	_, err := unix.Poll(poll, 0)
 	at, ok, mountErr := mountinfo.At(c.Point)
-	return err == nil && poll[0].Revents&(unix.POLLERR|unix.POLLHUP) == 0 && mountErr == nil && ok && at.Type == Type
+	dev := recordedDevice(c.Kept)
+	shown := mountErr == nil && ok && at.Type == Type && (dev == "" || dev == at.Dev)
+	return shown && err == nil && poll[0].Revents&(unix.POLLERR|unix.POLLHUP) == 0
 }
 
 // CanOutlive says whether the kernel lets a mount outlive the process that serves it: before Linux 6.9 it does not send again what

@@ -280,9 +280,7 @@ func (m *Mounted) start(server *gofuse.Server) {
 	if m.handles.process == 1 { // a process that is killed while it uses its own mount holds up the next one
 		waitUntilServing(m.at.point)
 	}
-	if e, ok, err := mountinfo.At(m.at.point); err == nil && ok {
-		m.dev = e.Dev
-	}
+	m.dev = recordDevice(m.nodes.file, m.at.point)
 	if m.opts.MaxReadAhead > 0 && m.at.helper == "" && m.dev != "" {
 		m.raiseReadAhead()
 	}
@@ -406,7 +404,7 @@ func (m *Mounted) hide(ctx context.Context) error {
 	if m.image != "" {
 		return m.hideImage()
 	}
-	if top, ok, err := mountinfo.At(m.at.point); err == nil && (!ok || m.dev != "" && top.Dev != m.dev) {
+	if top, ok, err := mountinfo.At(m.at.point); err == nil && (!ok || top.Dev != m.dev) {
 		return nil // what is there now is not this mount
 	}
 	err := m.at.detach(ctx, false)

@@ -27,7 +27,7 @@ var mayImport = map[string][]string{
 	"roles/usage":                     {"ufs", "wire"},
 	"roles/metrics":                   {"latency", "ufs", "wire"},
 	"roles/web":                       {"roles/metrics"},
-	"roles/up":                        {"client", "fuse/mountinfo", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace", "secrets"},
+	"roles/up":                        {"client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace", "secrets"},
 	"roles/apply":                     {"client", "conf", "manifest"},
 	"roles/csi":                       {"fuse", "wire"},
 	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace"},

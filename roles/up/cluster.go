@@ -2,7 +2,6 @@ package up
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"net"
@@ -101,7 +100,7 @@ func mountAnswers(ctx context.Context, mount string) error {
 	}()
 	select {
 	case err := <-answer:
-		if errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED) {
+		if isDead(err) {
 			return fmt.Errorf("no process serves the mount at %s: %w", mount, err)
 		}
 		return nil // whoever asks may not be let in

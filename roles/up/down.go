@@ -6,8 +6,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/fuse/mountinfo"
-
 	"github.com/urfave/cli/v2"
 )
 
@@ -102,15 +100,12 @@ func sweep(l layout, r *Record, grace time.Duration, say func(format string, arg
 			say("stopped %s (pid %d), left by an earlier `goosefs up`", p.Name, p.Process.PID)
 		}
 	}
-	mounted, _, err := mountinfo.At(r.Mount)
+	cleared, err := clearOwnMount(r.Mount)
 	if err != nil {
 		return n, err
 	}
-	if mounted.Type == mountType {
+	if cleared {
 		n++
-		if _, err := clearMount(r.Mount); err != nil {
-			return n, err
-		}
 		say("unmounted %s", short(r.Mount))
 	}
 	if n == 0 {

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/test/program"
 )
 
 func TestClearMount(t *testing.T) {
@@ -22,6 +24,23 @@ func TestClearMount(t *testing.T) {
 	}
 	if err := detach(t.TempDir()); err == nil {
 		t.Error("unmounted what is no mount")
+	}
+}
+
+func TestOnlyDeadMountsAreCleared(t *testing.T) {
+	program.Need(t, mountable())
+	dir := t.TempDir()
+	c, err := fuse.Attach(t.Context(), nil, dir, fuse.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer detach(dir)
+	if cleared, err := clearMount(dir); cleared || !errors.Is(err, errTaken) {
+		t.Errorf("a mount that waits for its next server: %t, %v", cleared, err)
+	}
+	c.Close()
+	if cleared, err := clearMount(dir); !cleared || err != nil {
+		t.Errorf("a dead mount: %t, %v", cleared, err)
 	}
 }
 

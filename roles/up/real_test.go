@@ -247,3 +247,24 @@ func TestRealManifests(t *testing.T) {
 		t.Errorf("still mounted, %v", err)
 	}
 }
+
+// A cluster has stopped, and another one has taken its mount point. Neither up nor down of the first removes that mount.
+func TestRealMountOfAnotherClusterStays(t *testing.T) {
+	first, mount := newReal(t), t.TempDir()
+	if code := first.start("checksums", "--mount", mount, "--once").wait(); code != 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	second := &real{t: t, program: first.program, dir: t.TempDir()}
+	second.start("It runs until Ctrl-C", "--mount", mount)
+	stays := func(after string) {
+		if _, err := os.Stat(filepath.Join(mount, "hbase")); err != nil {
+			t.Fatalf("after %s: %v", after, err)
+		}
+	}
+	first.goosefs("down", "--dir", first.dir)
+	stays("down")
+	if first.start("another process serves", "--mount", mount, "--once").wait() == 0 {
+		t.Error("up does not fail")
+	}
+	stays("up")
+}

@@ -2,12 +2,14 @@ package up
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 
 	"goosefs/fuse/mountinfo"
+	"goosefs/fuse/servers"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,8 +17,11 @@ import (
 // mountType is the type of our mount in /proc/self/mountinfo.
 const mountType = "fuse.goosefs-fuse"
 
-// clearMount takes away what an earlier `up` may have left at path: a mount of ours whose process is gone. Users of it
-// keep what they have open.
+// errTaken says that the mount at a path is not one that an earlier `up` has left.
+var errTaken = errors.New("unmount it, or choose another place by --mount")
+
+// clearMount takes away what an earlier `up` may have left at path: a mount of ours whose process is gone. Any other mount
+// stays, with [errTaken].
 func clearMount(path string) (cleared bool, err error) {
 	for range 8 { // mounts stack
 		mounted, ok, err := mountinfo.At(path)
@@ -24,7 +29,14 @@ func clearMount(path string) (cleared bool, err error) {
 			return cleared, err
 		}
 		if mounted.Type != mountType {
-			return cleared, fmt.Errorf("%s: a file system of type %s is mounted there; unmount it, or choose another place by --mount", path, mounted.Type)
+			return cleared, fmt.Errorf("%s: a file system of type %s is mounted there; %w", path, mounted.Type, errTaken)
+		}
+		servers.AbortUnserved(mounted) // or it would hang
+		switch err := mountAnswers(context.Background(), path); {
+		case err == nil:
+			return cleared, fmt.Errorf("%s: another process serves a mount of goosefs there; %w", path, errTaken)
+		case !isDead(err):
+			return cleared, fmt.Errorf("%v; %w", err, errTaken)
 		}
 		if err := detach(path); err != nil {
 			return cleared, err
@@ -32,6 +44,19 @@ func clearMount(path string) (cleared bool, err error) {
 		cleared = true
 	}
 	return cleared, fmt.Errorf("%s: still mounted after 8 attempts to unmount it; run `umount -l %s`", path, path)
+}
+
+// clearOwnMount is [clearMount] for a cluster that has ended: another mount may have taken the place of its own.
+func clearOwnMount(path string) (cleared bool, err error) {
+	if cleared, err = clearMount(path); errors.Is(err, errTaken) {
+		return cleared, nil
+	}
+	return cleared, err
+}
+
+// isDead says whether an error is that of a FUSE mount whose process is gone.
+func isDead(err error) bool {
+	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
 }
 
 // detach unmounts lazily: at once for everybody who comes, later for those who are in it.

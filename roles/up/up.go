@@ -144,7 +144,7 @@ func (u *session) stop() error {
 	u.pods.stopRole(RoleFuse)
 	u.drain()
 	u.pods.stop()
-	_, err := clearMount(u.layout.Mount) // nothing is left, unless the pod of the mount was killed
+	_, err := clearOwnMount(u.layout.Mount) // nothing is left, unless the pod of the mount was killed
 	if u.masters != nil {
 		err = errors.Join(err, u.masters.Close())
 	}

@@ -37,7 +37,7 @@ func (h thisFuseHost) list() (list []fuseMount, err error) {
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		dir, _ := os.Readlink(filepath.Join(filepath.Dir(file), "cwd"))
 		if m, ok := fuseMountOf(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), dir); ok {
-			m.pid = pid
+			m.pid, m.elsewhere = pid, mountinfo.Differs(pid, m.mountPoint)
 			list = append(list, m)
 		}
 	}

@@ -42,6 +42,7 @@ type fuseHost interface {
 type fuseMount struct {
 	pid              int
 	mountPoint, path string
+	elsewhere        bool // the mount point is that of a container
 }
 
 func fuseMountVerb() verb {
@@ -121,15 +122,15 @@ func fuseUnmountVerb() verb {
 			if err != nil {
 				return err
 			}
-			find := func() (fuseMount, bool, error) {
+			find := func(matches func(fuseMount) bool) (fuseMount, bool, error) {
 				list, err := s.env.fuse.list()
-				i := slices.IndexFunc(list, func(m fuseMount) bool { return m.mountPoint == at })
+				i := slices.IndexFunc(list, func(m fuseMount) bool { return m.mountPoint == at && matches(m) })
 				if i < 0 || err != nil {
 					return fuseMount{}, false, err
 				}
 				return list[i], true, nil
 			}
-			m, found, err := find()
+			m, found, err := find(func(m fuseMount) bool { return !m.elsewhere })
 			if err != nil {
 				return err
 			}
@@ -150,7 +151,7 @@ func fuseUnmountVerb() verb {
 			limit := time.NewTimer(unmountWithin)
 			defer limit.Stop()
 			for {
-				if now, found, err := find(); err != nil || !found || now.pid != m.pid {
+				if _, found, err := find(func(now fuseMount) bool { return now.pid == m.pid }); err != nil || !found {
 					return err
 				}
 				select {

@@ -15,7 +15,7 @@ import (
 type fakeFuseHost struct{ mounts []fuseMount }
 
 func (h *fakeFuseHost) list() ([]fuseMount, error) {
-	return append([]fuseMount{{97626, "/mnt/people", "/people"}}, h.mounts...), nil
+	return append([]fuseMount{{pid: 97626, mountPoint: "/mnt/people", path: "/people"}}, h.mounts...), nil
 }
 
 func (h *fakeFuseHost) start(_ context.Context, m fuseMount, options []string, _ string) (fuseMount, error) {
@@ -38,9 +38,9 @@ func (h *fakeFuseHost) detach(at string) error {
 
 func TestFuseMountOf(t *testing.T) {
 	for line, want := range map[string]fuseMount{
-		"/usr/bin/goosefs fuse /mnt/a":                            {0, "/mnt/a", "/"},
-		"goosefs -Da=b fuse -o ro,acl /mnt/a /data -Dgoosefs.x=1": {0, "/mnt/a", "/data"},
-		"/proc/self/exe fuse --o=ro a /data":                      {0, "/home/x/a", "/data"},
+		"/usr/bin/goosefs fuse /mnt/a":                            {mountPoint: "/mnt/a", path: "/"},
+		"goosefs -Da=b fuse -o ro,acl /mnt/a /data -Dgoosefs.x=1": {mountPoint: "/mnt/a", path: "/data"},
+		"/proc/self/exe fuse --o=ro a /data":                      {mountPoint: "/home/x/a", path: "/data"},
 		"/proc/self/exe fuse -o ro":                               {},
 		"goosefs fs ls /":                                         {},
 		"vi fuse x":                                               {},

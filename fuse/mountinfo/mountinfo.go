@@ -19,8 +19,10 @@ type Mount struct {
 }
 
 // Read returns the mounts that this process sees. Of several at one path the last is on top.
-func Read() ([]Mount, error) {
-	text, err := os.ReadFile("/proc/self/mountinfo")
+func Read() ([]Mount, error) { return readOf("self") }
+
+func readOf(process string) ([]Mount, error) {
+	text, err := os.ReadFile("/proc/" + process + "/mountinfo")
 	if err != nil {
 		return nil, err
 	}
@@ -28,8 +30,23 @@ func Read() ([]Mount, error) {
 }
 
 // At returns the topmost mount at a path; ok is false if nothing is mounted there.
-func At(point string) (m Mount, ok bool, err error) {
-	all, err := Read()
+func At(point string) (m Mount, ok bool, err error) { return atOf("self", point) }
+
+// Differs says whether a path is another place for a process than for this one: the process is in another mount namespace, as in a
+// container, and they do not have the same mount there.
+func Differs(pid int, point string) bool {
+	process := strconv.Itoa(pid)
+	own, _ := os.Readlink("/proc/self/ns/mnt")
+	if other, _ := os.Readlink("/proc/" + process + "/ns/mnt"); other == own {
+		return false
+	}
+	ours, mounted, _ := At(point)
+	theirs, _, _ := atOf(process, point)
+	return !mounted || theirs.Dev != ours.Dev
+}
+
+func atOf(process, point string) (m Mount, ok bool, err error) {
+	all, err := readOf(process)
 	for _, each := range all {
 		if each.Point == point {
 			m, ok = each, true

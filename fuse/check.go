@@ -37,12 +37,13 @@ const answersWithin = 5 * time.Second
 // inspectMountPoint finds out about a mount point.
 func inspectMountPoint(ctx context.Context, mountpoint string, o Options) (mountPointState, error) {
 	s := mountPointState{root: os.Geteuid() == 0, nonEmpty: o.NonEmpty, device: tryDevice(), helper: findHelper()}
-	if m, ok, err := mountinfo.At(unseen(mountpoint)); err == nil && ok && m.Type == Type && servers.AbortUnserved(m) {
-		o.Log.Warn("ended a mount that hung: the processes that served it were killed", "at", m.Point)
-	}
-	point, err := canonical(mountpoint)
+	point, err := filepath.Abs(mountpoint)
 	if err != nil {
 		return s, err
+	}
+	point = mountinfo.Resolve(point)
+	if m, ok, err := mountinfo.At(point); err == nil && ok && m.Type == Type && servers.AbortUnserved(m) {
+		o.Log.Warn("ended a mount that hung: the processes that served it were killed", "at", m.Point)
 	}
 	s.point = point
 	if s.mounted, s.isMount, err = mountinfo.At(point); err != nil {
@@ -67,31 +68,6 @@ func inspectMountPoint(ctx context.Context, mountpoint string, o Options) (mount
 		s.statErr = syscall.ETIMEDOUT
 	}
 	return s, nil
-}
-
-// canonical makes the path of a mount point the way mountinfo writes it. It may be that of a dead mount.
-func canonical(mountpoint string) (string, error) {
-	abs, err := filepath.Abs(mountpoint)
-	if err != nil {
-		return "", err
-	}
-	if target, err := filepath.EvalSymlinks(abs); err == nil {
-		return target, nil
-	}
-	return unseen(abs), nil
-}
-
-// unseen does the same without a look at the mount point itself, which may hang.
-func unseen(mountpoint string) string {
-	abs, err := filepath.Abs(mountpoint)
-	if err != nil {
-		return mountpoint
-	}
-	dir, err := filepath.EvalSymlinks(filepath.Dir(abs))
-	if err != nil {
-		return abs // verdict will say that it does not exist
-	}
-	return filepath.Join(dir, filepath.Base(abs))
 }
 
 func inspectDir(point string) (isDir, empty bool, err error) {

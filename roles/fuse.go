@@ -67,6 +67,7 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []
 	if err != nil {
 		return err
 	}
+	mountpoint = mountinfo.Resolve(mountpoint)
 	if err := makeMountPoint(mountpoint); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"goosefs/fuse/mountinfo"
 	"goosefs/roles/standalone"
 
 	"github.com/urfave/cli/v2"
@@ -116,7 +117,7 @@ func unmountCommand() *cli.Command {
 			defer end()
 			say := sayTo(c.App.ErrWriter)
 			flush := func(dir string) error { return flushSource(ctx, dir, say) }
-			return mountExit(standalone.Unmount(ctx, standalone.MountPoint(point), flags, flush, say))
+			return mountExit(standalone.Unmount(ctx, mountinfo.Resolve(point), flags, flush, say))
 		},
 	}
 }

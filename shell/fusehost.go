@@ -37,6 +37,7 @@ func (h thisFuseHost) list() (list []fuseMount, err error) {
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		dir, _ := os.Readlink(filepath.Join(filepath.Dir(file), "cwd"))
 		if m, ok := fuseMountOf(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), dir); ok {
+			m.mountPoint = mountinfo.Resolve(m.mountPoint)
 			m.pid, m.elsewhere = pid, mountinfo.Differs(pid, m.mountPoint)
 			list = append(list, m)
 		}
@@ -115,7 +116,7 @@ func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, 
 		case err := <-ended:
 			said := make([]byte, 4096)
 			n, _ := out.ReadAt(said, before)
-			return m, fmt.Errorf("goosefs fuse ended: %v\n%s", err, bytes.TrimSpace(said[:n]))
+			return m, fmt.Errorf("goosefs fuse ended: %v: %s", err, bytes.TrimSpace(said[:n]))
 		case <-time.After(mountPoll):
 		case <-ctx.Done():
 			return m, errors.Join(ctx.Err(), child.Process.Signal(syscall.SIGTERM))

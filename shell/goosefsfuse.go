@@ -45,6 +45,12 @@ type fuseMount struct {
 	elsewhere        bool // the mount point is that of a container
 }
 
+// mountPointOf returns a user's path as the table of mounts has it.
+func mountPointOf(path string) (string, error) {
+	abs, err := filepath.Abs(path)
+	return mountinfo.Resolve(abs), err
+}
+
 func fuseMountVerb() verb {
 	return verb{
 		name: "mount", args: "[-o <options>] <mount point> [path]",
@@ -58,7 +64,7 @@ func fuseMountVerb() verb {
 			if err != nil {
 				return err
 			}
-			at, err := filepath.Abs(s.arg(0))
+			at, err := mountPointOf(s.arg(0))
 			if err != nil {
 				return err
 			}
@@ -118,7 +124,7 @@ func fuseUnmountVerb() verb {
 		flags:    func() []cli.Flag { return []cli.Flag{toggle("s", "never kill the process")} },
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {
-			at, err := filepath.Abs(s.arg(0))
+			at, err := mountPointOf(s.arg(0))
 			if err != nil {
 				return err
 			}

@@ -29,7 +29,7 @@ func (r Request) Absolute() (Request, error) {
 			return r, failed
 		}
 	}
-	r.Cache, r.Point = abs(r.Cache), MountPoint(abs(r.Point))
+	r.Cache, r.Point = abs(r.Cache), mountinfo.Resolve(abs(r.Point))
 	if !strings.Contains(r.Source, "://") {
 		if _, err := os.Stat(r.Source); err != nil && strings.Contains(r.Source, ":") {
 			return r, fmt.Errorf("%s is neither a folder nor a URI, such as s3://bucket/prefix or http://host/path", r.Shown())
@@ -61,18 +61,4 @@ func defaultCache() (string, error) {
 		return "", fmt.Errorf("%w; name a folder by --cache", err)
 	}
 	return filepath.Join(dir, "goosefs"), nil
-}
-
-// MountPoint is an absolute path as the kernel's table of mounts has it. It does not look into a mount there, which may hang.
-func MountPoint(path string) string {
-	if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
-		path = filepath.Join(dir, filepath.Base(path))
-	}
-	if _, mounted, _ := mountinfo.At(path); mounted {
-		return path
-	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	return path
 }

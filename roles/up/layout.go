@@ -5,9 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"goosefs/fuse/mountinfo"
 )
 
-// layout names every file of a cluster. Both paths are absolute.
+// layout names every file of a cluster. Both paths are absolute, and Mount has no symbolic links.
 type layout struct {
 	Dir   string
 	Mount string
@@ -24,13 +26,13 @@ func newLayout(dir, mount string) (layout, error) {
 		return layout{}, usageError(fmt.Sprintf("--dir %q: this path must not contain a comma, a line end or ${; choose another folder", abs))
 	}
 	if mount == "" {
-		return layout{Dir: abs, Mount: filepath.Join(abs, "mnt")}, nil
+		mount = filepath.Join(abs, "mnt")
 	}
 	at, err := filepath.Abs(mount)
 	if err != nil {
 		return layout{}, fmt.Errorf("--mount %s: %w", mount, err)
 	}
-	return layout{Dir: abs, Mount: at}, nil
+	return layout{Dir: abs, Mount: mountinfo.Resolve(at)}, nil
 }
 
 func (l layout) conf() string              { return filepath.Join(l.Dir, "conf") }

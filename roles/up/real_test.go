@@ -218,7 +218,7 @@ func TestRealClusterLivesAndDies(t *testing.T) {
 	}
 }
 
-// TestRealManifests runs the user's own manifests over a folder, where the mount is asked for elsewhere.
+// TestRealManifests runs the user's own manifests over a folder, where the mount is asked for elsewhere, through a symbolic link.
 func TestRealManifests(t *testing.T) {
 	r := newReal(t)
 	source, mount := t.TempDir(), filepath.Join(t.TempDir(), "m n")
@@ -234,7 +234,11 @@ func TestRealManifests(t *testing.T) {
 	if err := os.WriteFile(manifests, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p := r.start("checksums", "-f", manifests, "--mount", mount, "--proxy", "--once")
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(filepath.Dir(mount), link); err != nil {
+		t.Fatal(err)
+	}
+	p := r.start("checksums", "-f", manifests, "--mount", link+"/m n", "--proxy", "--once")
 	if code := p.wait(); code != 0 {
 		t.Errorf("exit code %d", code)
 	}

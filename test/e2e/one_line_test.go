@@ -280,12 +280,13 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 // Nobody is told that all is stored when the mount has died.
 func TestOneLineUnmountsADeadMount(t *testing.T) {
 	o := newOneLine(t)
+	must(t, os.Symlink("a", o.path("link")))
 	for options, code := range map[string]int{"rw": 1, "ro": 0} {
 		o.expect(o.mounting("a", "-o", options), 0, "is mounted")
 		_, pid := o.server()
 		must(t, syscall.Kill(pid, syscall.SIGKILL))
 		eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
-		o.expect(o.command("umount", "a"), code, strings.Repeat("changes may not have reached", code))
+		o.expect(o.command("umount", "link/"), code, strings.Repeat("changes may not have reached", code))
 	}
 }
 

@@ -38,11 +38,18 @@ func (h thisFuseHost) list() (list []fuseMount, err error) {
 		dir, _ := os.Readlink(filepath.Join(filepath.Dir(file), "cwd"))
 		if m, ok := fuseMountOf(strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00"), dir); ok {
 			m.mountPoint = mountinfo.Resolve(m.mountPoint)
-			m.pid, m.elsewhere = pid, mountinfo.Differs(pid, m.mountPoint)
+			m.pid, m.elsewhere = pid, servesElsewhere(pid, m.mountPoint)
+			m.started, _, _ = servers.Stat(pid)
 			list = append(list, m)
 		}
 	}
 	return list, nil
+}
+
+// servesElsewhere says whether the mount point of a process does not show its mount: that is in a container, covered or replaced.
+func servesElsewhere(pid int, point string) bool {
+	top, mounted, _ := mountinfo.At(point)
+	return mountinfo.Differs(pid, point) || mounted && (!isOurs(top) || top.Type == fuseType && !servers.MayServe(pid, top))
 }
 
 // fuseMountOf reads the command line of goosefs fuse, which was run in dir.
@@ -131,9 +138,11 @@ func isMounted(path string) bool {
 	return err == nil && mounted
 }
 
+const fuseType = "fuse.goosefs-fuse"
+
 // isOurs says whether goosefs has made a mount: through FUSE, or as the image of a frozen state.
 func isOurs(m mountinfo.Mount) bool {
-	return m.Type == "fuse.goosefs-fuse" || m.Type == "erofs" && strings.Contains(m.Source, "/goosefs-frozen-")
+	return m.Type == fuseType || m.Type == "erofs" && strings.Contains(m.Source, "/goosefs-frozen-")
 }
 
 func (h thisFuseHost) signal(pid int, what syscall.Signal) error { return syscall.Kill(pid, what) }

@@ -42,7 +42,18 @@ type fuseHost interface {
 type fuseMount struct {
 	pid              int
 	mountPoint, path string
-	elsewhere        bool // the mount point is that of a container
+	elsewhere        bool   // the mount point does not show this mount
+	started          uint64 // when the process did, in clock ticks
+}
+
+// serverAt chooses the process whose mount is at a path. Where the kernel does not tell, that is the newest: the others' were detached.
+func serverAt(list []fuseMount, at string) (server fuseMount, found bool) {
+	for _, m := range list {
+		if m.mountPoint == at && !m.elsewhere && m.started >= server.started {
+			server, found = m, true
+		}
+	}
+	return server, found
 }
 
 // mountPointOf returns a user's path as the table of mounts has it.
@@ -128,18 +139,11 @@ func fuseUnmountVerb() verb {
 			if err != nil {
 				return err
 			}
-			find := func(matches func(fuseMount) bool) (fuseMount, bool, error) {
-				list, err := s.env.fuse.list()
-				i := slices.IndexFunc(list, func(m fuseMount) bool { return m.mountPoint == at && matches(m) })
-				if i < 0 || err != nil {
-					return fuseMount{}, false, err
-				}
-				return list[i], true, nil
-			}
-			m, found, err := find(func(m fuseMount) bool { return !m.elsewhere })
+			list, err := s.env.fuse.list()
 			if err != nil {
 				return err
 			}
+			m, found := serverAt(list, at)
 			if !found {
 				if err := s.env.fuse.detach(at); err != nil {
 					return fmt.Errorf("no goosefs-fuse serves %s: %w", at, err)
@@ -157,7 +161,8 @@ func fuseUnmountVerb() verb {
 			limit := time.NewTimer(unmountWithin)
 			defer limit.Stop()
 			for {
-				if _, found, err := find(func(now fuseMount) bool { return now.pid == m.pid }); err != nil || !found {
+				list, err := s.env.fuse.list()
+				if !slices.ContainsFunc(list, func(now fuseMount) bool { return now.pid == m.pid }) {
 					return err
 				}
 				select {

@@ -84,3 +84,13 @@ func TestFuseUnmount(t *testing.T) {
 		t.Errorf("exit %d, %q, %q, told %v", code, out, stderr, h.told)
 	}
 }
+
+func TestNewestServerOfAMountPoint(t *testing.T) {
+	list := []fuseMount{
+		{pid: 1, mountPoint: "/a", started: 10}, {pid: 2, mountPoint: "/a", started: 30}, {pid: 3, mountPoint: "/a", started: 20},
+		{pid: 4, mountPoint: "/a", started: 40, elsewhere: true}, {pid: 5, mountPoint: "/b", started: 50},
+	}
+	if m, found := serverAt(list, "/a"); !found || m.pid != 2 {
+		t.Errorf("chose %+v", m)
+	}
+}

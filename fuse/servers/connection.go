@@ -17,8 +17,7 @@ import (
 // AbortUnserved ends the connection of a FUSE mount if no process has it that could still answer. Programs get errors then, and the mount
 // stays. It does nothing where it cannot see all processes, as in a container.
 func AbortUnserved(m mountinfo.Mount) (aborted bool) {
-	_, connection, ok := strings.Cut(m.Dev, ":")
-	return ok && seesAll() && !served(connection) && Abort(m)
+	return m.Dev != "" && seesAll() && !served(m) && Abort(m)
 }
 
 // Abort ends the connection of a FUSE mount, whichever processes have it. Root may, and the user that mounted.
@@ -42,23 +41,43 @@ func seesAll() bool {
 	return err == nil && namespace == first && os.Geteuid() == 0
 }
 
-// served says whether a process that runs has a connection open. On kernels that do not tell which one it has, that is any.
-func served(connection string) bool {
-	files, _ := filepath.Glob("/proc/[0-9]*/fd/*")
-	for _, file := range files {
-		if to, err := os.Readlink(file); err != nil || to != "/dev/fuse" {
-			continue
-		}
-		process := filepath.Dir(filepath.Dir(file))
-		text, err := os.ReadFile(filepath.Join(process, "fdinfo", filepath.Base(file)))
-		if err != nil {
-			continue // it is gone
-		}
-		_, number, tells := strings.Cut(string(text), "fuse_connection:")
-		number, _, _ = strings.Cut(number, "\n")
-		if pid, _ := strconv.Atoi(filepath.Base(process)); (!tells || strings.TrimSpace(number) == connection) && StateOf(pid) != Stuck {
+// served says whether a process that runs has the connection of a mount open.
+func served(m mountinfo.Mount) bool {
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, process := range processes {
+		pid, _ := strconv.Atoi(filepath.Base(process))
+		if has, _ := hasConnection(pid, m); has && StateOf(pid) != Stuck {
 			return true
 		}
 	}
 	return false
+}
+
+// MayServe says whether a process has the connection of a FUSE mount open, or does not show its files to this one.
+func MayServe(pid int, m mountinfo.Mount) bool {
+	has, hidden := hasConnection(pid, m)
+	return has || hidden
+}
+
+// hasConnection says whether a process has the connection of a mount open. On kernels that do not tell which one it has, that is any.
+func hasConnection(pid int, m mountinfo.Mount) (has, hidden bool) {
+	_, connection, _ := strings.Cut(m.Dev, ":")
+	process := "/proc/" + strconv.Itoa(pid)
+	files, err := os.ReadDir(process + "/fd")
+	hidden = os.IsPermission(err)
+	for _, file := range files {
+		if to, err := os.Readlink(process + "/fd/" + file.Name()); to != "/dev/fuse" {
+			hidden = hidden || os.IsPermission(err)
+			continue
+		}
+		text, err := os.ReadFile(process + "/fdinfo/" + file.Name())
+		if err != nil {
+			continue // it is gone
+		}
+		_, number, tells := strings.Cut(string(text), "fuse_connection:")
+		if number, _, _ = strings.Cut(number, "\n"); !tells || strings.TrimSpace(number) == connection {
+			return true, false
+		}
+	}
+	return false, hidden
 }

@@ -6,11 +6,13 @@ import (
 	"iter"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
 	"goosefs/client"
 	"goosefs/fuse/mountinfo"
+	"goosefs/fuse/servers"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,7 +41,7 @@ const silent = 5 * time.Second
 
 // answers asks a pod whether it does its work: a master knows a leader, a worker is known to the masters, the mount is
 // mounted.
-func answers(c cluster, mount string) func(context.Context, Pod) error {
+func answers(c cluster, l layout) func(context.Context, Pod) error {
 	return func(ctx context.Context, p Pod) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
@@ -51,8 +53,19 @@ func answers(c cluster, mount string) func(context.Context, Pod) error {
 		case RoleProxy:
 			return reachable(ctx, p.Address, p.Port)
 		}
-		return mountAnswers(ctx, mount)
+		return podMountAnswers(ctx, l, p)
 	}
+}
+
+// podMountAnswers is [mountAnswers] for the mount of a pod. Another cluster may have taken the mount point first.
+func podMountAnswers(ctx context.Context, l layout, p Pod) error {
+	if text, err := os.ReadFile(l.pid(p.Name)); err == nil {
+		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+		if top, mounted, _ := mountinfo.At(l.Mount); !mounted || !servers.MayServe(pid, top) {
+			return fmt.Errorf("%s serves no mount at %s", p.Name, l.Mount)
+		}
+	}
+	return mountAnswers(ctx, l.Mount)
 }
 
 func masterAnswers(ctx context.Context, c cluster, p Pod) error {

@@ -283,7 +283,7 @@ func (u *session) open() error {
 		o.binary = self()
 	}
 	if o.probe == nil {
-		o.probe = answers(u.masters, u.layout.Mount)
+		o.probe = answers(u.masters, u.layout)
 	}
 	if u.o.seams.tune != nil {
 		u.o.seams.tune(&o)

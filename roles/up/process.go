@@ -1,14 +1,14 @@
 package up
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"goosefs/fuse/servers"
 )
 
 // ProcessID names one process for all time: a pid alone may be somebody else's by now.
@@ -24,7 +24,7 @@ func identify(pid int) (ProcessID, error) {
 	if err != nil {
 		return ProcessID{}, err
 	}
-	start, _, err := procStat(pid)
+	start, _, err := servers.Stat(pid)
 	if err != nil {
 		return ProcessID{}, err
 	}
@@ -40,7 +40,7 @@ func (p *ProcessID) alive() bool {
 	if err != nil || now != *p {
 		return false
 	}
-	_, state, err := procStat(p.PID)
+	_, state, err := servers.Stat(p.PID)
 	if err != nil || state == 'X' {
 		return false
 	}
@@ -74,20 +74,4 @@ func (p *ProcessID) awaitEnd(limit time.Duration) bool {
 		}
 	}
 	return true
-}
-
-// procStat returns the fields starttime and state of /proc/PID/stat. The name of the program, in parentheses, may hold
-// anything, so fields are counted from its end.
-func procStat(pid int) (start uint64, state byte, err error) {
-	path := "/proc/" + strconv.Itoa(pid) + "/stat"
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return 0, 0, err
-	}
-	fields := bytes.Fields(data[bytes.LastIndexByte(data, ')')+1:])
-	if len(fields) < 20 {
-		return 0, 0, fmt.Errorf("%s: %d fields after the name, want 20 or more", path, len(fields))
-	}
-	start, err = strconv.ParseUint(string(fields[19]), 10, 64)
-	return start, fields[0][0], err
 }

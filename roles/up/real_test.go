@@ -271,4 +271,13 @@ func TestRealMountOfAnotherClusterStays(t *testing.T) {
 		t.Error("up does not fail")
 	}
 	stays("up")
+
+	// Had both started together, the first one's pod would have found that mount.
+	l, pod := layout{Dir: first.dir, Mount: mount}, Pod{Name: "hbase-fuse-0", Role: RoleFuse}
+	if err := writeFile(l.pid(pod.Name), []byte(strconv.Itoa(os.Getppid())), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if answers(nil, l)(t.Context(), pod) == nil {
+		t.Error("a pod is ready because of another's mount")
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"goosefs/conf"
+	"goosefs/fuse"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
 	"goosefs/test/program"
@@ -31,24 +32,28 @@ func TestUmountLeavesMountsOfContainers(t *testing.T) {
 		name, script string
 		ends         bool
 	}{
-		{"its own mount", `mount -t tmpfs none "$1" && echo && read line`, false},
+		{"its own mount", `umount -icl "$1" && mount -t tmpfs none "$1" && echo && read line`, false},
 		{"the host's mount", "echo && read line", true},
 	} {
 		dir := t.TempDir()
-		program.Need(t, unix.Mount("none", dir, "tmpfs", 0, ""))
+		program.Need(t, unix.Mount("none", dir, "tmpfs", 0, "")) // only root can
+		check(t, unix.Unmount(dir, unix.MNT_DETACH))
+		host, err := fuse.Attach(t.Context(), nil, dir, fuse.Options{})
+		program.Need(t, err)
 		defer unix.Unmount(dir, unix.MNT_DETACH)
+		defer host.Close()
 		server := &exec.Cmd{ // a shell with the command line of a mount
-			Path: "/bin/sh", Args: []string{"goosefs", "fuse", dir}, Dir: t.TempDir(),
+			Path: "/bin/sh", Args: []string{"goosefs", "fuse", dir}, Dir: t.TempDir(), ExtraFiles: []*os.File{host.Device},
 			SysProcAttr: &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS},
 		}
 		in, inErr := server.StdinPipe()
 		out, outErr := server.StdoutPipe()
 		check(t, inErr, outErr, os.WriteFile(server.Dir+"/fuse", []byte(c.script), 0o644), server.Start())
-		_, err := out.Read(make([]byte, 1))
+		_, err = out.Read(make([]byte, 1))
 		check(t, err)
 		stderr, code := umount(dir)
 		io.WriteString(in, "\n") // ends it well, if it still runs
-		if err := server.Wait(); (err != nil) != c.ends || (code == 0) != c.ends {
+		if err := server.Wait(); (err != nil) != c.ends || code != 0 {
 			t.Errorf("%s: the process ends with %v; exit %d, %q", c.name, err, code, stderr)
 		}
 	}

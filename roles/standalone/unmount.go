@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,8 +29,8 @@ func Unmount(ctx context.Context, point string, flags int, flush func(dir string
 	if mounted && at.Type != fuse.Type {
 		return fmt.Errorf("%s is no mount of goosefs, but of type %s; run: umount %s", point, at.Type, point)
 	}
-	server, served := serverOf(point, at.Dev)
-	if !mounted && !served {
+	servers := serversOf(point, at.Dev)
+	if !mounted && len(servers) == 0 {
 		return fmt.Errorf("nothing is mounted at %s", point)
 	}
 	if mounted {
@@ -37,13 +38,22 @@ func Unmount(ctx context.Context, point string, flags int, flush func(dir string
 			return err
 		}
 	}
+	served := slices.ContainsFunc(servers, func(c candidate) bool { return c.shows(at.Dev) })
 	if !served && ofSource(at.Source) && !at.ReadOnly {
 		return fmt.Errorf("%s is unmounted, but no process of yours served it, so changes may not have reached %s.\n"+
 			"Keep its folder in the cache. If its process has died, mount the source at this point again: that sends them", point, at.Source)
 	}
-	if !served || flags&unix.MNT_DETACH != 0 {
+	if flags&unix.MNT_DETACH != 0 {
 		return nil
 	}
+	for _, server := range servers {
+		err = errors.Join(err, finish(ctx, server, flush, say))
+	}
+	return err
+}
+
+// finish waits for the pending changes of a process whose mount is unmounted.
+func finish(ctx context.Context, server candidate, flush func(dir string) error, say func(format string, args ...any)) error {
 	if livesOn(ctx, server) {
 		say("process %d still serves the mount, for a bind mount, a container or open files", server.PID)
 		if !server.Pending {
@@ -56,9 +66,9 @@ func Unmount(ctx context.Context, point string, flags int, flush func(dir string
 	last, err := await(ctx, server.dir, server.Record, say)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s is unmounted; process %d goes on with its pending changes", point, server.PID)
+		return fmt.Errorf("%s is unmounted; process %d goes on with its pending changes", server.Point, server.PID)
 	case last.Pending:
-		return fmt.Errorf("%s is unmounted, but %s", point, last.Left(server.dir))
+		return fmt.Errorf("%s is unmounted, but %s", server.Point, last.Left(server.dir))
 	}
 	return nil
 }
@@ -96,8 +106,11 @@ func serves(server candidate) bool {
 	return inUse(server.dir) && now.PID == server.PID && !now.Stopping
 }
 
-// serverOf finds the folder of this user's process that serves the mount dev at point. With no dev, it is one that served a mount there.
-func serverOf(point, dev string) (candidate, bool) {
+// shows says whether the folder's process serves the mount with a device number.
+func (c candidate) shows(dev string) bool { return dev != "" && c.Dev == dev && !c.Stopping }
+
+// serversOf finds the folders of this user's processes that serve the mount dev at point, or have served an earlier mount there.
+func serversOf(point, dev string) (found []candidate) {
 	names, _ := filepath.Glob("/proc/[0-9]*/comm")
 	for _, name := range names {
 		if comm, _ := os.ReadFile(name); string(comm) != "goosefs\n" {
@@ -114,12 +127,13 @@ func serverOf(point, dev string) (candidate, bool) {
 				continue
 			}
 			c := candidate{dir: filepath.Dir(to), Record: readRecord(filepath.Dir(to))}
-			if c.Point == point && inUse(c.dir) && (dev == "" && sameMounts(process) || dev != "" && c.Dev == dev && !c.Stopping) {
-				return c, true
+			known := slices.ContainsFunc(found, func(other candidate) bool { return other.dir == c.dir })
+			if !known && c.Point == point && inUse(c.dir) && (c.shows(dev) || sameMounts(process)) {
+				found = append(found, c)
 			}
 		}
 	}
-	return candidate{}, false
+	return found
 }
 
 // sameMounts says whether a process, given by its folder in /proc, is in this one's namespace of mounts.

@@ -136,7 +136,10 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		return err
 	}
 	// The options are not those of the mount in the namespace: its journal would keep the secrets, and use them after they have changed.
-	l.adjust = func(o *master.Options) { o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, options }
+	l.adjust = func(o *master.Options) {
+		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, options
+		o.NewMountsOnly = !mountIsKept()
+	}
 	if err := prepareFolder(dir, common); err != nil {
 		return err
 	}
@@ -181,11 +184,14 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 	})
 }
 
+// mountIsKept says whether systemd has kept the mount of a process that died, with its open files and locks.
+func mountIsKept() bool { return os.Getenv("LISTEN_FDS") != "" }
+
 // prepareFolder writes the properties by which commands reach the cluster, and removes files that a killed mount had open: their writers
 // were never told that they are stored.
 func prepareFolder(dir string, properties []string) error {
 	drafts := filepath.Join(dir, "drafts")
-	if os.Getenv("LISTEN_FDS") == "" { // otherwise systemd has kept that mount, and its files are still open
+	if !mountIsKept() {
 		os.RemoveAll(drafts) // what stays costs only space
 	}
 	text := strings.ReplaceAll(strings.Join(properties, "\n"), `\`, `\\`) + "\n"

@@ -34,12 +34,17 @@ type fileLocks struct {
 	fences    uint64
 }
 
-func newFileLocks(term uint64, now time.Time) *fileLocks {
-	l := &fileLocks{files: make(map[string][]filelock.Lock), sessions: make(map[uint64]time.Time), last: make(map[string]uint64), changed: make(chan struct{})}
-	if term > firstTerm {
-		l.startedAt = now.Add(lockLease)
+// locksWait is how long a new leader grants no lock, so that mounts can report those of earlier leaders.
+func locksWait(term uint64, noMounts bool) time.Duration {
+	if term <= firstTerm || noMounts {
+		return 0
 	}
-	l.fences = term << 32
+	return lockLease
+}
+
+func newFileLocks(term uint64, startedAt time.Time) *fileLocks {
+	l := &fileLocks{files: make(map[string][]filelock.Lock), sessions: make(map[uint64]time.Time), last: make(map[string]uint64), changed: make(chan struct{})}
+	l.startedAt, l.fences = startedAt, term<<32
 	return l
 }
 

@@ -40,7 +40,7 @@ func TestLocksEndWithTheirLease(t *testing.T) {
 // A new leader gives nobody a lock until all mounts had the time to tell of theirs.
 func TestNewLeaderLearnsLocks(t *testing.T) {
 	now := time.Unix(1000, 0)
-	l := newFileLocks(firstTerm+1, now)
+	l := newFileLocks(firstTerm+1, now.Add(locksWait(firstTerm+1, false)))
 	if a := l.take("x", exclusive(2, 1), false, now); !a.starting {
 		t.Fatalf("given at once: %+v", a)
 	}

@@ -84,7 +84,6 @@ func (m *Master) watchLeadership() {
 		if role.Leading != known.Leading || role.Leading && role.Term != known.Term {
 			m.endTerm()
 			if role.Leading {
-				m.log.Info("leading", "term", role.Term)
 				t := m.beginTerm(role.Term)
 				m.wg.Go(func() { m.runLeader(t) })
 			} else {
@@ -100,7 +99,9 @@ func (m *Master) watchLeadership() {
 }
 
 func (m *Master) beginTerm(number uint64) *term {
-	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now()), names: newNameLeases(time.Now())}
+	wait := locksWait(number, m.options.NewMountsOnly && len(m.store.Sessions()) == 0)
+	m.log.Info("leading", "term", number, "locksWait", wait)
+	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now().Add(wait)), names: newNameLeases(time.Now())}
 	t.ctx, t.end = context.WithCancel(m.ctx)
 	began := time.Now()
 	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })

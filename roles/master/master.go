@@ -277,6 +277,11 @@ func (m *Master) Close() error {
 		m.cancelBootstrap()
 	}
 	m.bootstrapping.Wait()
+	if t := m.currentTerm(); t != nil && m.options.NewMountsOnly { // or the next process waits for a mount that has just ended
+		ctx, cancel := context.WithTimeout(t.ctx, time.Second)
+		t.keeper.Table.Record(ctx)
+		cancel()
+	}
 	var err error
 	if m.raft != nil {
 		err = m.raft.Close()

@@ -49,6 +49,9 @@ type Options struct {
 	WorkerTimeout time.Duration // without a report a worker is lost; 5 min by default
 	LostCheck     time.Duration // how often that is looked for; 1 s by default
 
+	// NewMountsOnly is for a single master whose mount has ended with its last process, so that no program still has a lock.
+	NewMountsOnly bool
+
 	AbandonedAfter time.Duration // a file that nobody writes any more and that is not complete is removed; 1 h by default
 	MultipartAfter time.Duration // a multipart upload that gets no part is aborted; 24 h by default
 	TTLEvery       time.Duration // between two looks for files of namespaces whose time is over; 1 h by default

@@ -1,0 +1,99 @@
+package e2e_test
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// detachInUse unmounts lazily while a program is in the mount. leave ends that program.
+func detachInUse(t *testing.T, point string) (leave func()) {
+	user := start(t, "user", time.Second, exec.Command("sh", "-c", `cd "$0" && echo inside && exec sleep 600`, point))
+	user.await("inside", time.Minute)
+	must(t, unmount(point))
+	return func() {
+		user.signal(syscall.SIGKILL)
+		user.ends(time.Minute)
+	}
+}
+
+// goosefs umount also waits for the changes of a mount that was at the same point before.
+func TestUmountWaitsForAnEarlierMount(t *testing.T) {
+	o := newOneLine(t)
+	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+	o.hold()
+	arrived := o.write("a", 1)
+	leave := detachInUse(t, o.path("a"))
+	o.expect(o.mounting("a"), 0, "is mounted")
+	leave()
+	p := start(t, "umount", time.Second, o.command("umount", "a"))
+	p.await("waiting for the under file system: ", time.Minute)
+	if o.release(); p.code(time.Minute) != 0 {
+		t.Error("umount fails")
+	}
+	arrived()
+}
+
+// goosefs-fuse umount ends the mount that its path shows: no detached one, and no covered one.
+func TestFuseScriptEndsTheMountInView(t *testing.T) {
+	o := newOneLine(t)
+	o.expect(o.mounting("a"), 0, "is mounted") // for its cluster
+	dir, _ := o.server()
+	command := func(args ...string) *exec.Cmd {
+		cmd := o.command(args...)
+		cmd.Args[0], cmd.Env = "goosefs", append(cmd.Env, "GOOSEFS_CONF_DIR="+dir)
+		return cmd
+	}
+	must(t, os.Symlink("b", o.path("link")))
+	earlier := start(t, "fuse", time.Minute, command("fuse", "b"))
+	earlier.await("mount is up", time.Minute)
+	defer detachInUse(t, o.path("b"))()
+	o.expect(command("goosefs-fuse", "mount", "-Dgoosefs.logs.dir="+o.home, "link"), 0, "mounted at")
+
+	if os.Geteuid() == 0 {
+		must(t, unix.Mount("none", o.path("b"), "tmpfs", 0, ""))
+		r := run(t, command("goosefs-fuse", "umount", "b"))
+		must(t, unmount(o.path("b")))
+		if r.code == 0 || !strings.Contains(r.stderr, "type tmpfs") || !o.shows("b/file", "old") {
+			t.Errorf("a covered mount: exit code %d, %s", r.code, r.stderr)
+		}
+	}
+	o.expect(command("goosefs-fuse", "umount", "link"), 0, "")
+	if kind := mountedAt(o.path("b")); kind != "" || strings.Contains(earlier.out.String(), "stopping") {
+		t.Errorf("%q is still mounted, or the earlier mount was stopped:\n%s", kind, earlier.out)
+	}
+}
+
+// A new leader grants no lock until mounts have reported theirs. After goosefs umount there are none to wait for.
+func TestFirstLockAfterARemount(t *testing.T) {
+	o := newOneLine(t)
+	locksWait := func() bool {
+		o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
+		dir, _ := o.server()
+		log, err := os.ReadFile(dir + "/mount.log")
+		must(t, err)
+		waits := strings.Split(string(log), "locksWait=")
+		return !strings.HasPrefix(waits[len(waits)-1], "0s")
+	}
+	lock := func() { o.expect(exec.Command("flock", o.path("a", "lock"), "true"), 0, "") }
+	if locksWait() {
+		t.Error("the first leader waits")
+	}
+	eventually(t, time.Minute, "locks do not wait", func() bool { // on a busy host, a mount may end before the master has heard of it
+		lock()
+		o.expect(o.command("umount", "a"), 0, "")
+		return !locksWait()
+	})
+	lock()
+	_, pid := o.server()
+	must(t, syscall.Kill(pid, syscall.SIGKILL))
+	eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	if !locksWait() {
+		t.Error("locks do not wait for a mount whose session has not ended")
+	}
+}

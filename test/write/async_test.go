@@ -181,6 +181,7 @@ func TestAsyncMovedAndRemoved(t *testing.T) {
 	eventually(t, "it is persisted", func() bool { return stat(t, f, "/d/moved").Persistence == "PERSISTED" })
 	inFolder(t, c, "/d/moved", data)
 	gone(t, f, "/removed")
+	succeeds(t, f.Flush(t.Context(), "/", nil)) // the removal follows the earlier changes
 	if n := len(folder(t, c)); n != 1 {
 		t.Errorf("in the under file system: %v", folder(t, c))
 	}

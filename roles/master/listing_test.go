@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
@@ -14,10 +16,14 @@ import (
 )
 
 // While a file moves between both ends of a directory of several pages, every listing has it once: the leader's, that of
-// any master, and one that asks the under file system first.
+// any master, and one that asks the under file system first. Time is simulated: a follower that a busy host delays would refuse to answer.
 func TestListingsAreOfOneState(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Workers: 1})
+	synctest.Test(t, listWhileAFileMoves)
+}
+
+func listWhileAFileMoves(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Workers: 1, Simulated: true})
 	for i := range 2500 {
 		write(t, c, fmt.Sprintf("d/m%04d", i), nil)
 	}
@@ -25,21 +31,15 @@ func TestListingsAreOfOneState(t *testing.T) {
 	if _, err := f.Create(t.Context(), "/d/a", client.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	var mover sync.WaitGroup
-	mover.Go(func() {
-		for at, other := "/d/a", "/d/z"; ; at, other = other, at {
-			select {
-			case <-done:
-				return
-			default:
-			}
-			if err := f.Rename(t.Context(), at, other); err != nil {
+	moves, ends := 0, [2]string{"/d/a", "/d/z"}
+	move := func(listed *atomic.Bool) {
+		for last := moves + 10000; moves < last && !listed.Load(); moves++ { // no time passes until it stops
+			if err := f.Rename(t.Context(), ends[moves%2], ends[1-moves%2]); err != nil {
 				t.Error(err)
 				return
 			}
 		}
-	})
+	}
 	throughClient := func(o client.StatOptions) func(ctx context.Context) ([]string, error) {
 		return func(ctx context.Context) (names []string, err error) {
 			for i, err := range f.List(ctx, "/d", o) {
@@ -65,13 +65,19 @@ func TestListingsAreOfOneState(t *testing.T) {
 	must(t, err)
 	for range 15 {
 		for who, look := range looks {
+			var listed atomic.Bool
+			var mover sync.WaitGroup
+			mover.Go(func() { move(&listed) })
 			names, err := look(t.Context())
+			listed.Store(true)
+			mover.Wait()
 			must(t, err)
 			if len(names) != 2501 || slices.Contains(names, "a") == slices.Contains(names, "z") || !slices.IsSorted(names) {
 				t.Errorf("%s: %d names, a %v, z %v", who, len(names), slices.Contains(names, "a"), slices.Contains(names, "z"))
 			}
 		}
 	}
-	close(done)
-	mover.Wait()
+	if moves < 15 {
+		t.Errorf("the file has moved only %d times", moves)
+	}
 }

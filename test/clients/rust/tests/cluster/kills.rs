@@ -145,8 +145,8 @@ async fn write(story: Arc<Story>, folder: Arc<Folder>) -> Acknowledged {
     acknowledged
 }
 
-/// Writes one file after another by OpenDAL, some in pieces, and reads them.
-async fn write_through_opendal(story: Arc<Story>, folder: Arc<Folder>) -> Acknowledged {
+/// A connected operator for each write type. OpenDAL connects at its first call, and never finds a worker if the master dies just then.
+async fn operators(folder: &Folder) -> Vec<Operator> {
     let operator = |kind: &str| {
         let builder = GooseFs::default()
             .master_addr(&variable("GOOSEFS_MASTER_ADDR"))
@@ -158,6 +158,14 @@ async fn write_through_opendal(story: Arc<Story>, folder: Arc<Folder>) -> Acknow
         Operator::new(builder).expect("an operator")
     };
     let operators: Vec<_> = TYPES.iter().map(|kind| operator(kind.as_str_name())).collect();
+    for op in &operators {
+        assert!(!op.exists("none").await.expect("a connection"));
+    }
+    operators
+}
+
+/// Writes one file after another by OpenDAL, some in pieces, and reads them.
+async fn write_through_opendal(story: Arc<Story>, folder: Arc<Folder>, operators: Vec<Operator>) -> Acknowledged {
     let mut acknowledged = vec![];
     while !story.over.load(SeqCst) {
         let turn = acknowledged.len();
@@ -204,8 +212,10 @@ async fn read(story: Arc<Story>, folder: Arc<Folder>) -> usize {
 #[ignore = "somebody has to kill meanwhile"]
 async fn what_is_acknowledged_stays() {
     let (story, folder) = (Story::listen(), Arc::new(Folder::new("kills")));
+    let operators = operators(&folder).await;
     let reads = tokio::spawn(read(story.clone(), folder.clone()));
-    let writes = [tokio::spawn(write(story.clone(), folder.clone())), tokio::spawn(write_through_opendal(story.clone(), folder.clone()))];
+    let opendal = tokio::spawn(write_through_opendal(story.clone(), folder.clone(), operators));
+    let writes = [tokio::spawn(write(story.clone(), folder.clone())), opendal];
     println!("begun");
     let mut acknowledged = vec![];
     for w in writes {

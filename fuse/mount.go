@@ -404,8 +404,8 @@ func (m *Mounted) hide(ctx context.Context) error {
 	if m.image != "" {
 		return m.hideImage()
 	}
-	if top, ok, err := mountinfo.At(m.at.point); err == nil && (!ok || top.Dev != m.dev) {
-		return nil // what is there now is not this mount
+	if top, ok, _ := mountinfo.At(m.at.point); !ok || top.Dev != m.dev {
+		return nil // what is there now is not known to be this mount
 	}
 	err := m.at.detach(ctx, false)
 	if errors.Is(err, syscall.EBUSY) {

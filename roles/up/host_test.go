@@ -35,7 +35,7 @@ func TestOnlyDeadMountsAreCleared(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer detach(dir)
-	if cleared, err := clearMount(dir); cleared || !errors.Is(err, errTaken) {
+	if cleared, err := clearOwnMount(dir); cleared || err == nil || !strings.Contains(err.Error(), "does not answer") {
 		t.Errorf("a mount that waits for its next server: %t, %v", cleared, err)
 	}
 	c.Close()

@@ -21,7 +21,7 @@ const mountType = "fuse.goosefs-fuse"
 var errTaken = errors.New("unmount it, or choose another place by --mount")
 
 // clearMount takes away what an earlier `up` may have left at path: a mount of ours whose process is gone. Any other mount
-// stays, with [errTaken].
+// stays: with [errTaken], unless it hangs and may be ours.
 func clearMount(path string) (cleared bool, err error) {
 	for range 8 { // mounts stack
 		mounted, ok, err := mountinfo.At(path)
@@ -31,12 +31,11 @@ func clearMount(path string) (cleared bool, err error) {
 		if mounted.Type != mountType {
 			return cleared, fmt.Errorf("%s: a file system of type %s is mounted there; %w", path, mounted.Type, errTaken)
 		}
-		servers.AbortUnserved(mounted) // or it would hang
 		switch err := mountAnswers(context.Background(), path); {
 		case err == nil:
 			return cleared, fmt.Errorf("%s: another process serves a mount of goosefs there; %w", path, errTaken)
-		case !isDead(err):
-			return cleared, fmt.Errorf("%v; %w", err, errTaken)
+		case !isDead(err) && !servers.AbortUnserved(mounted):
+			return cleared, fmt.Errorf("%w; stop its process, then run: fusermount3 -uz %s", err, path)
 		}
 		if err := detach(path); err != nil {
 			return cleared, err

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/fuse/mountinfo"
 	"goosefs/roles/master"
 )
 
@@ -28,7 +28,7 @@ func localFolders(cfg *conf.Conf) error {
 		return fmt.Errorf("cannot mount %s at /: %w; name a folder", root, err)
 	}
 	dir := cfg.String("goosefs.work.dir")
-	if below(resolved(dir), resolved(root)) {
+	if below(mountinfo.Resolve(dir), mountinfo.Resolve(root)) {
 		return fmt.Errorf("--dir %s is inside of %s, which is mounted at /; choose a folder outside of it", dir, root)
 	}
 	return nil
@@ -43,25 +43,12 @@ func sameRoot(cfg *conf.Conf, mounts []client.MountPoint) error {
 		}
 		made, local := master.LocalFolder(m.UFS)
 		want, wantLocal := master.LocalFolder(asked)
-		if local && wantLocal && resolved(made) == resolved(want) {
+		if local && wantLocal && mountinfo.Resolve(made) == mountinfo.Resolve(want) {
 			continue
 		}
 		return fmt.Errorf("cannot mount %s at /: the cluster in %s has %s there; choose another --dir, or name %s again", asked, dir, m.UFS, m.UFS)
 	}
 	return nil
-}
-
-// resolved is an absolute path without symbolic links, as far as it exists.
-func resolved(path string) string {
-	path = filepath.Clean(path)
-	real, err := filepath.EvalSymlinks(path)
-	if err == nil {
-		return real
-	}
-	if parent := filepath.Dir(path); parent != path {
-		return filepath.Join(resolved(parent), filepath.Base(path))
-	}
-	return path
 }
 
 // below says whether path is folder, or in it.

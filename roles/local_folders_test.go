@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"goosefs/fuse/mountinfo"
 )
 
 // refusedLocal runs a local cluster that does not start, and returns why not.
@@ -51,7 +53,7 @@ func TestLocalKeepsItsRoot(t *testing.T) {
 // Nothing is made where nothing can be served.
 func TestLocalRefusesFolders(t *testing.T) {
 	t.Setenv("GOOSEFS_CONF_DIR", "")
-	base := resolved(t.TempDir())
+	base := mountinfo.Resolve(t.TempDir())
 	data, file, link := filepath.Join(base, "data"), filepath.Join(base, "file"), filepath.Join(base, "link")
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)

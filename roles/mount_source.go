@@ -16,6 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/fuse/mountinfo"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
 )
@@ -89,7 +90,7 @@ func forgetConfiguration() {
 
 // checkNesting refuses folders that are in each other: the process would wait for its own mount, or cache its cache.
 func checkNesting(r standalone.Request) error {
-	cache := resolved(r.Cache)
+	cache := mountinfo.Resolve(r.Cache)
 	if below(cache, r.Point) {
 		return fmt.Errorf("the cache %s is inside of the mount point %s; name another folder by --cache", r.Cache, r.Point)
 	}
@@ -97,7 +98,7 @@ func checkNesting(r standalone.Request) error {
 	if !local {
 		return nil
 	}
-	switch source = resolved(source); {
+	switch source = mountinfo.Resolve(source); {
 	case below(source, r.Point) || below(r.Point, source):
 		return fmt.Errorf("the mount point %s and the source %s are inside of each other; choose another mount point", r.Point, source)
 	case below(cache, source):

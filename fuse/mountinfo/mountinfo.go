@@ -32,16 +32,21 @@ func readOf(process string) ([]Mount, error) {
 // At returns the topmost mount at a path; ok is false if nothing is mounted there.
 func At(point string) (m Mount, ok bool, err error) { return atOf("self", point) }
 
+// SameNamespace says whether a process is in this one's mount namespace.
+func SameNamespace(pid int) bool {
+	theirs, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid))
+	ours, _ := os.Readlink("/proc/self/ns/mnt")
+	return theirs == ours
+}
+
 // Differs says whether a path is another place for a process than for this one: the process is in another mount namespace, as in a
 // container, and they do not have the same mount there.
 func Differs(pid int, point string) bool {
-	process := strconv.Itoa(pid)
-	own, _ := os.Readlink("/proc/self/ns/mnt")
-	if other, _ := os.Readlink("/proc/" + process + "/ns/mnt"); other == own {
+	if SameNamespace(pid) {
 		return false
 	}
 	ours, mounted, _ := At(point)
-	theirs, _, _ := atOf(process, point)
+	theirs, _, _ := atOf(strconv.Itoa(pid), point)
 	return !mounted || theirs.Dev != ours.Dev
 }
 

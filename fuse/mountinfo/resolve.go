@@ -8,11 +8,15 @@ import (
 	"strings"
 )
 
-// Resolve returns an absolute path as the table would have it: without symbolic links. Unlike [filepath.EvalSymlinks], it sends no
+// Resolve returns a path as the table would have it: absolute, without symbolic links. Unlike [filepath.EvalSymlinks], it sends no
 // request to a mount at that path, which may be dead or hang. Missing names and links that lead nowhere stay as they are.
 func Resolve(path string) string {
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return path // the working directory is gone
+	}
 	links := 40 // the kernel follows no more
-	resolved, _ := walk("/", path, &links)
+	resolved, _ := walk("/", abs, &links)
 	return resolved
 }
 

@@ -19,6 +19,10 @@ func TestResolve(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	t.Chdir(dir + "/abs")
+	if got := Resolve("m"); got != dir+"/a/b/m" {
+		t.Errorf("a relative path is %s", got)
+	}
 	for path, want := range map[string]string{
 		"/a/": "/a", "/rel": "/a/b", "/abs/": "/a/b", "/up": "/a", "/abs/new/mnt": "/a/b/new/mnt", "/loop": "/loop", "/nowhere/x": "/nowhere/x",
 	} {

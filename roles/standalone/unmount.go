@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -120,6 +121,7 @@ func serversOf(point, dev string) (found []candidate) {
 		if !ours(process) { // another user could make root wait for ever
 			continue
 		}
+		pid, _ := strconv.Atoi(filepath.Base(process))
 		files, _ := filepath.Glob(process + "/fd/*")
 		for _, file := range files {
 			to, _ := os.Readlink(file)
@@ -128,19 +130,12 @@ func serversOf(point, dev string) (found []candidate) {
 			}
 			c := candidate{dir: filepath.Dir(to), Record: readRecord(filepath.Dir(to))}
 			known := slices.ContainsFunc(found, func(other candidate) bool { return other.dir == c.dir })
-			if !known && c.Point == point && inUse(c.dir) && (c.shows(dev) || sameMounts(process)) {
+			if !known && c.Point == point && inUse(c.dir) && (c.shows(dev) || mountinfo.SameNamespace(pid)) {
 				found = append(found, c)
 			}
 		}
 	}
 	return found
-}
-
-// sameMounts says whether a process, given by its folder in /proc, is in this one's namespace of mounts.
-func sameMounts(process string) bool {
-	theirs, _ := os.Readlink(process + "/ns/mnt")
-	ours, _ := os.Readlink("/proc/self/ns/mnt")
-	return theirs == ours
 }
 
 func detach(ctx context.Context, point string, flags int) error {

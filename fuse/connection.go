@@ -34,7 +34,7 @@ func Attach(ctx context.Context, tree Tree, mountpoint string, o Options) (*Conn
 	if err != nil {
 		return nil, err
 	}
-	at, err := prepare(ctx, mountpoint, o)
+	at, err := checkPoint(ctx, mountpoint, o)
 	if err != nil {
 		return nil, err
 	}
@@ -48,9 +48,10 @@ func Attach(ctx context.Context, tree Tree, mountpoint string, o Options) (*Conn
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: at.point, Err: err}
 	}
-	fd, err := at.attach(o)
+	fd, err := takePoint(ctx, at.point, o)
 	if err != nil {
-		return nil, errors.Join(err, kept.Close())
+		kept.Close()
+		return nil, err
 	}
 	recordDevice(kept, at.point)
 	return &Connection{Point: at.point, Device: os.NewFile(uintptr(fd), "/dev/fuse"), Kept: kept}, nil

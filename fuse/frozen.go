@@ -35,7 +35,9 @@ func MountFrozen(ctx context.Context, tree Tree, mountpoint string, o Options) (
 	if os.Geteuid() != 0 {
 		return nil, &NoImageError{"only root can mount images"}
 	}
+	unlock := lockPoint(mountpoint)
 	point, err := prepareImage(ctx, mountpoint, o)
+	unlock()
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +71,7 @@ func MountFrozen(ctx context.Context, tree Tree, mountpoint string, o Options) (
 const hiddenPrefix = "goosefs-frozen-"
 
 // prepareImage makes sure that the mount point can be used. The image of a process that is gone is removed.
+// The caller holds the lock of the mount point.
 func prepareImage(ctx context.Context, mountpoint string, o Options) (point string, err error) {
 	o, _, err = o.WithDefaults()
 	if err != nil {
@@ -143,6 +146,12 @@ func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) 
 	}
 	if err != nil || replace && !direct {
 		return false, err
+	}
+	if !replace {
+		defer lockPoint(at)()
+		if _, err := prepareImage(context.WithoutCancel(ctx), at, m.opts); err != nil {
+			return false, err
+		}
 	}
 	err = attachImage(image, at, options, direct)
 	if err == unix.EINVAL && direct && !replace { // the worker's file is on a stacked file system, such as overlayfs

@@ -89,7 +89,7 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 	if len(ignored) > 0 {
 		o.Log.Warn("ignoring mount options that have no effect", "options", ignored)
 	}
-	at, err := prepare(ctx, mountpoint, o)
+	at, err := checkPoint(ctx, mountpoint, o)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 		m.forgetAll()
 		return nil, err
 	}
-	fd, err := at.attach(o)
+	fd, err := takePoint(ctx, at.point, o)
 	if err != nil {
 		m.forgetAll()
 		return nil, err
@@ -195,31 +195,6 @@ func (m *Mounted) findRoot(ctx context.Context) error {
 	}
 	m.root().learn(info, asked, time.Now())
 	return nil
-}
-
-// prepare makes sure that the mount point can be used. The dead mount of an earlier process stays until attach replaces it.
-func prepare(ctx context.Context, mountpoint string, o Options) (attachment, error) {
-	for {
-		s, err := inspectMountPoint(ctx, mountpoint, o)
-		if err != nil {
-			return attachment{}, err
-		}
-		at := attachment{point: s.point, helper: s.helper}
-		if s.root {
-			at.helper = ""
-		}
-		err = s.verdict()
-		if !errors.Is(err, errDeadMount) {
-			return at, err
-		}
-		if !coversDeadMount(s.point) {
-			at.dead = true
-			return at, s.checkPermission()
-		}
-		if err := at.detach(ctx, true); err != nil {
-			return attachment{}, s.refuse(syscall.ENOTCONN, "the mount there is dead and cannot be removed (%v); run as root: umount -l %s", err, s.point)
-		}
-	}
 }
 
 // serve begins to answer the kernel on the connection of a mount. outlives says that the mount outlives this process.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -228,5 +229,38 @@ func TestFrozenFromStackedCache(t *testing.T) {
 	dir, _ := showFrozen(t, c.Client(), "all")
 	if got, err := os.ReadFile(dir + "/file"); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
+	}
+}
+
+// beforeStat is a tree that calls a function before each Stat.
+type beforeStat struct {
+	fuse.Tree
+	call func()
+}
+
+func (b beforeStat) Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error) {
+	b.call()
+	return b.Tree.Stat(ctx, path, o)
+}
+
+// An image does not hide what has come to its mount point while it waited for the masters.
+func TestFrozenMountPointTakenDuringTheStart(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	mkdir := func(dir string) {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			t.Error(err)
+		}
+	}
+	mkdir(c.Root + "/tree/d")
+	goosefs(t, c, "fs", "freeze", "/tree")
+	showFrozen(t, c.Client(), "tree") // this host can do it
+	dir := t.TempDir()
+	tree := beforeStat{fuse.FromClient(c.Client()), sync.OnceFunc(func() { mkdir(dir + "/theirs") })}
+	m, err := fuse.MountFrozen(t.Context(), tree, dir, fuse.Options{Root: frozen.Dir + "/tree"})
+	if err == nil {
+		defer m.Unmount(t.Context())
+	}
+	if !errors.Is(err, unix.ENOTEMPTY) {
+		t.Errorf("mounting: %v", err)
 	}
 }

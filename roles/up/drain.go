@@ -45,8 +45,16 @@ func (u *session) drain() {
 // `up` not to wait either.
 func beforeDown(ctx context.Context, l layout, wait bool, out io.Writer, dial func(*Record) (cluster, error)) error {
 	r, err := loadRecord(l.record())
-	if err != nil || r == nil || !r.Up.alive() {
+	if err != nil || r == nil {
 		return err
+	}
+	say := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
+	unknown := func(why any) { say("cannot tell whether changes are pending, so keep %s: %v", short(l.Dir), why) }
+	if !r.Up.alive() {
+		if r.Up != nil {
+			unknown("`goosefs up` has died")
+		}
+		return nil
 	}
 	if !wait {
 		return r.Up.signal(noWaitSignal, false)
@@ -56,13 +64,12 @@ func beforeDown(ctx context.Context, l layout, wait bool, out io.Writer, dial fu
 		return err
 	}
 	defer c.Close()
-	say := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
 	err = drain(ctx, c, say)
 	if _, stuck := errors.AsType[*client.StuckError](err); stuck {
 		return fmt.Errorf("%w; or add --no-wait to stop the cluster and keep the changes in %s for the next `goosefs up`", err, short(l.Dir))
 	}
 	if err != nil { // a broken cluster can be stopped, too
-		say("cannot tell whether changes are pending, so keep %s: %v", short(l.Dir), err)
+		unknown(err)
 	}
 	return ctx.Err()
 }

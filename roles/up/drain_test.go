@@ -92,3 +92,26 @@ func TestDownRefusesWhileChangesAreStuck(t *testing.T) {
 		t.Errorf("without masters: %q, %v", said, err)
 	}
 }
+
+// An `up` that was killed has not waited for pending changes.
+func TestDownAfterUpHasDied(t *testing.T) {
+	dir := t.TempDir()
+	stopWithPending(t, dir, nil, func(context.Context) error { return nil })
+	l, _ := newLayout(dir, "")
+	down := func() string {
+		var out strings.Builder
+		if err := beforeDown(t.Context(), l, true, &out, nil); err != nil {
+			t.Fatal(err)
+		}
+		return out.String()
+	}
+	if said := down(); said != "" {
+		t.Errorf("after an orderly stop: %q", said)
+	}
+	if err := newLedger(l.record(), Record{Up: &ProcessID{PID: 1 << 30}}).update(func(*Record) {}); err != nil {
+		t.Fatal(err)
+	}
+	if said := down(); !strings.Contains(said, "cannot tell whether changes are pending, so keep "+dir) {
+		t.Errorf("after a kill: %q", said)
+	}
+}

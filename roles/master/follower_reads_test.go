@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -36,9 +37,14 @@ func listKnown(ctx context.Context, c pb.FileSystemMasterClientServiceClient, di
 }
 
 // Any master tells our own clients what is known, as new as the leader would; official clients are sent to the leader.
+// Time is simulated: a follower that a busy host delays would refuse to answer.
 func TestAnyMasterTellsWhatIsKnown(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Workers: 1})
+	synctest.Test(t, askEachMaster)
+}
+
+func askEachMaster(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Workers: 1, Simulated: true})
 	f := c.Client()
 	ours := wire.Known(t.Context())
 	leader := c.Leader()
@@ -96,7 +102,12 @@ func TestAnyMasterTellsWhatIsKnown(t *testing.T) {
 // A master that has lost touch tells nothing, and is asked for nothing; whoever asked it gets the leader's answer.
 func TestLostMasterTellsNothing(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Workers: 1})
+	synctest.Test(t, askALostMaster)
+}
+
+func askALostMaster(t *testing.T) {
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // gRPC closes a silent connection by a timer
+	c := rolestest.Start(t, rolestest.Options{Workers: 1, Simulated: true})
 	f := c.Client()
 	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{CacheOnly: true}))
 	lost := (c.Leader() + 1) % len(c.Masters)

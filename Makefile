@@ -200,14 +200,15 @@ microbench:
 
 tools:
 	@mkdir -p $(TOOLS)
-	cd tools && $(IDLE) $(GO) build -o $(TOOLS)/ tool ./api
+	cd tools && $(IDLE) $(GO) build -o $(TOOLS)/ tool ./api ./protos
 
 # generate makes the code of the protos anew. generated says whether it is what is checked in.
+PROTOS := wire/proto metastore/metapb
 generate: tools
-	PATH=$(TOOLS):$$PATH buf generate
+	PATH=$(TOOLS):$$PATH protos $(PROTOS)
 
 generated: tools
-	@PATH=$(TOOLS):$$PATH tools/generated
+	@PATH=$(TOOLS):$$PATH protos -check $(PROTOS)
 
 clean:
 	rm -rf bin dist goosefs

@@ -11,6 +11,10 @@ IDLE := nice -n 19
 test: export GOGC = 400
 # No debugger reads what is built for tests.
 test: export GOFLAGS += -gcflags=all=-dwarf=false
+# Large libraries of the operator and the test tools, which spend little time in them. They compile faster without inlining.
+BULKY := k8s.io sigs.k8s.io $(addprefix github.com/,Azure ProtonMail andybalholm aws/aws-sdk-go-v2/service/iam aws/aws-sdk-go-v2/service/s3 \
+	chromedp go-git google/gnostic-models hashicorp/vault-client-go nats-io segmentio)
+test: export GOFLAGS += $(foreach library,$(BULKY),'-gcflags=$(library)/...=-dwarf=false -l')
 # How a stage of make test runs tests: it sets TESTFLAGS=-json, and reads the results. check has vetted them.
 TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
 # What also runs under the race detector, which takes five times as long: the packages that share state between goroutines. The longest

@@ -86,8 +86,8 @@ func fuseMountOf(args []string, dir string) (fuseMount, bool) {
 const mountPoll = 100 * time.Millisecond
 
 func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, log string) (fuseMount, error) {
-	if isMounted(m.mountPoint) {
-		return m, fmt.Errorf("something is mounted at %s already", m.mountPoint)
+	if top, mounted, _ := mountinfo.At(m.mountPoint); mounted && top.Type != fuseType { // goosefs fuse tells a dead mount from a live one
+		return m, fmt.Errorf("something is mounted at %s already, of type %s; unmount it, or choose another mount point", m.mountPoint, top.Type)
 	}
 	if err := os.MkdirAll(filepath.Dir(log), 0o755); err != nil {
 		return m, err
@@ -118,7 +118,13 @@ func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, 
 	m.pid = child.Process.Pid
 	ended := make(chan error, 1)
 	go func() { ended <- child.Wait() }()
-	for !isMounted(m.mountPoint) {
+	for seen := false; ; {
+		// One look can mislead: the process opens /dev/fuse for its check, and hides its files when it ends.
+		shown := showsMountOf(m.pid, m.mountPoint)
+		if shown && seen {
+			return m, nil
+		}
+		seen = shown
 		select {
 		case err := <-ended:
 			said := make([]byte, 4096)
@@ -129,13 +135,12 @@ func (h thisFuseHost) start(ctx context.Context, m fuseMount, options []string, 
 			return m, errors.Join(ctx.Err(), child.Process.Signal(syscall.SIGTERM))
 		}
 	}
-	return m, nil
 }
 
-// isMounted says whether something is mounted at a path.
-func isMounted(path string) bool {
-	_, mounted, err := mountinfo.At(path)
-	return err == nil && mounted
+// showsMountOf says whether a mount point shows the mount of a process.
+func showsMountOf(pid int, point string) bool {
+	top, mounted, _ := mountinfo.At(point)
+	return mounted && top.Type == fuseType && servers.MayServe(pid, top)
 }
 
 const fuseType = "fuse.goosefs-fuse"

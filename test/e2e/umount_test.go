@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/fuse"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -39,16 +41,56 @@ func TestUmountWaitsForAnEarlierMount(t *testing.T) {
 	arrived()
 }
 
-// goosefs-fuse umount ends the mount that its path shows: no detached one, and no covered one.
-func TestFuseScriptEndsTheMountInView(t *testing.T) {
-	o := newOneLine(t)
-	o.expect(o.mounting("a"), 0, "is mounted") // for its cluster
+// clusterCommands mounts at "a", and makes commands for the cluster of that mount.
+func (o *oneLine) clusterCommands() func(args ...string) *exec.Cmd {
+	o.expect(o.mounting("a"), 0, "is mounted")
 	dir, _ := o.server()
-	command := func(args ...string) *exec.Cmd {
+	return func(args ...string) *exec.Cmd {
 		cmd := o.command(args...)
 		cmd.Args[0], cmd.Env = "goosefs", append(cmd.Env, "GOOSEFS_CONF_DIR="+dir)
 		return cmd
 	}
+}
+
+// goosefs-fuse mount reports only a mount of its own: not a dead one, and not that of a command which started with it.
+func TestFuseScriptReportsItsOwnMount(t *testing.T) {
+	o := newOneLine(t)
+	command := o.clusterCommands()
+	mount := func() *exec.Cmd { return command("goosefs-fuse", "mount", "-Dgoosefs.logs.dir="+t.TempDir(), "b") }
+	for _, dead := range []bool{false, true} {
+		if dead {
+			c, err := fuse.Attach(t.Context(), nil, o.path("b"), fuse.Options{})
+			must(t, err)
+			must(t, c.Close())
+		}
+		var all []*process
+		for range 4 {
+			all = append(all, start(t, "goosefs-fuse", time.Second, mount()))
+		}
+		mounted := 0
+		for _, p := range all {
+			if p.code(time.Minute) == 0 {
+				mounted++
+			} else if !strings.Contains(p.out.String(), "already mounted there") {
+				t.Errorf("the refusal: %s", p.out)
+			}
+		}
+		if mounted != 1 || !o.shows("b/file", "old") {
+			t.Errorf("over a dead mount: %v; %d commands report a mount", dead, mounted)
+		}
+		o.expect(command("goosefs-fuse", "umount", "b"), 0, "")
+	}
+	if os.Geteuid() == 0 {
+		must(t, unix.Mount("none", o.path("b"), "tmpfs", 0, ""))
+		defer unmount(o.path("b"))
+		o.expect(mount(), 255, "type tmpfs")
+	}
+}
+
+// goosefs-fuse umount ends the mount that its path shows: no detached one, and no covered one.
+func TestFuseScriptEndsTheMountInView(t *testing.T) {
+	o := newOneLine(t)
+	command := o.clusterCommands()
 	must(t, os.Symlink("b", o.path("link")))
 	earlier := start(t, "fuse", time.Minute, command("fuse", "b"))
 	earlier.await("mount is up", time.Minute)

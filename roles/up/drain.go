@@ -52,7 +52,7 @@ func beforeDown(ctx context.Context, l layout, wait bool, out io.Writer, dial fu
 	unknown := func(why any) { say("cannot tell whether changes are pending, so keep %s: %v", short(l.Dir), why) }
 	if !r.Up.alive() {
 		if r.Up != nil {
-			unknown("`goosefs up` has died")
+			unknown("`goosefs up` has died; to store them, run it again, and then `goosefs down`")
 		}
 		return nil
 	}

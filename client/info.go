@@ -18,7 +18,7 @@ func infoOf(p *pb.FileInfo) Info {
 		Percent: int(p.GetInGooseFSPercentage()), MountID: p.GetMountId(), MountPoint: p.GetMountPoint(),
 		UFSPath: p.GetUfsPath(), Fingerprint: p.GetUfsFingerprint(), Xattr: p.GetXattr(),
 		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
-		Emptied: p.GetEmptied(), Begun: p.GetBegun(),
+		Emptied: p.GetEmptied(), Rewritten: p.GetRewritten(),
 		Number: p.GetFileNumber(), Revision: p.GetRevision(), Patched: p.GetPatched(), Links: int(p.GetLinks()), ReadOnly: p.GetReadOnly(),
 		Description: p.GetDescription(), capability: p.GetCapability(),
 	}

@@ -38,6 +38,10 @@ type Patch struct {
 	Same     bool // Writes has the bytes that were there at Base; ESTALE if they may have changed
 	Modified time.Time
 
+	// Rewrite says that its writer has emptied the file, and has written it from its start without a gap since. A rewrite that ends
+	// inside of a longer one gets ESTALE, unless its writer has seen that one at Base, or Replaces says to remove it.
+	Rewrite, Replaces bool
+
 	Default WriteType // as in [Publication]
 	Open    bool      // the file stays open: another version may follow soon
 	Unasked bool      // no program waits, so the call does not wait for the under file system
@@ -61,6 +65,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	req := &clusterpb.PatchRequest{
 		Number: p.Number, Bytes: p.Bytes.message(), Base: p.Base, Cut: p.Cut, WasEmpty: p.WasEmpty, Least: p.Least, Writes: extent.Spans(p.Writes).Bounds(),
 		Exact: p.Exact, Same: p.Same, Open: p.Open, Unasked: p.Unasked, Timed: p.Timed, Quiet: f.watches.Load() == 1, Operation: operationID(),
+		Rewrite: p.Rewrite, Replaces: p.Replaces,
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)

@@ -34,14 +34,14 @@ type Info struct {
 	ACL                         []ACLEntry // whole; nil where the mode says all of it
 	DefaultACL                  []ACLEntry // what is made in this directory inherits it
 
-	Number   int64 // see [Info.FileNumber]; 0 stands for ID
-	Revision int64 // rises with each change of the file's bytes
-	Emptied  int64 // the revision at which it was last emptied; 0: never
-	Begun    int64 // of such a file, the one at which it was last written from its start without a gap
-	Patched  bool  // the version consists of pieces of others
-	Links    int   // names that the file has, if it has had several
-	Gone     bool  // it has no name any more, see [FS.Find]
-	ReadOnly bool  // it is in a read-only mount
+	Number    int64 // see [Info.FileNumber]; 0 stands for ID
+	Revision  int64 // rises with each change of the file's bytes
+	Emptied   int64 // the revision at which it was last emptied; 0: never
+	Rewritten bool  // it has been changed, and has only bytes of rewrites: see [Patch]
+	Patched   bool  // the version consists of pieces of others
+	Links     int   // names that the file has, if it has had several
+	Gone      bool  // it has no name any more, see [FS.Find]
+	ReadOnly  bool  // it is in a read-only mount
 
 	Description []byte `json:"-"` // see [Info.Object]
 

@@ -127,7 +127,9 @@ func (x *Files) openNewLocked(info client.Info, as NewFile, announced bool) *Fil
 	f := x.mu.numbers[info.ID] // a program may have found it already
 	if f == nil {
 		f = newFile(x, info)
-		f.stage, f.Anew = unfinished, as.Replace
+		if f.stage, f.Anew = unfinished, as.Replace; f.Anew {
+			f.rewriting = &rewriting{}
+		}
 		if !announced {
 			f.stage = unannounced
 			f.made.Store(&as)

@@ -57,6 +57,8 @@ type File struct {
 
 	onlyMapped extent.Spans // of Written, as far as this process knows: no write call has changed them, see mapped.go
 
+	rewriting *rewriting // see rival.go; nil: no program writes all of the file
+
 	followers int // reads during which nothing is appended, see read_placed.go
 
 	upload  *upload  // under way; nil: none

@@ -5,6 +5,7 @@
 //
 //	changes.go, write.go   what programs have done, and when they have to wait
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
+//	rival.go               two hosts that each write all of a file
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
@@ -86,6 +87,12 @@ func (x *Files) UseSession(s *client.Session) { x.session = s }
 
 // Open opens the file that info describes.
 func (x *Files) Open(info client.Info) *File {
+	f := x.open(info)
+	f.Cooperate() // this program did not empty the file, or has yet to
+	return f
+}
+
+func (x *Files) open(info client.Info) *File {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	f := cmp.Or(x.mu.versions[info.FileNumber()], x.mu.numbers[info.FileNumber()])

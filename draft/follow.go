@@ -40,7 +40,7 @@ func (f *File) catchUp() {
 	case n.Revision < f.info.Revision:
 		f.newer = nil
 	case f.turn != nil || f.doubt != nil || f.Behind || f.Tail != nil && f.kept(n.Length) != f.kept(f.info.Length):
-	case f.supersededBy(*n): // until a program looks at the file, it may yet be written in full here
+	case f.supersededBy(*n): // until a program looks at the file, it shows only what was written here
 	default:
 		f.newer = nil
 		f.adopt(*n, n.Revision != f.info.Revision)
@@ -52,7 +52,7 @@ func (f *File) catchUp() {
 func (f *File) adopt(info client.Info, foreign bool) {
 	defer f.countCut(f.size())
 	if f.useVersion(info); foreign {
-		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Dirty
+		f.foreign, f.whole, f.Anew = info.Revision, f.whole && f.replaces(info), f.Anew && f.Cut != nil
 	}
 	if !f.Dirty {
 		f.time = info.Modified

@@ -20,7 +20,7 @@ func (f *File) WriteInside(p []byte, off int64) error {
 	if _, err := f.store(p, &off, 0); err != nil {
 		return err
 	}
-	f.onlyMapped = f.onlyMapped.Add(off, end)
+	f.onlyMapped, f.rewriting = f.onlyMapped.Add(off, end), nil
 	for _, s := range byCalls {
 		f.onlyMapped = f.onlyMapped.Without(s.From, s.To)
 	}

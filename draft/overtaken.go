@@ -1,8 +1,6 @@
 package draft
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"syscall"
 	"time"
@@ -50,28 +48,4 @@ func (f *File) orderAgainst(v client.Info) {
 	default:
 		e.overtaken = true
 	}
-}
-
-// applyInOrder is [File.apply] that empties no version without [File.orderAgainst].
-func (f *File) applyInOrder(ctx context.Context, p client.Patch, d *doubt) (done client.Patched, err error) {
-	latest := f.latest()
-	for range patchTries {
-		if !f.wouldErase(latest) || p.Exact {
-			return f.apply(ctx, p, d)
-		}
-		exact := p
-		exact.Exact, exact.Base = true, f.AnewAt
-		if done, err = f.apply(ctx, exact, d); !errors.Is(err, syscall.ESTALE) {
-			break
-		}
-		var unknown error
-		if f.unlocked(func() { latest, unknown = f.files.fs.Find(ctx, p.Number) }); unknown != nil {
-			break
-		}
-		f.observe(latest)
-		if f.orderAgainst(latest); f.emptying.overtaken {
-			return done, errOvertaken
-		}
-	}
-	return done, err
 }

@@ -75,7 +75,7 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 	p := d.Patch
 	p.Default, p.Open, p.Unasked = f.files.opts.Type, why != closing, why >= placing || len(f.Written.Within(d.UpTo, noEnd)) > 0
 	p.Timed = why == timed && !repeated
-	done, err := f.applyInOrder(ctx, p, d)
+	done, err := f.applyInOrder(ctx, p, d, why)
 	if repeated && errors.Is(err, syscall.EAGAIN) {
 		done, err = f.applied(ctx, p, err)
 	}
@@ -111,7 +111,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 		return err
 	}
 	p, spans := f.changes.patch(f.info, upTo)
-	p.Modified = f.time
+	p.Modified, p.Rewrite = f.time, f.rewrites(f.latest().Revision)
 	var from io.ReaderAt = f.checked()
 	if len(p.Writes) > mostSpans { // the gaps are written too, as they are in this very revision
 		p.Writes, p.Exact, p.Base = extent.Spans(p.Writes).Joined(mostSpans), true, f.info.Revision
@@ -163,11 +163,7 @@ func (f *File) patched(done client.Patched, d *doubt) {
 	expected := max(f.kept(f.info.Length), f.Least, f.Written.Within(0, d.UpTo).End())
 	foreign := f.Behind || done.Revision != f.info.Revision+1 || d.Base != f.info.Revision || done.Length != expected
 	f.doubt = nil
-	if done.Unfinished || done.Unstored != nil {
-		f.step(publishedOpen)
-	} else {
-		f.step(publishedLast)
-	}
+	f.step(eventOf(done))
 	if foreign && f.Tail != nil && f.Written.End() > d.UpTo {
 		f.Behind, f.SentTo, f.Edited = true, d.UpTo, false
 		f.observe(done.Info)
@@ -177,6 +173,13 @@ func (f *File) patched(done client.Patched, d *doubt) {
 	f.settle(done.Info, d.UpTo, foreign)
 }
 
+func eventOf(done client.Patched) event {
+	if done.Unfinished || done.Unstored != nil {
+		return publishedOpen
+	}
+	return publishedLast
+}
+
 // lookAgain uses the version that the file has now, for a patch that needs all of it as it is.
 func (f *File) lookAgain(ctx context.Context) (err error) {
 	var info client.Info
@@ -184,8 +187,11 @@ func (f *File) lookAgain(ctx context.Context) (err error) {
 	if f.unlocked(func() { info, err = f.files.fs.Find(ctx, number) }); err != nil {
 		return err
 	}
-	if f.Tail != nil && f.kept(info.Length) != f.kept(f.info.Length) {
+	if f.Tail != nil && (f.kept(info.Length) != f.kept(f.info.Length) || f.supersededBy(info)) {
 		return fmt.Errorf("%s was changed in too many places, and appended to, while another host changed its length: %w", info.Path, syscall.ESTALE)
+	}
+	if f.supersededBy(info) {
+		f.dropCut()
 	}
 	f.adopt(info, info.Revision != f.info.Revision)
 	return nil

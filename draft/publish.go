@@ -100,6 +100,11 @@ func (f *File) publishInTurn(ctx context.Context, path string, why occasion) err
 			return err
 		}
 	}
+	if why == closing {
+		if err := f.cutRival(ctx); err != nil {
+			return err
+		}
+	}
 	if f.stage == unfinished && (why == closing || why == syncing && !dirty) {
 		return f.finish(ctx, cmp.Or(path, f.info.Path))
 	}
@@ -121,6 +126,7 @@ func (f *File) finish(ctx context.Context, at string) (err error) {
 func (f *File) settle(info client.Info, upTo int64, foreign bool) {
 	defer f.countCut(f.size())
 	emptied := f.Anew && info.Length == 0
+	f.rewritten(info, upTo)
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
 	f.mapped, f.onlyMapped = f.mapped && f.Dirty, nil
 	f.adopt(info, foreign)

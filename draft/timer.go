@@ -79,6 +79,7 @@ func (x *Files) PublishOpen(ctx context.Context, failed func(path string, err er
 			f.mu.Lock()
 			err := errHalfWritten
 			if f.awaitTurn(); !f.Dirty || !f.replaces(f.info) || f.stage == removed {
+				f.rewriting = nil // its program has not closed it
 				err = f.publish(ctx, "", closing)
 			}
 			path := f.info.Path

@@ -20,7 +20,7 @@ func (f *File) Truncate(length int64) error {
 	}
 	if length == 0 {
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
-		f.whole, f.mapped = true, false
+		f.whole, f.mapped, f.rewriting = true, false, &rewriting{}
 	}
 	if length == f.size() && f.Cut == nil {
 		return nil

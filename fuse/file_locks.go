@@ -163,6 +163,7 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 		switch {
 		case c == nil && !reply.Starting:
 			l.fences.await(ctx, reply.Fence, stream, &l.m.trust)
+			n.cooperate()
 			if err := n.catchUp(ctx); err != nil {
 				l.giveUp(n, want)
 				return l.m.failed("lock", n.path(), err)

@@ -76,7 +76,15 @@ func (l *fileLocks) share(locked node, ending filelock.Lock) syscall.Errno {
 	return errnoOf(cmp.Or(others.Wait(), locked.shareOrWarn()))
 }
 
+// cooperate is for a file that is written under a lock, see [draft.File.Cooperate].
+func (n node) cooperate() {
+	if f := n.draft(); f != nil {
+		f.Cooperate()
+	}
+}
+
 func (n node) shareOrWarn() error {
+	n.cooperate()
 	err := n.share()
 	if err != nil {
 		n.m.unpublished(n.path(), err)

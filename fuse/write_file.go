@@ -281,7 +281,9 @@ func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int6
 		}
 	}
 	read := f.ReadAt
-	if onlyReads && n.m.leased() {
+	if !onlyReads {
+		f.ReadByWriter()
+	} else if n.m.leased() {
 		read = f.ReadPlaced
 	}
 	got, err := read(ctx, buf, off)

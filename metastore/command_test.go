@@ -39,7 +39,7 @@ func everyCommand() []command {
 		OpenLog{h, []int64{9, 8}, true, true},
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why"}}},
 		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5},
-		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, 2, 1, true},
+		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
 		SetSessions{h, []uint64{1 << 63, 2}},

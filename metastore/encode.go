@@ -53,7 +53,7 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendInt(b, 27, n.Revision)
 	b = appendInt(b, 28, n.Edited)
 	b = appendInt(b, 29, n.Emptied)
-	b = appendInt(b, 30, n.Begun)
+	b = appendInt(b, 30, n.Rewritten)
 	b = appendBool(b, 31, n.Patched)
 	b = appendBool(b, 32, n.Linked)
 	b = appendInt(b, 33, n.ModNanos)
@@ -204,7 +204,7 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 	case 29:
 		n.Emptied = int64(v)
 	case 30:
-		n.Begun = int64(v)
+		n.Rewritten = int64(v)
 	case 31:
 		n.Patched = v != 0
 	case 32:

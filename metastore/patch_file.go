@@ -27,7 +27,10 @@ type PatchFile struct {
 	WasEmpty bool   // at Base
 	Least    int64  // the file gets zeros up to this length
 	Writes   extent.Spans
-	Partial  bool // it leaves room for other writers, so it does not count as writing the file from its start: see [History.cuts]
+
+	// Rewrite says that its writer has emptied the file, and has written it from its start without a gap since. A rewrite that ends
+	// inside of a longer one gets ESTALE, unless its writer has seen that one at Base, or Replaces says to remove it.
+	Rewrite, Replaces bool
 
 	Exact bool // ESTALE unless the file is at Base
 	Same  bool // Writes has the bytes that were there at Base, so only their source changes; ESTALE if they may have changed
@@ -53,7 +56,7 @@ func (c PatchFile) fill(m *metapb.Command) {
 	body := &metapb.PatchFile{
 		Number: c.Number, Id: c.ID, Size: c.Size, BlockSize: c.BlockSize, Content: c.Content, Base: c.Base, Cut: c.Cut, WasEmpty: c.WasEmpty,
 		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
-		Partial: c.Partial,
+		Rewrite: c.Rewrite, Replaces: c.Replaces,
 	}
 	m.Body = &metapb.Command_PatchFile{PatchFile: body}
 }
@@ -62,7 +65,7 @@ func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
 	return PatchFile{
 		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
 		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
-		Partial: m.Partial,
+		Rewrite: m.Rewrite, Replaces: m.Replaces,
 	}
 }
 
@@ -133,7 +136,7 @@ func (c PatchFile) allowed(t *tree, f found) error {
 		return errorf(c.name(), f.path, syscall.EBUSY, "%s cannot be changed: it is a link, or is being written", f.path)
 	case c.Persist && !t.logging():
 		return errorf(c.name(), f.path, syscall.ENOTSUP, "%s cannot be changed in part before the write-back log is open", f.path)
-	case c.Exact && n.Revision != c.Base, c.Same && (n.Edited > c.Base || c.Writes.End() > n.Length):
+	case n.Revision != c.Base && (c.Exact || c.MeetsRewrite(n) && len(c.Writes) > 0 && !c.Empties(n)), c.Same && (n.Edited > c.Base || c.Writes.End() > n.Length):
 		return errorf(c.name(), f.path, syscall.ESTALE, "%s has been changed since revision %d", f.path, c.Base)
 	}
 	return t.writable(c.name(), f.path)
@@ -146,18 +149,25 @@ func (c PatchFile) valid(length int64) bool {
 	return c.Writes.Valid() && max(length, c.Least, c.Writes.End(), c.Size) <= most && written <= c.Size && c.BlockSize > 0 && c.Least >= 0 &&
 		(c.Cut == nil || *c.Cut >= 0) && (c.ID != 0 || c.Size == 0) &&
 		(len(c.Content) == 0 || int64(len(c.Content)) == c.Size && c.Size <= MaxContent) &&
-		(!c.Same || written == c.Size && c.Cut == nil && c.Least == 0)
+		(!c.Same || written == c.Size && c.Cut == nil && c.Least == 0 && !c.Rewrite)
 }
 
-// Empties says whether the patch takes all bytes from a file with a history.
-func (c PatchFile) Empties(h History) bool {
-	begins := !c.Partial && len(c.Writes) > 0 && c.Writes[0].From == 0
-	return c.Cut != nil && *c.Cut == 0 && h.cuts(c.Base, c.WasEmpty, begins)
+// MeetsRewrite says whether the patch begins or ends a rewrite of a file that has nothing but other rewrites.
+func (c PatchFile) MeetsRewrite(n *Inode) bool {
+	return c.Rewrite && n.OnlyRewrites() && (len(c.Writes) == 0 || c.Writes[0].From == 0)
+}
+
+// Empties says whether the patch takes all bytes from a file.
+func (c PatchFile) Empties(n *Inode) bool {
+	return c.Cut != nil && *c.Cut == 0 && n.cuts(c.Base, c.WasEmpty) || c.MeetsRewrite(n) && (c.Replaces || c.Writes.End() >= n.Length)
 }
 
 // kept is how many bytes from its start on a file keeps when it is cut.
 func (c PatchFile) kept(n *Inode) int64 {
-	if c.Cut == nil || *c.Cut == 0 && !c.Empties(n.History) {
+	switch {
+	case c.Empties(n):
+		return 0
+	case c.Cut == nil || *c.Cut == 0:
 		return n.Length
 	}
 	return min(n.Length, *c.Cut)
@@ -185,8 +195,8 @@ func (c PatchFile) over(t *tree, f found) patched {
 	if !c.Same {
 		v.history = n.History.after(n.Length, kept, mine)
 	}
-	if c.Partial {
-		v.history.Begun = n.Begun
+	if c.Rewrite && (kept == 0 || n.OnlyRewrites() || c.Writes.Fill(kept)) {
+		v.history.Rewritten = v.history.Revision
 	}
 	return v
 }
@@ -199,9 +209,6 @@ func (h History) after(length, kept int64, written extent.List) History {
 	}
 	if kept == 0 && length > 0 {
 		h.Emptied = h.Revision
-	}
-	if len(written) > 0 && written[0].Offset == 0 {
-		h.Begun = h.Revision
 	}
 	return h
 }

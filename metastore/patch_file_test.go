@@ -127,19 +127,45 @@ func TestLinksChangeTogether(t *testing.T) {
 
 func TestLateCut(t *testing.T) {
 	for _, c := range []struct {
-		what             string
-		now              History
-		wasEmpty, begins bool
-		want             bool
+		what           string
+		now            History
+		wasEmpty, want bool
 	}{
-		{"nobody else has written", History{Revision: 3}, true, false, true},
-		{"the old bytes are still there", History{Revision: 4, Emptied: 2}, false, false, true},
-		{"another has written its range of an empty file", History{Revision: 4, Begun: 4}, true, false, false},
-		{"another has emptied it too, and written a later range", History{Revision: 4, Emptied: 4, Begun: 1}, false, true, false},
-		{"both have written it anew", History{Revision: 4, Emptied: 4, Begun: 4}, false, true, true},
+		{"nobody else has written", History{Revision: 3}, true, true},
+		{"the old bytes are still there", History{Revision: 4, Emptied: 2}, false, true},
+		{"another has written to an empty file", History{Revision: 4}, true, false},
+		{"another has emptied it too", History{Revision: 4, Emptied: 4, Rewritten: 4}, false, false},
 	} {
-		if got := c.now.cuts(3, c.wasEmpty, c.begins); got != c.want {
+		if got := c.now.cuts(3, c.wasEmpty); got != c.want {
 			t.Errorf("%s: cut is %t", c.what, got)
 		}
 	}
+}
+
+// Of writers that have all emptied a file, one removes the bytes of another only if it asks for that, and only those of a rewrite.
+func TestRewritesMeet(t *testing.T) {
+	s := newPatchScene(t)
+	rewrite := func(text string, base int64, replaces bool) PatchFile {
+		c := s.appending(text)
+		c.Writes, c.Cut, c.Base, c.Rewrite, c.Replaces = extent.Spans{{To: c.Size}}, new(int64(0)), base, true, replaces
+		return c
+	}
+	leaves := func(c PatchFile, length int64, onlyRewrites bool) {
+		t.Helper()
+		if n := s.must(c).Inode; n.Length != length || n.OnlyRewrites() != onlyRewrites {
+			t.Fatalf("%q leaves %d bytes, and the history %+v", c.Content, n.Length, n.History)
+		}
+	}
+	leaves(rewrite("first", 0, false), 5, true)
+	leaves(rewrite("a longer one", 0, false), 12, true)
+	if err, _ := s.try(rewrite("unseen", 0, false)).(error); !errors.Is(err, syscall.ESTALE) {
+		t.Fatalf("a shorter rewrite that has not seen the longer one: %v", err)
+	}
+	seen := rewrite("a long", 2, false)
+	seen.Cut = nil
+	leaves(seen, 12, true)
+	leaves(rewrite("rival", 0, true), 5, true)
+	leaves(s.appending(" record"), 12, false)
+	leaves(rewrite("late", 0, true), 12, false)
+	leaves(rewrite("covers all of it", 0, false), 16, true)
 }

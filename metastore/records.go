@@ -37,7 +37,7 @@ func inodeRecord(n *Inode) *metapb.InodeRecord {
 		ChildrenLoaded: n.ChildrenLoaded, SyncTime: n.SyncTime, Children: n.Children,
 		Xattr: pairs(n.Xattr), Symlink: n.Symlink,
 		Acl: aclRecords(n.ACL), DefaultAcl: aclRecords(n.DefaultACL), CopyOf: n.CopyOf, Outdated: n.Outdated,
-		Number: containerOf(n.Number), Revision: n.Revision, Edited: n.Edited, Emptied: n.Emptied, Begun: n.Begun,
+		Number: containerOf(n.Number), Revision: n.Revision, Edited: n.Edited, Emptied: n.Emptied, Rewritten: n.Rewritten,
 		Patched: n.Patched, Linked: n.Linked, ModNanos: n.ModNanos, AccessNanos: n.AccessNanos,
 	}
 }
@@ -52,7 +52,7 @@ func inodeOf(parent int64, name string, r *metapb.InodeRecord) *Inode {
 		Version: r.ObjectVersion, Weak: r.Weak, MountID: r.MountId,
 		ChildrenLoaded: r.ChildrenLoaded, SyncTime: r.SyncTime, Children: r.Children,
 		Symlink: r.Symlink, ACL: aclOf(r.Acl), DefaultACL: aclOf(r.DefaultAcl), CopyOf: r.CopyOf, Outdated: r.Outdated,
-		Number: numberOf(r.Number), History: History{r.Revision, r.Edited, r.Emptied, r.Begun},
+		Number: numberOf(r.Number), History: History{r.Revision, r.Edited, r.Emptied, r.Rewritten},
 		Patched: r.Patched, Linked: r.Linked, ModNanos: r.ModNanos, AccessNanos: r.AccessNanos,
 	}
 	if len(r.Xattr) > 0 {

@@ -3237,7 +3237,8 @@ type PatchFile struct {
 	ModNanos      int64                  `protobuf:"varint,13,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	Persist       bool                   `protobuf:"varint,14,opt,name=persist" json:"persist,omitempty"`
 	WasEmpty      bool                   `protobuf:"varint,15,opt,name=was_empty,json=wasEmpty" json:"was_empty,omitempty"`
-	Partial       bool                   `protobuf:"varint,16,opt,name=partial" json:"partial,omitempty"`
+	Rewrite       bool                   `protobuf:"varint,17,opt,name=rewrite" json:"rewrite,omitempty"`
+	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3377,9 +3378,16 @@ func (x *PatchFile) GetWasEmpty() bool {
 	return false
 }
 
-func (x *PatchFile) GetPartial() bool {
+func (x *PatchFile) GetRewrite() bool {
 	if x != nil {
-		return x.Partial
+		return x.Rewrite
+	}
+	return false
+}
+
+func (x *PatchFile) GetReplaces() bool {
+	if x != nil {
+		return x.Replaces
 	}
 	return false
 }
@@ -5334,7 +5342,7 @@ type InodeRecord struct {
 	Revision       int64                  `protobuf:"varint,27,opt,name=revision" json:"revision,omitempty"`
 	Edited         int64                  `protobuf:"varint,28,opt,name=edited" json:"edited,omitempty"`
 	Emptied        int64                  `protobuf:"varint,29,opt,name=emptied" json:"emptied,omitempty"`
-	Begun          int64                  `protobuf:"varint,30,opt,name=begun" json:"begun,omitempty"`
+	Rewritten      int64                  `protobuf:"varint,30,opt,name=rewritten" json:"rewritten,omitempty"`
 	Patched        bool                   `protobuf:"varint,31,opt,name=patched" json:"patched,omitempty"`
 	Linked         bool                   `protobuf:"varint,32,opt,name=linked" json:"linked,omitempty"`
 	ModNanos       int64                  `protobuf:"varint,33,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
@@ -5576,9 +5584,9 @@ func (x *InodeRecord) GetEmptied() int64 {
 	return 0
 }
 
-func (x *InodeRecord) GetBegun() int64 {
+func (x *InodeRecord) GetRewritten() int64 {
 	if x != nil {
-		return x.Begun
+		return x.Rewritten
 	}
 	return 0
 }
@@ -6699,7 +6707,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\apersist\x18\b \x01(\bR\apersist\x12\x18\n" +
 	"\acontent\x18\t \x01(\fR\acontent\x12\x1b\n" +
 	"\tmod_nanos\x18\n" +
-	" \x01(\x03R\bmodNanos\"\x8e\x03\n" +
+	" \x01(\x03R\bmodNanos\"\xb0\x03\n" +
 	"\tPatchFile\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x12\n" +
@@ -6718,7 +6726,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\tmod_nanos\x18\r \x01(\x03R\bmodNanos\x12\x18\n" +
 	"\apersist\x18\x0e \x01(\bR\apersist\x12\x1b\n" +
 	"\twas_empty\x18\x0f \x01(\bR\bwasEmpty\x12\x18\n" +
-	"\apartial\x18\x10 \x01(\bR\apartial\"\xb1\x01\n" +
+	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
+	"\breplaces\x18\x12 \x01(\bR\breplacesJ\x04\b\x10\x10\x11\"\xb1\x01\n" +
 	"\x04Link\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
@@ -6886,7 +6895,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xa3\b\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xab\b\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -6922,8 +6931,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06number\x18\x1a \x01(\x03R\x06number\x12\x1a\n" +
 	"\brevision\x18\x1b \x01(\x03R\brevision\x12\x16\n" +
 	"\x06edited\x18\x1c \x01(\x03R\x06edited\x12\x18\n" +
-	"\aemptied\x18\x1d \x01(\x03R\aemptied\x12\x14\n" +
-	"\x05begun\x18\x1e \x01(\x03R\x05begun\x12\x18\n" +
+	"\aemptied\x18\x1d \x01(\x03R\aemptied\x12\x1c\n" +
+	"\trewritten\x18\x1e \x01(\x03R\trewritten\x12\x18\n" +
 	"\apatched\x18\x1f \x01(\bR\apatched\x12\x16\n" +
 	"\x06linked\x18  \x01(\bR\x06linked\x12\x1b\n" +
 	"\tmod_nanos\x18! \x01(\x03R\bmodNanos\x12!\n" +

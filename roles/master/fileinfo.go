@@ -82,7 +82,10 @@ func (m *Master) describeIdentity(info *pb.FileInfo, n *metastore.Inode, mount m
 		info.FileNumber, info.Revision, info.Patched = &n.Number, &n.Revision, &n.Patched
 	}
 	if n.Emptied != 0 {
-		info.Emptied, info.Begun = &n.Emptied, &n.Begun
+		info.Emptied = &n.Emptied
+	}
+	if n.Revision != 0 && n.OnlyRewrites() {
+		info.Rewritten = new(true)
 	}
 	if n.Linked {
 		info.Links = new(int32(m.store.Links(n)))

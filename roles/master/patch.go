@@ -69,10 +69,9 @@ func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest,
 	c := metastore.PatchFile{
 		Header: s.m.head(nil), Number: f.FileNumber(), ID: b.GetId(), Size: b.GetSize(), Content: b.GetContent(),
 		BlockSize: roundBlockSize(0, s.m.options.BlockSize), Base: req.GetBase(), Cut: req.Cut, WasEmpty: req.GetWasEmpty(), Least: req.GetLeast(),
-		Writes: extent.SpansOf(req.GetWrites()), Exact: req.GetExact(), Same: req.GetSame(),
+		Writes: extent.SpansOf(req.GetWrites()), Exact: req.GetExact(), Same: req.GetSame(), Rewrite: req.GetRewrite(), Replaces: req.GetReplaces(),
 		ModTime: req.GetModifiedMs(), ModNanos: s.m.nanos(req.GetModifiedNanos()), Persist: persists(kind) && s.m.store.MountAt(f.Path).ID != 0,
 	}
-	c.Partial = !c.Writes.Fill(c.Least) || c.Size > c.Writes.Bytes()
 	copy(c.OpID[:], req.GetOperation())
 	if !s.m.store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil

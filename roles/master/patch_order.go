@@ -21,7 +21,7 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 	d := &clusterpb.Demand{File: c.Number, CutBelow: math.MaxInt64, Emptied: n.Emptied}
 	cuts := c.Cut != nil && !c.WasEmpty
 	switch {
-	case c.Same, cuts && c.Empties(n.History):
+	case c.Same, cuts && c.Empties(&n), c.MeetsRewrite(&n):
 		return nil
 	case cuts: // also if another mount has emptied the file first: that one may have done so again
 		d.CutBelow = 1
@@ -36,7 +36,7 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 // awaitOtherMounts returns when they have published what comes before a patch, or have had their time for that.
 func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) error {
 	t, d := s.m.currentTerm(), demandBefore(c, f.Inode)
-	if t != nil && c.Cut != nil && !c.WasEmpty {
+	if t != nil && (c.Cut != nil && !c.WasEmpty || c.Replaces) {
 		t.cuts.add(ctx, c.ID, c.Number)
 	}
 	if t == nil || d == nil {

@@ -78,29 +78,6 @@ func addPart(path string, flags int, part []byte, at int) error {
 	return errors.Join(err, f.Close())
 }
 
-// Two hosts that write a file anew do not make each other publish: the later close wins as a whole.
-func TestRewritersDoNotMix(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
-	write(t, h.Cluster, "f", []byte("old"))
-	a, b := openAs(t, h.dirs[0]+"/f", anew), openAs(t, h.dirs[1]+"/f", anew)
-	_, err := a.WriteString("aa")
-	check(t, err)
-	for range 2 {
-		_, err := b.WriteString("bbb")
-		check(t, err, b.Sync())
-	}
-	check(t, b.Close())
-	stored(t, h, "/f", []byte("bbbbbb"))
-	check(t, a.Close())
-	stored(t, h, "/f", []byte("aa"))
-
-	late := openAs(t, h.dirs[0]+"/f", anew)
-	check(t, os.WriteFile(h.dirs[1]+"/f", []byte("early one"), 0o644))
-	_, err = late.WriteString("late")
-	check(t, err, late.Close())
-	stored(t, h, "/f", []byte("late"))
-}
-
 // emptyOnBothHosts has both hosts open a file with O_TRUNC before either writes. Then they share it in one of the usual ways.
 func emptyOnBothHosts(s *scene, random *rand.Rand) error {
 	for i, share := range []func([2]*os.File, []byte, *rand.Rand) error{addUnderLock, addAfterOneHeader} {

@@ -523,6 +523,8 @@ type PatchRequest struct {
 	Quiet         bool                   `protobuf:"varint,14,opt,name=quiet,proto3" json:"quiet,omitempty"`        // no notice to the calling client
 	Operation     []byte                 `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"` // 16 random bytes: repeated calls with the same ones get the same answer
 	Timed         bool                   `protobuf:"varint,16,opt,name=timed,proto3" json:"timed,omitempty"`        // a timer sends it: EBUSY while another mount writes the file anew
+	Rewrite       bool                   `protobuf:"varint,17,opt,name=rewrite,proto3" json:"rewrite,omitempty"`
+	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +667,20 @@ func (x *PatchRequest) GetOperation() []byte {
 func (x *PatchRequest) GetTimed() bool {
 	if x != nil {
 		return x.Timed
+	}
+	return false
+}
+
+func (x *PatchRequest) GetRewrite() bool {
+	if x != nil {
+		return x.Rewrite
+	}
+	return false
+}
+
+func (x *PatchRequest) GetReplaces() bool {
+	if x != nil {
+		return x.Replaces
 	}
 	return false
 }
@@ -1129,7 +1145,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\bNewBytes\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
-	"\acontent\x18\x03 \x01(\fR\acontent\"\xc2\x03\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\xf8\x03\n" +
 	"\fPatchRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x122\n" +
 	"\x05bytes\x18\x02 \x01(\v2\x1c.goosefs.cluster.v1.NewBytesR\x05bytes\x12\x12\n" +
@@ -1148,7 +1164,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\aunasked\x18\r \x01(\bR\aunasked\x12\x14\n" +
 	"\x05quiet\x18\x0e \x01(\bR\x05quiet\x12\x1c\n" +
 	"\toperation\x18\x0f \x01(\fR\toperation\x12\x14\n" +
-	"\x05timed\x18\x10 \x01(\bR\x05timedB\x06\n" +
+	"\x05timed\x18\x10 \x01(\bR\x05timed\x12\x18\n" +
+	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
+	"\breplaces\x18\x12 \x01(\bR\breplacesB\x06\n" +
 	"\x04_cut\"\xf2\x01\n" +
 	"\vPatchedFile\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12!\n" +

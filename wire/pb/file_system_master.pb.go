@@ -3425,9 +3425,10 @@ type FileInfo struct {
 	ReadOnly *bool `protobuf:"varint,1011,opt,name=readOnly" json:"readOnly,omitempty"`
 	// Ours: the goosefs.cluster.v1.ObjectDescription of what came by the S3 proxy.
 	Description []byte `protobuf:"bytes,1012,opt,name=description" json:"description,omitempty"`
-	// Ours: the revisions at which it was last emptied, and last written from its start without a gap; unset if it was never emptied.
-	Emptied       *int64 `protobuf:"varint,1013,opt,name=emptied" json:"emptied,omitempty"`
-	Begun         *int64 `protobuf:"varint,1014,opt,name=begun" json:"begun,omitempty"`
+	// Ours: the revision at which it was last emptied; unset if it never was.
+	Emptied *int64 `protobuf:"varint,1013,opt,name=emptied" json:"emptied,omitempty"`
+	// Ours: it has been changed, and all its bytes are of writers that emptied it and wrote it from its start without a gap.
+	Rewritten     *bool `protobuf:"varint,1014,opt,name=rewritten" json:"rewritten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3763,11 +3764,11 @@ func (x *FileInfo) GetEmptied() int64 {
 	return 0
 }
 
-func (x *FileInfo) GetBegun() int64 {
-	if x != nil && x.Begun != nil {
-		return *x.Begun
+func (x *FileInfo) GetRewritten() bool {
+	if x != nil && x.Rewritten != nil {
+		return *x.Rewritten
 	}
-	return 0
+	return false
 }
 
 type GetFilePathPResponse struct {
@@ -8532,7 +8533,7 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\tblockInfo\x18\x01 \x01(\v2&.com.qcloud.cos.goosefs.grpc.BlockInfoR\tblockInfo\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12Q\n" +
 	"\fufsLocations\x18\x03 \x03(\v2-.com.qcloud.cos.goosefs.grpc.WorkerNetAddressR\fufsLocations\x12.\n" +
-	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xe0\r\n" +
+	"\x12ufsStringLocations\x18\x04 \x03(\tR\x12ufsStringLocations\"\xe8\r\n" +
 	"\bFileInfo\x12\x16\n" +
 	"\x06fileId\x18\x01 \x01(\x03R\x06fileId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8587,8 +8588,8 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\vaccessNanos\x18\xf2\a \x01(\x05R\vaccessNanos\x12\x1b\n" +
 	"\breadOnly\x18\xf3\a \x01(\bR\breadOnly\x12!\n" +
 	"\vdescription\x18\xf4\a \x01(\fR\vdescription\x12\x19\n" +
-	"\aemptied\x18\xf5\a \x01(\x03R\aemptied\x12\x15\n" +
-	"\x05begun\x18\xf6\a \x01(\x03R\x05begun\x1a8\n" +
+	"\aemptied\x18\xf5\a \x01(\x03R\aemptied\x12\x1d\n" +
+	"\trewritten\x18\xf6\a \x01(\bR\trewritten\x1a8\n" +
 	"\n" +
 	"XattrEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -146,7 +146,7 @@ write-chaos: prepare
 
 # shared-mounts has programs work side by side on two mounts, for 1000 seeds, or SEEDS=50 from FIRST=1 on; needs root.
 shared-mounts:
-	$(GO) test -count=1 -timeout 0 -v -run 'Test(SharedMounts|BusyRivals|HeldRecords|PreparedFiles|TruncationsInTurns|NamesInTurns)$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
+	$(GO) test -count=1 -timeout 0 -v -run 'Test(SharedMounts|SharedPages|BusyRivals|HeldRecords|PreparedFiles|TruncationsInTurns|NamesInTurns)$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
 
 # mount-chaos has the processes of a mount killed, hung, starved of memory and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
 # the mount; needs root and Linux 6.9.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"goosefs/internal/extent"
 	"goosefs/wire/clusterpb"
 )
 
@@ -14,7 +15,7 @@ type Holder interface {
 	Yield(ctx context.Context, d Demand) (declined bool)
 }
 
-// Demand says which unpublished changes of a file have to come before a patch of another client.
+// Demand says which unpublished changes of a file have to come before a patch of another client, and what that patch writes.
 type Demand struct {
 	File     int64 // its number
 	CutBelow int64 // those that shorten it to less than this
@@ -22,6 +23,7 @@ type Demand struct {
 	Emptied  int64 // the revision at which it was last emptied
 	Timed    bool  // see [Patch]
 
+	Writes  []Span  // of that patch
 	Applied []int64 // ids of patches that are in the file, though their senders have no answer yet
 }
 
@@ -35,6 +37,7 @@ func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
 	default:
 		r.Declined = h.Yield(ctx, Demand{
 			File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed(), Applied: d.GetApplied(),
+			Writes: extent.SpansOf(d.GetWrites()),
 		})
 	}
 	c.send(r, false)

@@ -23,11 +23,15 @@ func (x *Files) openData(number int64) (*os.File, error) {
 	if x.journal != nil {
 		return os.OpenFile(x.nameOf(number), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
-	data, err := os.OpenFile(x.opts.Dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	return openUnnamed(x.opts.Dir)
+}
+
+func openUnnamed(dir string) (*os.File, error) {
+	data, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err == nil {
 		return data, nil
 	}
-	data, err = os.CreateTemp(x.opts.Dir, "goosefs-draft-")
+	data, err = os.CreateTemp(dir, "goosefs-draft-")
 	if err != nil {
 		return nil, err
 	}

@@ -1,13 +1,9 @@
 package draft
 
 import (
-	"context"
-	"errors"
-	"io"
 	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -17,7 +13,7 @@ import (
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
-// Locks are taken in this order: mu, that of the set, that of the journal or the checksums. No call that changes something in the cluster
+// Locks are taken in this order: mu, that of the set, that of the journal, the checksums or the shared pages. No call that changes something in the cluster
 // is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
@@ -56,6 +52,9 @@ type File struct {
 	appended uint64    // the last request that has appended, see [File.Append]
 
 	onlyMapped extent.Spans // of Written, as far as this process knows: no write call has changed them, see mapped.go
+	unchanged  unchanged    // of those
+	given      given
+	mappable   atomic.Bool // see [File.MayBeMapped]; changed with mu held in either way
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 
@@ -138,56 +137,6 @@ func (f *File) Info() client.Info {
 	info := f.info
 	info.Length, info.Modified, info.Number = f.size(), f.time, f.number
 	return info
-}
-
-// ReadAt reads into p from off, like [io.ReaderAt]: with what was written, whether it is published or not.
-func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
-	for try := 0; ; try++ {
-		var version int64
-		if n, version, err = f.read(ctx, p, off); !errors.Is(err, syscall.ESTALE) || !f.reload(ctx, version, try) {
-			return n, err
-		}
-	}
-}
-
-// read is ReadAt that fails if the version is gone. It says which one that is.
-func (f *File) read(ctx context.Context, p []byte, off int64) (n int, version int64, err error) {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	end, kept := min(f.size(), off+int64(len(p))), f.kept(f.info.Length)
-	for at := off; at < end; {
-		to, here := f.Written.Next(at, end)
-		part := p[at-off : to-off]
-		switch {
-		case here:
-			_, err = f.checked().ReadAt(part, at)
-		case at < kept:
-			part = part[:min(int64(len(part)), kept-at)]
-			_, err = f.base().ReadAt(ctx, part, at)
-		default:
-			clear(part)
-		}
-		if err != nil {
-			return int(at - off), f.info.ID, err
-		}
-		at += int64(len(part))
-	}
-	if n = int(max(0, end-off)); n < len(p) {
-		err = io.EOF
-	}
-	return n, f.info.ID, err
-}
-
-// reader is the file as an [io.ReaderAt], for a caller that has its turn and not its lock.
-type reader struct {
-	ctx  context.Context
-	file *File
-}
-
-// ReadAt implements [io.ReaderAt].
-func (r reader) ReadAt(p []byte, off int64) (int, error) {
-	n, _, err := r.file.read(r.ctx, p, off)
-	return n, err
 }
 
 // Removed notes that no path leads to the file any more: it is there for those who have it open.

@@ -7,10 +7,11 @@
 //	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
 //	rival.go               two hosts that each write all of a file
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
-//	publish.go, patch.go   one publication at a time; whole.go is for older clusters
+//	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
 //	room.go                the wait for room in the cache
 //	follow.go              versions that others have published
+//	mapped.go              what mappings write; shared_pages.go is for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
 //	journal.go, resume.go  what outlives the process
 package draft
@@ -41,6 +42,7 @@ type Files struct {
 	session   *client.Session // see [Files.UseSession]; nil: none
 	journal   *journal        // nil: files end with this process
 	refusedAt atomic.Int64    // when the masters last took no patch, Unix nanoseconds
+	shared    sharedPages
 
 	mu struct {
 		sync.Mutex

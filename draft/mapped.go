@@ -1,5 +1,11 @@
 package draft
 
+import (
+	"context"
+
+	"goosefs/internal/extent"
+)
+
 // WriteInside writes pages of a mapping. Those never make a file longer: what is behind its end has been cut off by another host.
 func (f *File) WriteInside(p []byte, off int64) error {
 	f.mu.Lock()
@@ -8,23 +14,62 @@ func (f *File) WriteInside(p []byte, off int64) error {
 	if p = inside(); len(p) == 0 {
 		return nil
 	}
-	err := f.awaitWritable(&off, int64(len(p))) // which may bring a later version
-	if p = inside(); err != nil || len(p) == 0 {
+	var compared extent.Spans
+	var was []byte
+	err := f.withRoom(&off, int64(len(p)), func() (err error) {
+		if p = inside(); len(p) == 0 { // the wait may have brought a later version
+			return nil
+		}
+		if compared, was, err = f.sharedBefore(off, int64(len(p))); err != nil {
+			return err
+		}
+		return f.writeData(p, off)
+	})
+	if err != nil || len(p) == 0 {
 		return err
 	}
-	end := off + int64(len(p))
-	byCalls := f.Written.Within(off, end)
-	for _, s := range f.onlyMapped.Within(off, end) {
-		byCalls = byCalls.Without(s.From, s.To)
+	for _, s := range compared {
+		f.markUnchanged(s, p[s.From-off:], was[s.From-off:])
 	}
-	if _, err := f.store(p, &off, 0); err != nil {
-		return err
+	f.noteMapped(off, off+int64(len(p)))
+	return f.wrote(p, off, false, 0)
+}
+
+// sharedBefore reads what the kernel had in the shared pages of a range. was has the length of the range.
+func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err error) {
+	pages = f.sharedWithin(off, off+n)
+	for _, s := range f.unchanged.around(off, off+n) { // those were shared
+		pages = pages.Add(s.From, s.To)
 	}
-	f.onlyMapped, f.rewriting = f.onlyMapped.Add(off, end), nil
-	for _, s := range byCalls {
-		f.onlyMapped = f.onlyMapped.Without(s.From, s.To)
+	if len(pages) > 0 {
+		was = make([]byte, n)
 	}
-	return nil
+	for _, s := range pages {
+		if err := f.lastGiven(context.Background(), was[s.From-off:s.To-off], s.From); err != nil {
+			return nil, nil, err
+		}
+	}
+	return pages, was, nil
+}
+
+// markUnchanged is called before a span of a mapping counts as written. Bytes that were written before still count.
+func (f *File) markUnchanged(s extent.Span, now, was []byte) {
+	for from := s.From; from < s.To; {
+		to, written := f.Written.Next(from, s.To)
+		f.unchanged.set(from, to, func(at int64, marked bool) bool { return now[at-s.From] == was[at-s.From] && (marked || !written) })
+		from = to
+	}
+}
+
+// noteMapped is called before a range of a mapping counts as written.
+func (f *File) noteMapped(from, to int64) {
+	for f.rewriting = nil; from < to; {
+		next, written := f.Written.Next(from, to)
+		if !written {
+			f.onlyMapped = f.onlyMapped.Add(from, next)
+		}
+		from = next
+	}
 }
 
 // mappedEnd is where the pages of a mapping end. If appended bytes have yet to move down, those pages must not cover their new place.

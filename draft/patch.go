@@ -16,6 +16,7 @@ import (
 const (
 	mostSpans  = 2048 // of one patch
 	patchTries = 16   // while others change the file in ways that a patch must not overlook
+	pageTries  = 256  // the same for shared pages, which many hosts may publish at once
 )
 
 // doubt is a patch that has been sent. Until the masters answer, nobody knows whether it was applied. Appended bytes must not come twice,
@@ -46,8 +47,9 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 		case errors.Is(err, errors.ErrUnsupported):
 			f.files.refused()
 			return err
-		case try >= patchTries, errors.Is(err, errOvertaken):
+		case try >= patchTries && len(f.unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken):
 			return err
+		case errors.Is(err, errShared):
 		case errors.Is(err, syscall.ESTALE):
 			if err := f.lookAgain(ctx); err != nil {
 				return err
@@ -110,10 +112,11 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	if upTo, err = f.nextPiece(ctx, min(upTo, f.size())); err != nil {
 		return err
 	}
+	f.dropUnchanged()
 	p, spans := f.changes.patch(f.info, upTo)
 	p.Modified, p.Rewrite = f.time, f.rewrites(f.latest().Revision)
 	var from io.ReaderAt = f.checked()
-	if len(p.Writes) > mostSpans { // the gaps are written too, as they are in this very revision
+	if len(p.Writes) > mostSpans || len(f.unchanged) > 0 { // the gaps are written too, as they are in this very revision
 		p.Writes, p.Exact, p.Base = extent.Spans(p.Writes).Joined(mostSpans), true, f.info.Revision
 		spans, from = append(slices.Clone(p.Writes), spans.Within(*cmp.Or(f.Tail, &upTo), upTo)...), reader{ctx, f}
 	}

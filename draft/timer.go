@@ -18,9 +18,13 @@ func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 	defer running.Wait()
 	tick := time.NewTicker(publishAfter / 2)
 	defer tick.Stop()
+	aging := time.NewTicker(sharedFor)
+	defer aging.Stop()
 	for {
 		select {
 		case <-tick.C:
+		case <-aging.C:
+			x.agePages()
 		case <-ctx.Done():
 			return
 		}

@@ -30,37 +30,51 @@ func (f *File) Append(p []byte, request uint64) (off int64, err error) {
 	return f.store(p, nil, request)
 }
 
-// store writes at an offset, or at the end if that is nil.
+// store writes all bytes of a call at an offset, or at the end if that is nil.
 func (f *File) store(p []byte, at *int64, request uint64) (off int64, err error) {
-	if err := f.makeRoom(); err != nil {
-		return 0, err
-	}
-	for spilled := false; ; spilled = true {
-		if err := f.awaitWritable(at, int64(len(p))); err != nil {
-			return 0, err
-		}
+	err = f.withRoom(at, int64(len(p)), func() error {
 		if off = f.size(); at != nil {
 			off = *at
 		}
-		if err = f.writeData(p, off); err == nil {
-			break
-		}
-		if spilled || !errors.Is(err, syscall.ENOSPC) || !f.maySpill() || f.spill() != nil {
-			return 0, err
-		}
-	}
-	written, length := extent.Span{From: off, To: off + int64(len(p))}, f.size()
-	f.touch()
-	f.write(written, length, at == nil)
-	f.onlyMapped = f.onlyMapped.Without(written.From, written.To)
-	if at == nil {
-		f.appended = request
-	}
-	if err := f.files.journal.note(entry{File: f.number, Written: &written, Time: f.time, Appended: at == nil, Request: request}); err != nil {
+		return f.writeData(p, off)
+	})
+	if err != nil {
 		return 0, err
 	}
+	f.onlyMapped = f.onlyMapped.Without(off, off+int64(len(p)))
+	f.unchanged.clear(off, off+int64(len(p)))
+	return off, f.wrote(p, off, at == nil, request)
+}
+
+// withRoom calls write when n bytes may be written, see [File.awaitWritable]. If the folder is full, it makes room and does so once more.
+func (f *File) withRoom(at *int64, n int64, write func() error) error {
+	if err := f.makeRoom(); err != nil {
+		return err
+	}
+	for spilled := false; ; spilled = true {
+		if err := f.awaitWritable(at, n); err != nil {
+			return err
+		}
+		if err := write(); spilled || !errors.Is(err, syscall.ENOSPC) || !f.maySpill() || f.spill() != nil {
+			return err
+		}
+	}
+}
+
+// wrote makes bytes of the data file part of the file.
+func (f *File) wrote(p []byte, off int64, appended bool, request uint64) error {
+	written, length := extent.Span{From: off, To: off + int64(len(p))}, f.size()
+	f.touch()
+	f.write(written, length, appended)
+	f.noteGiven(p, off)
+	if appended {
+		f.appended = request
+	}
+	if err := f.files.journal.note(entry{File: f.number, Written: &written, Time: f.time, Appended: appended, Request: request}); err != nil {
+		return err
+	}
 	f.sendAhead(off)
-	return off, nil
+	return nil
 }
 
 // awaitWritable returns when n bytes may be written at an offset, or at the end if that is nil. Bytes that are being published do not

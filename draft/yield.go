@@ -36,7 +36,7 @@ func (f *File) allIn(patches []int64) bool {
 
 // precedes says whether a demand means the changes of a version that is so long.
 func (c *changes) precedes(d client.Demand, length int64) bool {
-	if !c.Dirty || c.Behind {
+	if !c.Dirty || c.Behind || d.CutBelow == 0 && !d.Growth {
 		return false
 	}
 	if c.Cut != nil {

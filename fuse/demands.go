@@ -22,6 +22,7 @@ func (o writingObserver) Announce(ctx context.Context) { o.m.changes.files.Annou
 
 // Yield implements [client.Holder].
 func (o writingObserver) Yield(ctx context.Context, d client.Demand) (declined bool) {
+	o.m.sharePages(ctx, d)
 	f := o.m.changes.files.Version(d.File)
 	if f == nil {
 		return false

@@ -23,6 +23,9 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	}
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, in.Fh, buf, off)
+		if f := n.draft(); f != nil && errno == 0 && in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // a read that bypasses the pages names its owner
+			f.Gave(buf[:result.Size()], off, len(buf))
+		}
 		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try == reloads {
 			return result, status(errno)
 		}

@@ -20,8 +20,8 @@ func runFor(ctx context.Context, wait time.Duration, do func()) {
 	}
 }
 
-// runUntil is [runFor] that waits until enough says so. It asks every [blockedAfter].
-func runUntil(enough func() bool, do func()) {
+// runUntil is [runFor] that waits until enough says so. It asks every [blockedAfter], and says whether do has returned.
+func runUntil(enough func() bool, do func()) (returned bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -30,8 +30,9 @@ func runUntil(enough func() bool, do func()) {
 	for waited := false; !waited; waited = enough() {
 		select {
 		case <-done:
-			return
+			return true
 		case <-time.After(blockedAfter):
 		}
 	}
+	return false
 }

@@ -37,7 +37,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return n.refuse("open", in.Pid, err)
 	}
 	s.m.retries.end(in.Pid)
-	s.openWriter(f, in.Flags, out)
+	s.openWriter(n, f, in.Flags, out)
 	return 0
 }
 
@@ -100,7 +100,8 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 	return nil
 }
 
-func (s *fileSystem) openWriter(f *draft.File, flags uint32, out *gofuse.OpenOut) {
+func (s *fileSystem) openWriter(n node, f *draft.File, flags uint32, out *gofuse.OpenOut) {
+	n.noteMappable(f, flags)
 	s.m.stats.opens.Add(1)
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]

@@ -65,6 +65,22 @@ func (r Spans) Within(from, to int64) (part Spans) {
 	return part
 }
 
+// Common is a copy of the part that is in other spans too.
+func (r Spans) Common(other Spans) (part Spans) {
+	for _, s := range other {
+		part = append(part, r.Within(s.From, s.To)...)
+	}
+	return part
+}
+
+// Widened is a copy in which each span reaches to the next multiples of a size.
+func (r Spans) Widened(size int64) (wide Spans) {
+	for _, s := range r {
+		wide = wide.Add(s.From/size*size, (s.To+size-1)/size*size)
+	}
+	return wide
+}
+
 // Next is the piece that begins at an offset: to where it reaches, at most to end, and whether it is in the spans.
 func (r Spans) Next(at, end int64) (to int64, in bool) {
 	switch i := sort.Search(len(r), func(i int) bool { return r[i].To > at }); {

@@ -14,20 +14,25 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// demandBefore decides which unpublished changes of other mounts have to come before a patch; nil: none. They would erase it otherwise.
+// demandBefore decides what other mounts are told before a patch; nil: nothing. They hear which ranges it writes, and which of their
+// unpublished changes have to come first. Those would erase it otherwise.
 // Changes that empty a file come first, then those that shorten it, then writes beyond its end, and appends last. A patch waits only for an
 // earlier kind than its own, so no two wait for each other.
 func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
-	d := &clusterpb.Demand{File: c.Number, CutBelow: math.MaxInt64, Emptied: n.Emptied}
+	d := &clusterpb.Demand{File: c.Number, Emptied: n.Emptied, Writes: c.Writes.Bounds()}
 	cuts := c.Cut != nil && !c.WasEmpty
 	switch {
-	case c.Same, cuts && c.Empties(&n), c.MeetsRewrite(&n):
+	case c.Same:
 		return nil
+	case cuts && c.Empties(&n), c.MeetsRewrite(&n):
 	case cuts: // also if another mount has emptied the file first: that one may have done so again
 		d.CutBelow = 1
 	case len(c.Writes) == 0 && c.Least == 0:
-		d.Growth = true
-	case n.Length == 0 && n.Revision == 0: // there has never been anything to cut
+		d.CutBelow, d.Growth = math.MaxInt64, true
+	case n.Length > 0 || n.Revision > 0: // or there has never been anything to cut
+		d.CutBelow = math.MaxInt64
+	}
+	if d.CutBelow == 0 && len(d.Writes) == 0 {
 		return nil
 	}
 	return d
@@ -43,7 +48,7 @@ func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFi
 		return nil
 	}
 	d.Applied = slices.DeleteFunc(t.cuts.of(c.Number), s.m.store.Reserved)
-	if d.Timed = timed; !timed { // a timer comes again and again, and must not hold up the store
+	if d.Timed = timed; !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
 		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, sessions.DemandWait); return nil }) // or the change fails too
 	}
 	if declined := t.keeper.Table.Demand(ctx, wire.ClientOf(ctx), d); declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime/debug"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -70,12 +71,19 @@ func (m mapping) read(at, n int) (got []byte, err error) {
 }
 
 func (m mapping) write(at int, p []byte) error {
-	return m.calls.Call("Memory.Write", Range{At: at, Bytes: p}, nil)
+	return m.scatter(at, len(p), 0, p)
 }
+
+// scatter writes cells of a length, which begin so many bytes apart.
+func (m mapping) scatter(at, length, stride int, cells []byte) error {
+	return m.calls.Call("Memory.Write", Range{At: at, Length: length, Stride: stride, Bytes: cells}, nil)
+}
+
+func (m mapping) sync() error { return m.calls.Call("Memory.Sync", 0, nil) }
 
 // writeAndSync changes bytes, and calls msync.
 func (m mapping) writeAndSync(at int, p []byte) error {
-	return errors.Join(m.write(at, p), m.calls.Call("Memory.Sync", 0, nil))
+	return errors.Join(m.write(at, p), m.sync())
 }
 
 // close also closes the mapper's descriptor of the file.
@@ -113,10 +121,10 @@ type Memory struct {
 	bytes []byte
 }
 
-// Range is a part of a mapping, with a length to read or bytes to write.
+// Range is a part of a mapping, with a length to read, or cells of that length to write.
 type Range struct {
-	At, Length int
-	Bytes      []byte
+	At, Length, Stride int
+	Bytes              []byte
 }
 
 func (m *Memory) Map(length int, _ *struct{}) error {
@@ -138,7 +146,13 @@ func (m *Memory) Read(r Range, got *[]byte) error {
 }
 
 func (m *Memory) Write(r Range, _ *struct{}) error {
-	return copyMapped(m.bytes[r.At:][:len(r.Bytes)], r.Bytes)
+	for cell := range slices.Chunk(r.Bytes, r.Length) {
+		if err := copyMapped(m.bytes[r.At:][:len(cell)], cell); err != nil {
+			return err
+		}
+		r.At += r.Stride
+	}
+	return nil
 }
 
 func (m *Memory) Sync(int, *struct{}) error { return unix.Msync(m.bytes, unix.MS_SYNC) }

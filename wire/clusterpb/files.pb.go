@@ -264,6 +264,7 @@ type Demand struct {
 	Emptied       int64                  `protobuf:"varint,5,opt,name=emptied,proto3" json:"emptied,omitempty"`                   // the revision at which it was last emptied
 	Timed         bool                   `protobuf:"varint,6,opt,name=timed,proto3" json:"timed,omitempty"`                       // see PatchRequest: the mount declines if it is writing the file anew
 	Applied       []int64                `protobuf:"varint,7,rep,packed,name=applied,proto3" json:"applied,omitempty"`            // ids of patches that have cut the file, and are not answered yet
+	Writes        []int64                `protobuf:"varint,8,rep,packed,name=writes,proto3" json:"writes,omitempty"`              // from and to of each range that the patch writes: the mount may have mapped their pages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -343,6 +344,13 @@ func (x *Demand) GetTimed() bool {
 func (x *Demand) GetApplied() []int64 {
 	if x != nil {
 		return x.Applied
+	}
+	return nil
+}
+
+func (x *Demand) GetWrites() []int64 {
+	if x != nil {
+		return x.Writes
 	}
 	return nil
 }
@@ -1128,7 +1136,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\arenewal\x18\x05 \x01(\x04R\arenewal\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x03R\aleaseMs\x12\x18\n" +
 	"\aretains\x18\a \x01(\bR\aretains\x124\n" +
-	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"\xab\x01\n" +
+	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"\xc3\x01\n" +
 	"\x06Demand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +
@@ -1136,7 +1144,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\bR\x06growth\x12\x18\n" +
 	"\aemptied\x18\x05 \x01(\x03R\aemptied\x12\x14\n" +
 	"\x05timed\x18\x06 \x01(\bR\x05timed\x12\x18\n" +
-	"\aapplied\x18\a \x03(\x03R\aapplied\"%\n" +
+	"\aapplied\x18\a \x03(\x03R\aapplied\x12\x16\n" +
+	"\x06writes\x18\b \x03(\x03R\x06writes\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\"_\n" +
 	"\tFoundFile\x12>\n" +

@@ -1,0 +1,115 @@
+package draft
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"goosefs/client"
+	"goosefs/internal/extent"
+
+	"golang.org/x/sys/unix"
+)
+
+// given is a copy of what the kernel's shared pages had when the mount last saw them, see shared_pages.go. Bytes that it lacks are taken to
+// be those of the file as it is here.
+type given struct {
+	copies *os.File // at their offsets; nil: there are none
+	have   extent.Spans
+}
+
+// put copies bytes, if the folder has room for that.
+func (g *given) put(dir string, p []byte, off int64) (err error) {
+	if g.copies == nil {
+		if g.copies, err = openUnnamed(dir); err != nil {
+			return err
+		}
+	}
+	if tight(g.copies) {
+		return unix.ENOSPC
+	}
+	if _, err = g.copies.WriteAt(p, off); err == nil {
+		g.have = g.have.Add(off, off+int64(len(p)))
+	}
+	return err
+}
+
+// keep forgets all bytes but those of some pages.
+func (g *given) keep(pages extent.Spans) {
+	if g.have = g.have.Common(pages); g.copies == nil {
+		return
+	}
+	if len(g.have) == 0 {
+		g.copies.Close()
+		g.copies = nil
+		return
+	}
+	at := int64(0)
+	for _, s := range g.have { // if these calls fail, the room comes back at the close
+		_ = unix.Fallocate(int(g.copies.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, s.From-at)
+		at = s.To
+	}
+	_ = g.copies.Truncate(at)
+}
+
+// Gave notes that the kernel has filled pages with these bytes, and with zeros up to a length.
+func (f *File) Gave(p []byte, off int64, length int) {
+	if !f.mappable.Load() {
+		return
+	}
+	end := off + int64(length)
+	f.mu.RLock()
+	matters := len(f.given.have.Within(off, end)) > 0 || len(f.sharedWithin(off, end)) > 0
+	if f.mu.RUnlock(); matters {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.noteGiven(append(slices.Clip(p), make([]byte, length-len(p))...), off)
+	}
+}
+
+// noteGiven is called with bytes that the kernel's pages have now.
+func (f *File) noteGiven(p []byte, off int64) {
+	if !f.mappable.Load() {
+		return
+	}
+	end := off + int64(len(p))
+	f.given.have = f.given.have.Without(off, end)
+	for _, s := range f.sharedWithin(off, end) {
+		_ = f.given.put(f.files.opts.Dir, p[s.From-off:s.To-off], s.From) // the file itself has the same bytes, until its next version
+	}
+}
+
+// forgetGiven drops the copies of pages that are shared no more.
+func (f *File) forgetGiven() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.given.keep(f.sharedWithin(0, noEnd))
+}
+
+// lastGiven reads what the kernel's pages had.
+func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
+	for at, end := off, off+int64(len(p)); at < end && err == nil; {
+		to, copied := f.given.have.Next(at, end)
+		if part := p[at-off : to-off]; copied {
+			_, err = f.given.copies.ReadAt(part, at)
+		} else {
+			err = f.readOver(part, at, func(p []byte, off int64) error { return f.readKept(ctx, p, off) })
+		}
+		at = to
+	}
+	return err
+}
+
+// CopyPages copies shared pages that the kernel cannot write back now.
+func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
+	inside := extent.Spans(pages).Common(extent.Spans{{To: f.Info().Length}}.Widened(pageSize()))
+	return f.inPieces(ctx, inside, func(buf []byte, off int64) error {
+		if !f.mappable.Load() {
+			return nil
+		}
+		if err := f.lastGiven(ctx, buf, off); err != nil {
+			return err
+		}
+		return f.given.put(f.files.opts.Dir, buf, off)
+	})
+}

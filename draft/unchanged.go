@@ -1,0 +1,139 @@
+package draft
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"goosefs/client"
+	"goosefs/internal/extent"
+)
+
+// unchanged marks the written bytes that only came along with a shared page, see shared_pages.go. They are read from the version, and are
+// never published. Spans would not do: a program that writes one column of an array changes millions of them.
+type unchanged map[int64]*marks // by offset, without empty ones
+
+const marksSize = 4096 // bytes of the file
+
+// marks has a bit for each byte.
+type marks struct {
+	bits  [marksSize / 8]byte
+	count int
+}
+
+func (m *marks) has(i int64) bool { return m != nil && m.bits[i/8]&(1<<(i%8)) != 0 }
+
+// set decides anew for each byte between two offsets.
+func (u *unchanged) set(from, to int64, is func(at int64, was bool) bool) {
+	for start := from / marksSize * marksSize; start < to; start += marksSize {
+		m := (*u)[start]
+		if m == nil {
+			m = &marks{}
+		}
+		for i := max(from-start, 0); i < min(to-start, marksSize); i++ {
+			switch was := m.has(i); {
+			case is(start+i, was) == was:
+				continue
+			case was:
+				m.count--
+			default:
+				m.count++
+			}
+			m.bits[i/8] ^= 1 << (i % 8)
+		}
+		if m.count == 0 {
+			delete(*u, start)
+		} else if *u == nil {
+			*u = unchanged{start: m}
+		} else {
+			(*u)[start] = m
+		}
+	}
+}
+
+// around are the parts of a range that are near marks.
+func (u unchanged) around(from, to int64) (near extent.Spans) {
+	for start := from / marksSize * marksSize; start < to && len(u) > 0; start += marksSize {
+		if u[start] != nil {
+			near = near.Add(max(from, start), min(to, start+marksSize))
+		}
+	}
+	return near
+}
+
+// clear removes the marks between two offsets.
+func (u *unchanged) clear(from, to int64) {
+	for _, s := range u.around(from, to) {
+		u.set(s.From, s.To, func(int64, bool) bool { return false })
+	}
+}
+
+// keep removes the marks that are near no written byte.
+func (u unchanged) keep(written extent.Spans) {
+	maps.DeleteFunc(u, func(start int64, _ *marks) bool { return len(written.Within(start, start+marksSize)) == 0 })
+}
+
+// restore copies the marked bytes of a range from the version.
+func (u unchanged) restore(p, version []byte, off int64) {
+	end := off + int64(len(p))
+	for start := off / marksSize * marksSize; start < end; start += marksSize {
+		for m, at := u[start], max(start, off); m != nil && at < min(start+marksSize, end); at++ {
+			if m.has(at - start) {
+				p[at-off] = version[at-off]
+			}
+		}
+	}
+}
+
+// spans lists the marked bytes, unless that takes more than so many spans.
+func (u unchanged) spans(most int) (all extent.Spans, listed bool) {
+	for _, start := range slices.Sorted(maps.Keys(u)) {
+		for m, i := u[start], int64(0); i < marksSize; i++ {
+			if m.has(i) {
+				all = all.Add(start+i, start+i+1)
+			}
+		}
+		if len(all) > most {
+			return nil, false
+		}
+	}
+	return all, true
+}
+
+// Separate marks the bytes of shared pages that mappings have written back as they were.
+func (f *File) Separate(ctx context.Context, pages []client.Span) error {
+	f.mu.RLock()
+	mapped := f.onlyMapped.Common(pages).Widened(pageSize())
+	f.mu.RUnlock()
+	return f.inPieces(ctx, mapped, func(was []byte, off int64) error {
+		spans := f.onlyMapped.Common(f.Written.Within(off, off+int64(len(was))))
+		if len(spans) == 0 {
+			return nil
+		}
+		if err := f.readKept(ctx, was, off); err != nil {
+			return err
+		}
+		for _, s := range spans {
+			now := make([]byte, s.To-s.From)
+			if _, err := f.checked().ReadAt(now, s.From); err != nil {
+				return err
+			}
+			f.unchanged.set(s.From, s.To, func(at int64, is bool) bool { return is || now[at-s.From] == was[at-off] })
+		}
+		return nil
+	})
+}
+
+// dropUnchanged takes the marked bytes from the written ones, if one patch can have what is left.
+func (f *File) dropUnchanged() {
+	f.unchanged.keep(f.Written)
+	marked, listed := f.unchanged.spans(mostSpans)
+	if !listed || len(marked) == 0 {
+		return
+	}
+	defer f.countCut(f.size())
+	for _, s := range marked {
+		f.Written, f.onlyMapped = f.Written.Without(s.From, s.To), f.onlyMapped.Without(s.From, s.To)
+	}
+	f.unchanged = nil
+}

@@ -1,0 +1,126 @@
+package draft
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+
+	"goosefs/client"
+	"goosefs/internal/extent"
+)
+
+// holes is an open file of zeros, which needs no cluster to be read.
+func holes(t *testing.T, length int64) *File {
+	t.Helper()
+	f := New(nil, Options{Dir: t.TempDir()}).Open(client.Info{ID: 1, Number: 1})
+	t.Cleanup(f.Close)
+	if err := f.Extend(length); err != nil {
+		t.Fatal(err)
+	}
+	f.MayBeMapped()
+	return f
+}
+
+// Whenever its pages become shared, a file is left with just the bytes that calls have written and mappings have changed.
+func TestOnlyChangesOfSharedPagesCount(t *testing.T) {
+	for seed := range uint64(200) {
+		random, length := rand.New(rand.NewPCG(seed, 0)), 3*pageSize()-100
+		f, pages := holes(t, length), make([]byte, length)
+		var want extent.Spans
+		var err error
+		sharedAt := random.IntN(10)
+		for step := range 10 {
+			if step == sharedAt {
+				_, shared := f.files.SharePages(client.Demand{File: 1, Writes: []client.Span{{From: 1, To: length}}})
+				err = errors.Join(err, f.Separate(t.Context(), shared))
+			}
+			from := random.Int64N(length)
+			to := min(length, from+1+random.Int64N(2000))
+			want = want.Add(from, to)
+			copy(pages[from:to], bytes.Repeat([]byte{byte(step + 1)}, int(to-from)))
+			if page := (extent.Spans{{From: from, To: to}}).Widened(pageSize())[0]; random.IntN(3) > 0 {
+				err = errors.Join(err, f.WriteInside(pages[page.From:min(page.To, length)], page.From))
+			} else {
+				clear(pages[from : from+(to-from)/2]) // what a call writes counts, also if it was there
+				_, failed := f.WriteAt(pages[from:to], from)
+				err = errors.Join(err, failed)
+			}
+		}
+		got := make([]byte, length)
+		if _, unread := f.ReadAt(t.Context(), got, 0); errors.Join(err, unread) != nil || !bytes.Equal(got, pages) {
+			t.Fatalf("seed %d: the file has other bytes than were written; %v", seed, errors.Join(err, unread))
+		}
+		if f.dropUnchanged(); !slices.Equal(f.Written, want) || f.unchanged != nil {
+			t.Fatalf("seed %d: written are %v, want %v", seed, f.Written, want)
+		}
+	}
+}
+
+// A column has too many spans for a patch, so its marks stay.
+func TestColumnStaysMarked(t *testing.T) {
+	column := bytes.Repeat([]byte{0, 1}, 2*mostSpans)
+	f := holes(t, int64(len(column)))
+	f.files.SharePages(client.Demand{File: 1, Writes: []client.Span{{To: int64(len(column))}}})
+	if err := f.WriteInside(column, 0); err != nil {
+		t.Fatal(err)
+	}
+	f.dropUnchanged()
+	f.unchanged.restore(column, bytes.Repeat([]byte{7}, len(column)), 0)
+	if len(f.Written) != 1 || !bytes.Equal(column, bytes.Repeat([]byte{7, 1}, 2*mostSpans)) {
+		t.Errorf("%d spans are written, and over another version they read %v…", len(f.Written), column[:8])
+	}
+}
+
+// Copies of pages take room only while those are shared, and a page that is read later leaves no outdated copy.
+func TestCopiesExpire(t *testing.T) {
+	page := pageSize()
+	f := holes(t, 3*page)
+	share := func(n int64) {
+		f.files.SharePages(client.Demand{File: 1, Writes: []client.Span{{From: n * page, To: n*page + 1}}})
+	}
+	has := func(want ...extent.Span) {
+		t.Helper()
+		if !slices.Equal(f.given.have, want) || (f.given.copies == nil) != (len(want) == 0) {
+			t.Fatalf("the copies are of %v, want %v", f.given.have, want)
+		}
+	}
+	share(0)
+	share(2)
+	f.files.shared.age()
+	share(1)
+	f.Gave(bytes.Repeat([]byte{1}, int(2*page)), 0, int(3*page))
+	has(extent.Span{To: 3 * page})
+	f.files.shared.age()
+	f.Gave(nil, 0, int(page))
+	has(extent.Span{From: page, To: 3 * page})
+	f.forgetGiven()
+	has(extent.Span{From: page, To: 2 * page})
+	was := make([]byte, 2)
+	if err := f.lastGiven(t.Context(), was, 2*page-1); err != nil || !bytes.Equal(was, []byte{1, 0}) {
+		t.Errorf("the kernel was given %v; %v", was, err)
+	}
+	f.files.shared.age()
+	f.forgetGiven()
+	has()
+}
+
+func TestCopiesNeedTheirFolder(t *testing.T) {
+	f := holes(t, 100)
+	f.files.opts.Dir += "/gone"
+	if err := f.CopyPages(t.Context(), []client.Span{{To: pageSize()}}); !errors.Is(err, syscall.ENOENT) || len(f.given.have) > 0 {
+		t.Errorf("copies of %v; %v", f.given.have, err)
+	}
+}
+
+func TestSharedPagesAreBounded(t *testing.T) {
+	var s sharedPages
+	for i := range int64(2 * mostShared) {
+		s.add(1, extent.Spans{{From: 2 * i, To: 2*i + 1}})
+	}
+	if all := s.within(1, 0, noEnd); len(all) > mostShared || all.Bytes() < 2*mostShared || all.End() != 4*mostShared-1 {
+		t.Errorf("%d spans have %d bytes, up to %d", len(all), all.Bytes(), all.End())
+	}
+}

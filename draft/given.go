@@ -18,14 +18,15 @@ type given struct {
 	have   extent.Spans
 }
 
-// put copies bytes, if the folder has room for that.
+// put copies bytes. Copies take at most half of the folder's free room: what programs write needs it more.
 func (g *given) put(dir string, p []byte, off int64) (err error) {
 	if g.copies == nil {
 		if g.copies, err = openUnnamed(dir); err != nil {
 			return err
 		}
 	}
-	if tight(g.copies) {
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(g.copies.Fd()), &st) == nil && st.Blocks > 0 && int64(st.Bavail)*st.Bsize < g.have.Bytes()+2*int64(len(p)) {
 		return unix.ENOSPC
 	}
 	if _, err = g.copies.WriteAt(p, off); err == nil {

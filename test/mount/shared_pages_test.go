@@ -257,3 +257,41 @@ func TestPageIsWrittenDuringAPatch(t *testing.T) {
 		})
 	}
 }
+
+// A mapping is published, though each of its tries comes after another host's patch of other pages.
+func TestMappingOutlastsABusyWriter(t *testing.T) {
+	s := newPageScene(t)
+	s.mapOn(t, 0)
+	s.mapOn(t, 1)
+	s.set(t, 0, 10, "first")
+	pass, done := s.syncing(0)
+	for overtaken := byte(0); pass != nil; overtaken++ {
+		s.set(t, 1, 5000, string(rune('A'+overtaken)))
+		written := make(chan error, 1)
+		go func() { written <- s.mapped[1].sync() }()
+		s.passUntil(t, written)
+		pass()
+		select {
+		case pass = <-s.held:
+		case err := <-done:
+			check(t, err)
+			pass = nil
+		}
+	}
+	s.open()
+	s.end(t)
+}
+
+// passUntil lets all further patches pass until a call returns.
+func (s *pageScene) passUntil(t *testing.T, returned chan error) {
+	t.Helper()
+	for {
+		select {
+		case pass := <-s.held:
+			pass()
+		case err := <-returned:
+			check(t, err)
+			return
+		}
+	}
+}

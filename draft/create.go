@@ -127,9 +127,7 @@ func (x *Files) openNewLocked(info client.Info, as NewFile, announced bool) *Fil
 	f := x.mu.numbers[info.ID] // a program may have found it already
 	if f == nil {
 		f = newFile(x, info)
-		if f.stage, f.Anew = unfinished, as.Replace; f.Anew {
-			f.rewriting = &rewriting{}
-		}
+		f.stage, f.Anew, f.rewriting = unfinished, as.Replace, &rewriting{}
 		if !announced {
 			f.stage = unannounced
 			f.made.Store(&as)

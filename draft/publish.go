@@ -13,6 +13,8 @@ import (
 // turn is a call to the cluster that changes a file, with all that it needs. One runs at a time, without the file's lock.
 type turn struct {
 	frozen int64 // nothing is written below this offset meanwhile
+
+	last func() bool // see [File.Flush]; nil: a close is the last one
 }
 
 func (f *File) awaitTurn() {
@@ -61,6 +63,13 @@ func (f *File) Publish(ctx context.Context, path string) error {
 	return f.publishAt(ctx, path, closing)
 }
 
+// Flush is [File.Publish] for the close of a descriptor that may have copies. last says whether none is left. It is seldom asked.
+func (f *File) Flush(ctx context.Context, path string, last func() bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.publishWith(ctx, path, closing, last)
+}
+
 // Sync is [File.Publish] of a file that stays open.
 func (f *File) Sync(ctx context.Context, path string) error { return f.publishAt(ctx, path, syncing) }
 
@@ -76,8 +85,13 @@ func (f *File) publishAt(ctx context.Context, path string, why occasion) error {
 
 // publish is called with the lock held, and gives it up meanwhile.
 func (f *File) publish(ctx context.Context, path string, why occasion) error {
+	return f.publishWith(ctx, path, why, nil)
+}
+
+func (f *File) publishWith(ctx context.Context, path string, why occasion, last func() bool) error {
 	done := f.takeTurn(why == timed)
 	was := f.info.ID
+	f.turn.last = last
 	err := f.publishInTurn(ctx, path, why)
 	done()
 	if tell := f.files.published; tell != nil && f.info.ID != was {

@@ -17,9 +17,9 @@ import (
 //
 //   - both have written the file from its start without a gap, and nobody else has written to it;
 //   - they have written different bytes to the same place, which ranks do not;
-//   - the shorter one closes the file, so it has nothing more to write.
+//   - the shorter one closes its last descriptor of the file, so it has nothing more to write.
 
-// rewriting is the work of a program that has emptied the file, for as long as that may become all of it.
+// rewriting is the work of a program that has made or emptied the file, for as long as that may become all of it.
 type rewriting struct {
 	end      int64 // of what is published
 	revision int64 // that has those bytes
@@ -83,7 +83,16 @@ func (f *File) compare(ctx context.Context, p client.Patch, latest client.Info, 
 		}
 		r.differs = !same
 	}
-	return r.differs && r.end == 0 && why == closing && f.rewriting == r, nil
+	return r.differs && r.end == 0 && why == closing && f.isOver(r), nil
+}
+
+// isOver says whether a close ends a rewrite.
+func (f *File) isOver(r *rewriting) bool {
+	over := true
+	if last := f.turn.last; last != nil {
+		f.unlocked(func() { over = last() })
+	}
+	return over && f.rewriting == r
 }
 
 func sameBytes(a, b io.ReaderAt, in extent.Span) (bool, error) {
@@ -105,6 +114,9 @@ func sameBytes(a, b io.ReaderAt, in extent.Span) (bool, error) {
 func (f *File) cutRival(ctx context.Context) error {
 	r := f.rewriting
 	if r == nil || !r.differs || f.Dirty || f.stage == removed || !f.info.Rewritten || f.info.Revision != r.revision || f.info.Length <= r.end {
+		return nil
+	}
+	if !f.isOver(r) {
 		return nil
 	}
 	p := client.Patch{Number: f.info.FileNumber(), Base: r.revision, Cut: new(r.end), Exact: true, Rewrite: true, Modified: f.time, Default: f.files.opts.Type}

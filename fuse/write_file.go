@@ -194,11 +194,11 @@ func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status 
 		return gofuse.ENOSYS
 	}
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, true) // when others can see what was written
-	return s.publish(in.NodeId, in.Fh)
+	return s.publish(in.NodeId, in.Fh, in.Pid)
 }
 
 // publish ends with no signal: what a program wrote is not lost because it is killed.
-func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
+func (s *fileSystem) publish(id, fh uint64, thread uint32) gofuse.Status {
 	f := s.writer(id, fh)
 	switch {
 	case f == nil && fh&handleWritten != 0:
@@ -207,7 +207,10 @@ func (s *fileSystem) publish(id, fh uint64) gofuse.Status {
 		return gofuse.OK // it is only read
 	}
 	n := node{s.m, id}
-	if err := n.publish(f, f.Publish); err != nil {
+	flush := func(ctx context.Context, path string) error {
+		return f.Flush(ctx, path, func() bool { return n.isLastClose(thread) })
+	}
+	if err := n.publish(f, flush); err != nil {
 		return status(s.m.failed("write", n.path(), err))
 	}
 	return gofuse.OK

@@ -36,6 +36,11 @@ func playSteps(t *testing.T, h hosts, name, steps string) {
 			_, err = f.WriteAt([]byte(text), off)
 		case call == "open":
 			files[who] = openAs(t, path, anew)
+		case call == "create":
+			files[who] = openAs(t, path, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
+		case call == "dup":
+			copied, _ := unix.Dup(int(f.Fd()))
+			err = unix.Close(copied)
 		case call == "join":
 			files[who] = openAs(t, path, os.O_RDWR)
 		case call == "sync":
@@ -67,6 +72,7 @@ func TestRanksAndRivals(t *testing.T) {
 		{"a rival that writes later", "B 0=early one, B close, A 0=late, A close", "late"},
 		{"a longer rival", "B 0=bb, B close, A 0=aaaa, A close", "aaaa"},
 		{"a rival that syncs", "B 0=bbbbbb, B close, A 0=a, A sync, A 1=a, A sync, A close", "aa"},
+		{"a rival that starts a program", "B 0=bbbbbb, B close, A 0=a, A spawn, A 1=a, A close", "aa"},
 		{"rivals that begin alike", "B 0={bbbb}, B close, A 0={, A sync, A 1=a}, A close", "{a}"},
 		{"a rival that looks at its file", "B 0=bbbbbb, B close, A stat, A 0=a, A stat, A 1=a, A close", "aa"},
 		{"a rival that is overwritten before its close", "A 0=aa, A sync, B 0=bbbbbb, B close, A close", "bbbbbb"},
@@ -75,7 +81,8 @@ func TestRanksAndRivals(t *testing.T) {
 		{"a longer header that was published alone", "B 0=HHH, B sync, A 0=H, A close, B 3=1111, B close", "HHH1111"},
 		{"a rank that syncs its header", "B 0=H1111, B close, A 0=h, A sync, A 5=0000, A close", "h11110000"},
 		{"a rank that has only the header", "B 0=H1111, B close, A 0=H, A close", "H1111"},
-		{"a rank that starts a program", "B 0=H1111, B close, A 0=H, A spawn, A 5=0000, A close", "H11110000"},
+		{"a rank that starts a program", "B 0=H1111, B close, A 0=h, A spawn, A 5=0000, A close", "h11110000"},
+		{"a rank that closes a copy", "B 0=H1111, B close, A 0=h, A dup, A 5=0000, A close", "h11110000"},
 		{"records under a lock", "A 0=h, B 0=H, B lock, B end=1, B unlock, A lock, A end=0, A unlock, B close, A close", "h10"},
 		{"a header that is changed under a lock", "B 0=H1111, B close, A lock, A 0=h, A close", "h1111"},
 		{"a header that is read and changed", "B 0=H1111, B close, A read, A 0=h, A close", "h1111"},
@@ -97,6 +104,15 @@ func TestRanksAndRivals(t *testing.T) {
 			})
 		}
 	}
+}
+
+// cp makes a new file with O_EXCL, and opens one that is there with O_TRUNC.
+func TestCreatorIsARival(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	playSteps(t, h, "/shorter", "A create, B open, B 0=bbbb, B close, A 0=aa, A close")
+	playSteps(t, h, "/longer", "A create, B open, A 0=aaaa, A close, B 0=bb, B close")
+	stored(t, h, "/shorter", []byte("aa"))
+	stored(t, h, "/longer", []byte("bb"))
 }
 
 // A patch of very many ranges fills their gaps from the latest version. It does not empty the file a second time.

@@ -67,3 +67,18 @@ func TestRivalIsChangedBeforeTheClose(t *testing.T) {
 	}
 	same(t, c.Client(), "/f", slices.Concat([]byte("short"), longer[5:], []byte("record")))
 }
+
+// If a mount cannot tell which close is the last, as for a program in a pod, the release ends a rewrite.
+func TestReleaseEndsARewrite(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
+	a := rivals(t, c, []byte("a longer one"))
+	if err := a.Flush(t.Context(), "/f", func() bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	same(t, c.Client(), "/f", []byte("shortger one"))
+	if err := a.Release(t.Context(), "/f", func() {}); err != nil {
+		t.Fatal(err)
+	}
+	same(t, c.Client(), "/f", []byte("short"))
+}

@@ -13,8 +13,8 @@ import (
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
-// Locks are taken in this order: mu, that of the set, that of the journal, the checksums or the shared pages. No call that changes something in the cluster
-// is made with mu held: such calls take a [turn] instead.
+// Locks are taken in this order: mu, that of the set, that of the journal, the checksums or the shared pages. No call that changes something
+// in the cluster is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
 	number  int64
@@ -53,8 +53,8 @@ type File struct {
 
 	onlyMapped extent.Spans // of Written, as far as this process knows: no write call has changed them, see mapped.go
 	unchanged  unchanged    // of those
-	given      given
-	mappable   atomic.Bool // see [File.MayBeMapped]; changed with mu held in either way
+	given      given        // of the pages that other hosts write too
+	mappable   atomic.Bool  // see [File.MayBeMapped]; changed with mu held, at least for reading
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 

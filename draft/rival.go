@@ -1,7 +1,6 @@
 package draft
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -72,16 +71,16 @@ func (f *File) compare(ctx context.Context, p client.Patch, latest client.Info, 
 		return false, nil
 	}
 	if !r.differs {
-		var same bool
 		version, written := f.files.fs.OpenChecked(latest), f.checked()
 		defer version.Close()
-		switch f.unlocked(func() { same, err = sameBytes(written, versionReader{ctx, version}, p.Writes[0]) }); {
+		var differs bool
+		switch f.unlocked(func() { differs, err = overwrites(written, versionReader{ctx, version}, p.Writes[0]) }); {
 		case errors.Is(err, syscall.ESTALE):
 			return false, err
 		case err != nil: // which must not look like an answer of the masters
 			return false, fmt.Errorf("cannot compare %s with what another host has written: %v: %w", latest.Path, err, syscall.EIO)
 		}
-		r.differs = !same
+		r.differs = differs
 	}
 	return r.differs && r.end == 0 && why == closing && f.isOver(r), nil
 }
@@ -95,19 +94,25 @@ func (f *File) isOver(r *rewriting) bool {
 	return over && f.rewriting == r
 }
 
-func sameBytes(a, b io.ReaderAt, in extent.Span) (bool, error) {
+// overwrites says whether written bytes differ from those of a version. Zeros there do not count: a rank may have left them for another.
+func overwrites(written, version io.ReaderAt, in extent.Span) (bool, error) {
 	size := min(piece, in.To-in.From)
-	ofA, ofB := make([]byte, size), make([]byte, size)
+	ours, theirs := make([]byte, size), make([]byte, size)
 	for at := in.From; at < in.To; at += size {
 		n := min(size, in.To-at)
-		if _, err := a.ReadAt(ofA[:n], at); err != nil {
+		if _, err := written.ReadAt(ours[:n], at); err != nil {
 			return false, err
 		}
-		if _, err := b.ReadAt(ofB[:n], at); err != nil || !bytes.Equal(ofA[:n], ofB[:n]) {
+		if _, err := version.ReadAt(theirs[:n], at); err != nil {
 			return false, err
+		}
+		for i, b := range theirs[:n] {
+			if b != 0 && b != ours[i] {
+				return true, nil
+			}
 		}
 	}
-	return true, nil
+	return false, nil
 }
 
 // cutRival ends a rewrite that was published before its close, by fsync for example. The file stays as it is if anybody has written since.

@@ -91,6 +91,10 @@ func TestSpans(t *testing.T) {
 			t.Errorf("joined to %d: %v", n, got)
 		}
 	}
+	if wide, common := r.Widened(8), r.Common(Spans{{5, 11}, {25, 42}}); !slices.Equal(wide, Spans{{0, 32}, {40, 56}}) ||
+		!slices.Equal(common, Spans{{5, 8}, {10, 11}, {25, 30}, {40, 41}}) {
+		t.Errorf("widened: %v; in common: %v", wide, common)
+	}
 	if to, in := r.Next(12, 100); to != 20 || in || r.Within(7, 25).Bytes() != 8 || r.Cut(25).End() != 25 || (Spans{{3, 3}}).Valid() {
 		t.Errorf("next: %d, %t; spans %v", to, in, r)
 	}

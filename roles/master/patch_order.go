@@ -16,6 +16,7 @@ import (
 
 // demandBefore decides what other mounts are told before a patch; nil: nothing. They hear which ranges it writes, and which of their
 // unpublished changes have to come first. Those would erase it otherwise.
+//
 // Changes that empty a file come first, then those that shorten it, then writes beyond its end, and appends last. A patch waits only for an
 // earlier kind than its own, so no two wait for each other.
 func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
@@ -24,7 +25,7 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 	switch {
 	case c.Same:
 		return nil
-	case cuts && c.Empties(&n), c.MeetsRewrite(&n):
+	case cuts && c.Empties(&n), c.MeetsRewrite(&n): // nothing has to come first
 	case cuts: // also if another mount has emptied the file first: that one may have done so again
 		d.CutBelow = 1
 	case len(c.Writes) == 0 && c.Least == 0:

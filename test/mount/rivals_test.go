@@ -83,6 +83,7 @@ func TestRanksAndRivals(t *testing.T) {
 		{"a rank that has only the header", "B 0=H1111, B close, A 0=H, A close", "H1111"},
 		{"a rank that starts a program", "B 0=H1111, B close, A 0=h, A spawn, A 5=0000, A close", "h11110000"},
 		{"a rank that closes a copy", "B 0=H1111, B close, A 0=h, A dup, A 5=0000, A close", "h11110000"},
+		{"a rank that leaves zeros for another", "B 0=\x00\x001111, B close, A 0=00, A close", "001111"},
 		{"records under a lock", "A 0=h, B 0=H, B lock, B end=1, B unlock, A lock, A end=0, A unlock, B close, A close", "h10"},
 		{"a header that is changed under a lock", "B 0=H1111, B close, A lock, A 0=h, A close", "h1111"},
 		{"a header that is read and changed", "B 0=H1111, B close, A read, A 0=h, A close", "h1111"},

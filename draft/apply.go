@@ -36,7 +36,7 @@ func (f *File) applyInOrder(ctx context.Context, p client.Patch, d *doubt, why o
 		if f.orderAgainst(latest); f.emptying.overtaken {
 			return done, errOvertaken
 		}
-		if len(f.unchanged) > 0 {
+		if len(f.Unchanged) > 0 {
 			return done, errShared
 		}
 	}
@@ -46,14 +46,14 @@ func (f *File) applyInOrder(ctx context.Context, p client.Patch, d *doubt, why o
 // fit gives a patch its condition, if it needs one. In the last try, whole pages need none: so many other patches have left them alone.
 func (f *File) fit(ctx context.Context, p client.Patch, latest client.Info, why occasion, last bool) (_ client.Patch, err error) {
 	switch {
-	case len(f.unchanged) > 0: // it only asks whether an earlier try was applied
+	case len(f.Unchanged) > 0: // it only asks whether an earlier try was applied
 		p.Exact, p.Base = true, -1
 	case f.wouldErase(latest):
 		p.Exact, p.Base = true, f.AnewAt
 	case endsInside(p, latest):
 		p.Cut, p.WasEmpty, p.Base = nil, false, latest.Revision
 		p.Replaces, err = f.compare(ctx, p, latest, why)
-	case len(f.onlyMapped) > 0 && !last:
+	case len(f.OnlyMapped) > 0 && !last:
 		if p.Exact, p.Base = true, latest.Revision; f.Anew {
 			p.Cut, p.WasEmpty = nil, false
 		}

@@ -28,6 +28,9 @@ type changes struct {
 
 	emptying emptying // not in the journal, see overtaken.go
 
+	OnlyMapped extent.Spans `json:",omitempty"` // of Written: no write call has changed them, see mapped.go
+	Unchanged  unchanged    `json:",omitempty"` // of those
+
 	// Behind says that all below SentTo is published, but that the new version cannot be used yet: others have appended too, so the
 	// rest of the tail is not where it will be.
 	Behind bool  `json:",omitempty"`
@@ -59,10 +62,27 @@ func (c *changes) write(s extent.Span, length int64, appended bool) {
 	c.Written, c.Dirty, c.Edited = c.Written.Add(s.From, s.To), true, c.Edited || s.From != length
 }
 
+// byCall is called before a span of a write call counts as written.
+func (c *changes) byCall(s extent.Span) {
+	c.OnlyMapped = c.OnlyMapped.Without(s.From, s.To)
+	c.Unchanged.clear(s.From, s.To)
+}
+
+// byMapping is the same for a mapping.
+func (c *changes) byMapping(s extent.Span) {
+	for at := s.From; at < s.To; {
+		to, written := c.Written.Next(at, s.To)
+		if !written {
+			c.OnlyMapped = c.OnlyMapped.Add(at, to)
+		}
+		at = to
+	}
+}
+
 // resize notes that a file that is so long gets another length.
 func (c *changes) resize(to, length int64) {
 	if to < length {
-		c.Cut, c.Written = new(c.kept(to)), c.Written.Cut(to)
+		c.Cut, c.Written, c.OnlyMapped = new(c.kept(to)), c.Written.Cut(to), c.OnlyMapped.Cut(to)
 		c.Records = c.Records[:c.recordsBelow(to)]
 	}
 	if c.Tail != nil && to <= *c.Tail {
@@ -137,7 +157,8 @@ func (c *changes) patch(of client.Info, upTo int64) (p client.Patch, spans exten
 
 // rest is what is left when all below an offset is in the version.
 func (c *changes) rest(from int64) changes {
-	left := changes{Written: c.Written.Within(from, noEnd)}
+	left := changes{Written: c.Written.Within(from, noEnd), OnlyMapped: c.OnlyMapped.Within(from, noEnd)}
+	left.Unchanged = c.Unchanged.near(left.Written...)
 	if left.Dirty = len(left.Written) > 0; left.Dirty {
 		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
 		if c.Tail != nil {

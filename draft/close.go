@@ -65,9 +65,8 @@ func (f *File) free() {
 
 func (f *File) dropChanges() {
 	data, used := f.data, f.used
-	f.changes, f.onlyMapped, f.rewriting, f.doubt, f.time = changes{}, nil, nil, nil, f.info.Modified
+	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
 	f.data, f.used, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, 0, false
-	f.unchanged = nil
 	f.mappable.Store(false)
 	f.given.keep(nil)
 	f.sums.cut(0)

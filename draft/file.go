@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/internal/extent"
 )
 
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
@@ -51,10 +50,8 @@ type File struct {
 	mapped   bool      // pages of a mapping were written, see [File.Mapped]
 	appended uint64    // the last request that has appended, see [File.Append]
 
-	onlyMapped extent.Spans // of Written, as far as this process knows: no write call has changed them, see mapped.go
-	unchanged  unchanged    // of those
-	given      given        // of the pages that other hosts write too
-	mappable   atomic.Bool  // see [File.MayBeMapped]; changed with mu held, at least for reading
+	given    given       // of the pages that other hosts write too
+	mappable atomic.Bool // see [File.MayBeMapped]; changed with mu held, at least for reading
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 

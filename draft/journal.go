@@ -42,6 +42,8 @@ type entry struct {
 	Written   *extent.Span `json:",omitempty"` // and so the last change was at Time
 	Appended  bool         `json:",omitempty"` // by Request
 	Request   uint64       `json:",omitempty"`
+	Mapped    bool         `json:",omitempty"` // a mapping has written it
+	Unchanged unchanged    `json:",omitempty"` // marks as they are now
 	Time      time.Time    `json:",omitzero"`
 	Forgotten bool         `json:",omitempty"`
 }
@@ -108,7 +110,16 @@ func (e entry) apply(files map[int64]*state) {
 	case s == nil:
 	case e.Opens != nil:
 		s.Opens = *e.Opens
-	case e.Written != nil:
+	case e.Written == nil:
+		s.Unchanged.update(e.Unchanged)
+	default:
+		if e.Mapped {
+			s.byMapping(*e.Written)
+			s.Unchanged.clear(e.Written.From, e.Written.To)
+			s.Unchanged.update(e.Unchanged)
+		} else {
+			s.byCall(*e.Written)
+		}
 		s.write(*e.Written, s.Length, e.Appended)
 		s.Length, s.Time, s.Appended = max(s.Length, e.Written.To), e.Time, cmp.Or(e.Request, s.Appended)
 	}

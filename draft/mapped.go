@@ -31,14 +31,16 @@ func (f *File) WriteInside(p []byte, off int64) error {
 	for _, s := range compared {
 		f.markUnchanged(s, p[s.From-off:], was[s.From-off:])
 	}
-	f.noteMapped(off, off+int64(len(p)))
-	return f.wrote(p, off, false, 0)
+	written := extent.Span{From: off, To: off + int64(len(p))}
+	f.byMapping(written)
+	f.rewriting = nil
+	return f.wrote(p, entry{Written: &written, Mapped: true, Unchanged: f.Unchanged.near(written)})
 }
 
 // sharedBefore reads what the kernel had in the shared pages of a range. was has the length of the range.
 func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err error) {
 	pages = f.sharedWithin(off, off+n)
-	for _, s := range f.unchanged.around(off, off+n) { // those were shared
+	for _, s := range f.Unchanged.around(off, off+n) { // those were shared
 		pages = pages.Add(s.From, s.To)
 	}
 	if len(pages) > 0 {
@@ -56,19 +58,8 @@ func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err e
 func (f *File) markUnchanged(s extent.Span, now, was []byte) {
 	for from := s.From; from < s.To; {
 		to, written := f.Written.Next(from, s.To)
-		f.unchanged.set(from, to, func(at int64, marked bool) bool { return now[at-s.From] == was[at-s.From] && (marked || !written) })
+		f.Unchanged.set(from, to, func(at int64, marked bool) bool { return now[at-s.From] == was[at-s.From] && (marked || !written) })
 		from = to
-	}
-}
-
-// noteMapped is called before a range of a mapping counts as written.
-func (f *File) noteMapped(from, to int64) {
-	for f.rewriting = nil; from < to; {
-		next, written := f.Written.Next(from, to)
-		if !written {
-			f.onlyMapped = f.onlyMapped.Add(from, next)
-		}
-		from = next
 	}
 }
 
@@ -84,14 +75,14 @@ func (f *File) mappedEnd() int64 {
 // cutMapped is for a later version of some length. If another host has shortened the file, what only mappings wrote behind its end is gone.
 func (f *File) cutMapped(length int64) {
 	length = max(length, f.Least)
-	if length >= f.onlyMapped.End() || length >= f.info.Length || f.turn != nil || f.doubt != nil || f.Behind || f.stage == removed {
+	if length >= f.OnlyMapped.End() || length >= f.info.Length || f.turn != nil || f.doubt != nil || f.Behind || f.stage == removed {
 		return
 	}
 	defer f.countCut(f.size())
-	for _, s := range f.onlyMapped.Within(length, noEnd) {
+	for _, s := range f.OnlyMapped.Within(length, noEnd) {
 		f.Written = f.Written.Without(s.From, s.To)
 	}
-	f.onlyMapped = f.onlyMapped.Cut(length)
+	f.OnlyMapped = f.OnlyMapped.Cut(length)
 	f.sendAhead(length)
 	f.noteIfPossible()
 }

@@ -47,7 +47,7 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 		case errors.Is(err, errors.ErrUnsupported):
 			f.files.refused()
 			return err
-		case try >= patchTries && len(f.unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken):
+		case try >= patchTries && len(f.Unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken):
 			return err
 		case errors.Is(err, errShared):
 		case errors.Is(err, syscall.ESTALE):
@@ -116,7 +116,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	p, spans := f.changes.patch(f.info, upTo)
 	p.Modified, p.Rewrite = f.time, f.rewrites(f.latest().Revision)
 	var from io.ReaderAt = f.checked()
-	if len(p.Writes) > mostSpans || len(f.unchanged) > 0 { // the gaps are written too, as they are in this very revision
+	if len(p.Writes) > mostSpans || len(f.Unchanged) > 0 { // the gaps are written too, as they are in this very revision
 		p.Writes, p.Exact, p.Base = extent.Spans(p.Writes).Joined(mostSpans), true, f.info.Revision
 		spans, from = append(slices.Clone(p.Writes), spans.Within(*cmp.Or(f.Tail, &upTo), upTo)...), reader{ctx, f}
 	}

@@ -142,8 +142,7 @@ func (f *File) settle(info client.Info, upTo int64, foreign bool) {
 	emptied := f.Anew && info.Length == 0
 	f.rewritten(info, upTo)
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
-	f.mapped, f.onlyMapped = f.mapped && f.Dirty, f.onlyMapped.Common(f.Written)
-	f.unchanged.keep(f.Written)
+	f.mapped = f.mapped && f.Dirty
 	f.adopt(info, foreign)
 	if emptied { // a shell closes the file of "> FILE" once before the command writes it
 		f.Anew, f.AnewAt = true, info.Revision

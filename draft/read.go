@@ -46,12 +46,12 @@ func (f *File) readOver(p []byte, off int64, below func(p []byte, off int64) err
 		}
 		at = to
 	}
-	if err != nil || len(f.unchanged.around(off, end)) == 0 {
+	if err != nil || len(f.Unchanged.around(off, end)) == 0 {
 		return err
 	}
 	version := make([]byte, len(p))
 	if err = below(version, off); err == nil {
-		f.unchanged.restore(p, version, off)
+		f.Unchanged.restore(p, version, off)
 	}
 	return err
 }

@@ -77,7 +77,7 @@ func (f *File) setLength(length int64) error {
 	case *f.Cut > 0:
 		f.Anew = false
 	}
-	f.onlyMapped, f.given.have = f.onlyMapped.Cut(length), f.given.have.Cut(length)
+	f.given.have = f.given.have.Cut(length)
 	f.sums.cut(length)
 	f.sendAhead(length)
 	err := f.note()

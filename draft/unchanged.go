@@ -11,44 +11,51 @@ import (
 
 // unchanged marks the written bytes that only came along with a shared page, see shared_pages.go. They are read from the version, and are
 // never published. Spans would not do: a program that writes one column of an array changes millions of them.
-type unchanged map[int64]*marks // by offset, without empty ones
+type unchanged map[int64]marks // by offset, without empty ones
 
 const marksSize = 4096 // bytes of the file
 
 // marks has a bit for each byte.
-type marks struct {
-	bits  [marksSize / 8]byte
-	count int
-}
+type marks []byte
 
-func (m *marks) has(i int64) bool { return m != nil && m.bits[i/8]&(1<<(i%8)) != 0 }
+func (m marks) has(i int64) bool { return m != nil && m[i/8]&(1<<(i%8)) != 0 }
 
 // set decides anew for each byte between two offsets.
 func (u *unchanged) set(from, to int64, is func(at int64, was bool) bool) {
 	for start := from / marksSize * marksSize; start < to; start += marksSize {
 		m := (*u)[start]
 		if m == nil {
-			m = &marks{}
+			m = make(marks, marksSize/8)
 		}
 		for i := max(from-start, 0); i < min(to-start, marksSize); i++ {
-			switch was := m.has(i); {
-			case is(start+i, was) == was:
-				continue
-			case was:
-				m.count--
-			default:
-				m.count++
+			if was := m.has(i); is(start+i, was) != was {
+				m[i/8] ^= 1 << (i % 8)
 			}
-			m.bits[i/8] ^= 1 << (i % 8)
 		}
-		if m.count == 0 {
-			delete(*u, start)
-		} else if *u == nil {
-			*u = unchanged{start: m}
-		} else {
-			(*u)[start] = m
+		if delete(*u, start); slices.Max(m) > 0 {
+			u.update(unchanged{start: m})
 		}
 	}
+}
+
+// update takes over other marks.
+func (u *unchanged) update(other unchanged) {
+	if *u == nil && len(other) > 0 {
+		*u = make(unchanged)
+	}
+	maps.Copy(*u, other)
+}
+
+// near are the marks in or near some spans. They are no copies.
+func (u unchanged) near(spans ...extent.Span) (part unchanged) {
+	for _, s := range spans {
+		for start := s.From / marksSize * marksSize; start < s.To && len(u) > 0; start += marksSize {
+			if m := u[start]; m != nil {
+				part.update(unchanged{start: m})
+			}
+		}
+	}
+	return part
 }
 
 // around are the parts of a range that are near marks.
@@ -66,11 +73,6 @@ func (u *unchanged) clear(from, to int64) {
 	for _, s := range u.around(from, to) {
 		u.set(s.From, s.To, func(int64, bool) bool { return false })
 	}
-}
-
-// keep removes the marks that are near no written byte.
-func (u unchanged) keep(written extent.Spans) {
-	maps.DeleteFunc(u, func(start int64, _ *marks) bool { return len(written.Within(start, start+marksSize)) == 0 })
 }
 
 // restore copies the marked bytes of a range from the version.
@@ -103,10 +105,10 @@ func (u unchanged) spans(most int) (all extent.Spans, listed bool) {
 // Separate marks the bytes of shared pages that mappings have written back as they were.
 func (f *File) Separate(ctx context.Context, pages []client.Span) error {
 	f.mu.RLock()
-	mapped := f.onlyMapped.Common(pages).Widened(pageSize())
+	mapped := f.OnlyMapped.Common(pages).Widened(pageSize())
 	f.mu.RUnlock()
 	return f.inPieces(ctx, mapped, func(was []byte, off int64) error {
-		spans := f.onlyMapped.Common(f.Written.Within(off, off+int64(len(was))))
+		spans := f.OnlyMapped.Common(f.Written.Within(off, off+int64(len(was))))
 		if len(spans) == 0 {
 			return nil
 		}
@@ -118,22 +120,23 @@ func (f *File) Separate(ctx context.Context, pages []client.Span) error {
 			if _, err := f.checked().ReadAt(now, s.From); err != nil {
 				return err
 			}
-			f.unchanged.set(s.From, s.To, func(at int64, is bool) bool { return is || now[at-s.From] == was[at-off] })
+			f.Unchanged.set(s.From, s.To, func(at int64, is bool) bool { return is || now[at-s.From] == was[at-off] })
 		}
-		return nil
+		return f.files.journal.note(entry{File: f.number, Unchanged: f.Unchanged.near(spans...)})
 	})
 }
 
 // dropUnchanged takes the marked bytes from the written ones, if one patch can have what is left.
 func (f *File) dropUnchanged() {
-	f.unchanged.keep(f.Written)
-	marked, listed := f.unchanged.spans(mostSpans)
+	f.Unchanged = f.Unchanged.near(f.Written...)
+	marked, listed := f.Unchanged.spans(mostSpans)
 	if !listed || len(marked) == 0 {
 		return
 	}
 	defer f.countCut(f.size())
 	for _, s := range marked {
-		f.Written, f.onlyMapped = f.Written.Without(s.From, s.To), f.onlyMapped.Without(s.From, s.To)
+		f.Written, f.OnlyMapped = f.Written.Without(s.From, s.To), f.OnlyMapped.Without(s.From, s.To)
 	}
-	f.unchanged = nil
+	f.Unchanged = nil
+	f.noteIfPossible()
 }

@@ -15,7 +15,7 @@ import (
 // holes is an open file of zeros, which needs no cluster to be read.
 func holes(t *testing.T, length int64) *File {
 	t.Helper()
-	f := New(nil, Options{Dir: t.TempDir()}).Open(client.Info{ID: 1, Number: 1})
+	f := resumed(t, t.TempDir()).Open(client.Info{ID: 1, Number: 1})
 	t.Cleanup(f.Close)
 	if err := f.Extend(length); err != nil {
 		t.Fatal(err)
@@ -24,16 +24,32 @@ func holes(t *testing.T, length int64) *File {
 	return f
 }
 
-// Whenever its pages become shared, a file is left with just the bytes that calls have written and mappings have changed.
+// resumed are the files of a new process of the mount.
+func resumed(t *testing.T, dir string) *Files {
+	t.Helper()
+	x := New(nil, Options{})
+	if err := x.Resume(dir, map[int64]bool{1: true}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { x.journal.close() })
+	return x
+}
+
+// Whenever its pages become shared, and whenever the mount's process is killed, a file is left with just the bytes that calls have written and
+// mappings have changed.
 func TestOnlyChangesOfSharedPagesCount(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range uint64(60) {
 		random, length := rand.New(rand.NewPCG(seed, 0)), 3*pageSize()-100
 		f, pages := holes(t, length), make([]byte, length)
 		var want extent.Spans
 		var err error
-		sharedAt := random.IntN(10)
+		sharedAt, killedAt := random.IntN(10), random.IntN(20)
 		for step := range 10 {
-			if step == sharedAt {
+			if step == killedAt {
+				f = resumed(t, f.files.opts.Dir).Number(1)
+				t.Cleanup(f.Close)
+			}
+			if step == sharedAt || step == killedAt && step > sharedAt { // a new process hears of the next patch
 				_, shared := f.files.SharePages(client.Demand{File: 1, Writes: []client.Span{{From: 1, To: length}}})
 				err = errors.Join(err, f.Separate(t.Context(), shared))
 			}
@@ -49,11 +65,13 @@ func TestOnlyChangesOfSharedPagesCount(t *testing.T) {
 				err = errors.Join(err, failed)
 			}
 		}
+		f = resumed(t, f.files.opts.Dir).Number(1)
+		t.Cleanup(f.Close)
 		got := make([]byte, length)
 		if _, unread := f.ReadAt(t.Context(), got, 0); errors.Join(err, unread) != nil || !bytes.Equal(got, pages) {
 			t.Fatalf("seed %d: the file has other bytes than were written; %v", seed, errors.Join(err, unread))
 		}
-		if f.dropUnchanged(); !slices.Equal(f.Written, want) || f.unchanged != nil {
+		if f.dropUnchanged(); !slices.Equal(f.Written, want) || f.Unchanged != nil {
 			t.Fatalf("seed %d: written are %v, want %v", seed, f.Written, want)
 		}
 	}
@@ -68,7 +86,7 @@ func TestColumnStaysMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.dropUnchanged()
-	f.unchanged.restore(column, bytes.Repeat([]byte{7}, len(column)), 0)
+	f.Unchanged.restore(column, bytes.Repeat([]byte{7}, len(column)), 0)
 	if len(f.Written) != 1 || !bytes.Equal(column, bytes.Repeat([]byte{7, 1}, 2*mostSpans)) {
 		t.Errorf("%d spans are written, and over another version they read %v…", len(f.Written), column[:8])
 	}

@@ -157,11 +157,11 @@ func (x *Files) discard(u *upload) {
 
 // send makes new bytes of some spans of the file, in its turn. With inline a few of them go to no worker.
 func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, inline bool) (b client.NewBytes, err error) {
-	if len(f.unchanged) > 0 { // the data file does not have the bytes that are to be sent
+	if len(f.Unchanged) > 0 { // the data file does not have the bytes that are to be sent
 		f.endUpload(nil)
 	}
 	s := shipment{path: f.info.Path, from: newSpanReader(from, spans), inline: inline, begun: f.endUpload(spans)}
-	if to, written := f.Written.Next(0, noEnd); len(f.unchanged) == 0 && written && len(spans) == 1 && spans[0].From == 0 && to >= spans[0].To {
+	if to, written := f.Written.Next(0, noEnd); len(f.Unchanged) == 0 && written && len(spans) == 1 && spans[0].From == 0 && to >= spans[0].To {
 		s.data, s.sums = f.data, &f.sums
 	}
 	s.begins = func(reserved client.Info) {

@@ -41,9 +41,11 @@ func (f *File) store(p []byte, at *int64, request uint64) (off int64, err error)
 	if err != nil {
 		return 0, err
 	}
-	f.onlyMapped = f.onlyMapped.Without(off, off+int64(len(p)))
-	f.unchanged.clear(off, off+int64(len(p)))
-	return off, f.wrote(p, off, at == nil, request)
+	written := extent.Span{From: off, To: off + int64(len(p))}
+	if f.byCall(written); at == nil {
+		f.appended = request
+	}
+	return off, f.wrote(p, entry{Written: &written, Appended: at == nil, Request: request})
 }
 
 // withRoom calls write when n bytes may be written, see [File.awaitWritable]. If the folder is full, it makes room and does so once more.
@@ -62,18 +64,15 @@ func (f *File) withRoom(at *int64, n int64, write func() error) error {
 }
 
 // wrote makes bytes of the data file part of the file.
-func (f *File) wrote(p []byte, off int64, appended bool, request uint64) error {
-	written, length := extent.Span{From: off, To: off + int64(len(p))}, f.size()
+func (f *File) wrote(p []byte, e entry) error {
 	f.touch()
-	f.write(written, length, appended)
-	f.noteGiven(p, off)
-	if appended {
-		f.appended = request
-	}
-	if err := f.files.journal.note(entry{File: f.number, Written: &written, Time: f.time, Appended: appended, Request: request}); err != nil {
+	f.write(*e.Written, f.size(), e.Appended)
+	f.noteGiven(p, e.Written.From)
+	e.File, e.Time = f.number, f.time
+	if err := f.files.journal.note(e); err != nil {
 		return err
 	}
-	f.sendAhead(off)
+	f.sendAhead(e.Written.From)
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
-// Locks are taken in this order: mu, that of the set, that of the journal, the checksums or the shared pages. No call that changes something
+// Locks are taken in this order: mu, that of the set, that of the journal, the checksums, or the shared or cached pages. No call that changes something
 // in the cluster is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
@@ -50,6 +50,7 @@ type File struct {
 	mapped   bool      // pages of a mapping were written, see [File.Mapped]
 	appended uint64    // the last request that has appended, see [File.Append]
 
+	cached   cached
 	given    given       // of the pages that other hosts write too
 	mappable atomic.Bool // see [File.MayBeMapped]; changed with mu held, at least for reading
 

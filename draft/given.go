@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"sync"
 
 	"goosefs/client"
 	"goosefs/internal/extent"
@@ -16,6 +17,26 @@ import (
 type given struct {
 	copies *os.File // at their offsets; nil: there are none
 	have   extent.Spans
+}
+
+// cached are the pages of a file that the kernel may have. Its lock is taken last.
+type cached struct {
+	mu    sync.Mutex
+	pages extent.Spans
+}
+
+func (c *cached) add(from, to int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pages = addPages(c.pages, extent.Spans{{From: from, To: to}}.Widened(pageSize()))
+}
+
+func (c *cached) addAll() { c.add(0, noEnd/2) }
+
+func (c *cached) among(pages extent.Spans) extent.Spans {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pages.Common(pages)
 }
 
 // put copies bytes. Copies take at most half of the folder's free room: what programs write needs it more.
@@ -55,10 +76,10 @@ func (g *given) keep(pages extent.Spans) {
 
 // Gave notes that the kernel has filled pages with these bytes, and with zeros up to a length.
 func (f *File) Gave(p []byte, off int64, length int) {
-	if !f.mappable.Load() {
+	end := off + int64(length)
+	if f.cached.add(off, end); !f.mappable.Load() {
 		return
 	}
-	end := off + int64(length)
 	f.mu.RLock()
 	matters := len(f.given.have.Within(off, end)) > 0 || len(f.sharedWithin(off, end)) > 0
 	if f.mu.RUnlock(); matters {
@@ -70,10 +91,10 @@ func (f *File) Gave(p []byte, off int64, length int) {
 
 // noteGiven is called with bytes that the kernel's pages have now.
 func (f *File) noteGiven(p []byte, off int64) {
-	if !f.mappable.Load() {
+	end := off + int64(len(p))
+	if f.cached.add(off, end); !f.mappable.Load() {
 		return
 	}
-	end := off + int64(len(p))
 	f.given.have = f.given.have.Without(off, end)
 	for _, s := range f.sharedWithin(off, end) {
 		_ = f.given.put(f.files.opts.Dir, p[s.From-off:s.To-off], s.From) // the file itself has the same bytes, until its next version
@@ -101,11 +122,11 @@ func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
 	return err
 }
 
-// CopyPages copies shared pages that the kernel cannot write back now.
+// CopyPages copies shared pages that the kernel may have, and may write back too late.
 func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
-	inside := extent.Spans(pages).Common(extent.Spans{{To: f.Info().Length}}.Widened(pageSize()))
+	inside := f.cached.among(pages).Common(extent.Spans{{To: f.Info().Length}}.Widened(pageSize()))
 	return f.inPieces(ctx, inside, func(buf []byte, off int64) error {
-		if !f.mappable.Load() {
+		if end := off + int64(len(buf)); !f.mappable.Load() || f.given.have.Within(off, end).Bytes() == end-off {
 			return nil
 		}
 		if err := f.lastGiven(ctx, buf, off); err != nil {

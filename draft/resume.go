@@ -50,6 +50,7 @@ func (x *Files) resume(number int64, s *state) (*File, error) {
 	f.number, f.opens, f.resumed, f.sent = number, s.Opens, s.Opens > 0, s.Sent
 	f.changes, f.doubt, f.appended, f.whole, f.time = s.changesNow(), s.Doubt, s.Appended, s.Whole, s.Time
 	f.mappable.Store(f.resumed) // it may be
+	f.cached.addAll()
 	if f.older = !s.Patches; f.Anew {
 		f.rewriting = &rewriting{}
 	}

@@ -14,7 +14,8 @@ import (
 // The kernel writes a mapping back in whole pages. Such a page would undo what another host has written to its other bytes. So the leader
 // tells all mounts of a patch before it applies it, and its pages are then shared: of those, only the bytes count that a program has changed.
 //
-//  1. The mount has the kernel write the pages back and drop them, while the version that they came from can still be read.
+//  1. The mount has the kernel write the pages back and drop them, while the version that they came from can still be read. If it cannot wait
+//     for that, it copies them.
 //  2. [File.Separate] compares them with that version, and notes the unchanged bytes: unchanged.go.
 //  3. The version is about to go. So what the kernel gets of those pages from now on is copied, to be compared later: given.go.
 //  4. A patch with whole pages is applied only if no other has come first, or none of the pages has become shared: apply.go.
@@ -22,7 +23,7 @@ import (
 const (
 	// sharedFor is how long pages stay shared at least. It is longer than the leader waits before it applies a patch.
 	sharedFor = 15 * time.Second
-	// mostShared bounds the spans that are noted for a file. Beyond it the pages between them count as shared too.
+	// mostShared bounds the spans that are noted for a file. Beyond it the pages between them count too.
 	mostShared = 4096
 )
 
@@ -41,14 +42,17 @@ func (s *sharedPages) add(file int64, pages extent.Spans) {
 	if s.recent == nil {
 		s.recent = make(map[int64]extent.Spans)
 	}
-	all := s.recent[file]
+	s.recent[file] = addPages(s.recent[file], pages)
+}
+
+func addPages(all, pages extent.Spans) extent.Spans {
 	for _, p := range pages {
 		all = all.Add(p.From, p.To)
 	}
 	if len(all) > mostShared {
-		all = all.Joined(mostShared / 2)
+		return all.Joined(mostShared / 2)
 	}
-	s.recent[file] = all
+	return all
 }
 
 // within is a copy of the part of a file's shared pages between two offsets.
@@ -92,9 +96,12 @@ func (x *Files) SharePages(d client.Demand) (f *File, pages []client.Span) {
 	return f, pages
 }
 
-// MayBeMapped notes that the file is open for reading and writing, until its last close. It returns the pages that are shared already. The
-// caller has the kernel drop those.
-func (f *File) MayBeMapped() []client.Span {
+// MayBeMapped notes that the file is open for reading and writing, until its last close. read says that the kernel may have pages of which
+// [File.Gave] has not heard. It returns the pages that are shared already. The caller has the kernel drop those.
+func (f *File) MayBeMapped(read bool) []client.Span {
+	if read {
+		f.cached.addAll()
+	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	f.mappable.Store(true)

@@ -20,7 +20,7 @@ func holes(t *testing.T, length int64) *File {
 	if err := f.Extend(length); err != nil {
 		t.Fatal(err)
 	}
-	f.MayBeMapped()
+	f.MayBeMapped(false)
 	return f
 }
 
@@ -125,8 +125,28 @@ func TestCopiesExpire(t *testing.T) {
 	has()
 }
 
+// Only pages that the kernel may have are copied.
+func TestCopiesAreOfCachedPages(t *testing.T) {
+	page := pageSize()
+	f := holes(t, 4*page)
+	copies := func(want ...extent.Span) {
+		t.Helper()
+		if err := f.CopyPages(t.Context(), []client.Span{{To: 100 * page}}); err != nil || !slices.Equal(f.given.have, want) {
+			t.Fatalf("the copies are of %v, want %v; %v", f.given.have, want, err)
+		}
+	}
+	f.Gave(nil, 0, int(page))
+	if _, err := f.WriteAt([]byte{1}, 2*page+1); err != nil {
+		t.Fatal(err)
+	}
+	copies(extent.Span{To: page}, extent.Span{From: 2 * page, To: 3 * page})
+	f.MayBeMapped(true)
+	copies(extent.Span{To: 4 * page})
+}
+
 func TestCopiesNeedTheirFolder(t *testing.T) {
 	f := holes(t, 100)
+	f.Gave(nil, 0, 100)
 	f.files.opts.Dir += "/gone"
 	if err := f.CopyPages(t.Context(), []client.Span{{To: pageSize()}}); !errors.Is(err, syscall.ENOENT) || len(f.given.have) > 0 {
 		t.Errorf("copies of %v; %v", f.given.have, err)

@@ -128,6 +128,10 @@ func (n *notifier) mapsDirect() bool {
 	return n.KernelSettings().Flags64()&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 }
 
+// awaitsWriteback says whether a page is dropped only when the mount has answered its write-back. Before Linux 6.16 the kernel sends a copy,
+// and does not wait for one that is under way.
+func (n *notifier) awaitsWriteback() bool { return n.KernelSettings().Minor >= 44 }
+
 // expires says whether the kernel can be told to ask for a name again, and not only to drop it.
 func (n *notifier) expires() bool {
 	return n.KernelSettings().Flags64()&gofuse.CAP_HAS_EXPIRE_ONLY != 0

@@ -20,7 +20,8 @@ func (m *Mounted) sharePages(ctx context.Context, d client.Demand) {
 		return
 	}
 	var uncopied error
-	if !runUntil(f.Publishing, func() { m.nodeOf(d.File).dropPages(pages) }) { // they wait for this publication, which may wait for the other host
+	dropped := runUntil(f.Publishing, func() { m.nodeOf(d.File).dropPages(pages) }) // they wait for a publication, which may wait for the other host
+	if !dropped || !m.notifier.awaitsWriteback() {
 		uncopied = f.CopyPages(ctx, pages)
 	}
 	if err := errors.Join(uncopied, f.Separate(ctx, pages)); err != nil && ctx.Err() == nil {
@@ -33,8 +34,9 @@ func (n node) noteMappable(f *draft.File, flags uint32) {
 	if flags&syscall.O_ACCMODE != syscall.O_RDWR {
 		return
 	}
+	known, _ := n.m.nodes.get(n.id)
 	// With O_TRUNC the kernel drops all pages by itself, and writes none back meanwhile.
-	if shared := f.MayBeMapped(); flags&syscall.O_TRUNC == 0 {
+	if shared := f.MayBeMapped(known.used); flags&syscall.O_TRUNC == 0 {
 		n.dropPages(shared)
 	}
 }

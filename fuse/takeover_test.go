@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/fuse/servers"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -62,10 +64,32 @@ func keepMount(dir string) int {
 		cmd.Env = []string{serveEnv + "=" + dir}
 		cmd.ExtraFiles = []*os.File{c.Device, c.Kept}
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-		if cmd.Run() == nil {
+		if err := cmd.Start(); err != nil {
+			fmt.Println(err)
+			return 1
+		}
+		if endsWell(cmd) {
 			return 0
 		}
 	}
+}
+
+// endsWell waits for a process that serves the mount. One that is killed while it tells the kernel of a name cannot end before the next
+// has answered a request, so it is not waited for.
+func endsWell(cmd *exec.Cmd) bool {
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	for stuck := 0; stuck < 2; {
+		select {
+		case err := <-ended:
+			return err == nil
+		case <-time.After(100 * time.Millisecond):
+		}
+		if stuck++; servers.StateOf(cmd.Process.Pid) != servers.Stuck {
+			stuck = 0
+		}
+	}
+	return false
 }
 
 func serveMount(dir string) int {

@@ -107,6 +107,22 @@ func TestRanksAndRivals(t *testing.T) {
 	}
 }
 
+// The last descriptor of a rival is closed by exec. The mount must not wait for that process, which waits for the mount.
+func TestRivalIsClosedByExec(t *testing.T) {
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	const script = `open(my $f, ">", $ARGV[0]) or die $!; syswrite($f, "aa"); syswrite(STDOUT, "\n"); <STDIN>; exec("true")`
+	rival := exec.CommandContext(t.Context(), "perl", "-e", script, h.dirs[0]+"/f")
+	goOn, _ := rival.StdinPipe()
+	opened, _ := rival.StdoutPipe()
+	longer := openAs(t, h.dirs[1]+"/f", anew)
+	check(t, rival.Start())
+	_, err := opened.Read(make([]byte, 1))
+	check(t, err)
+	_, err = longer.WriteString("bbbb")
+	check(t, errors.Join(err, longer.Close(), goOn.Close(), rival.Wait()))
+	readOnce(t, h.dirs[1]+"/f", []byte("aa"))
+}
+
 // cp makes a new file with O_EXCL, and opens one that is there with O_TRUNC.
 func TestCreatorIsARival(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})

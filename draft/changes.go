@@ -28,6 +28,9 @@ type changes struct {
 
 	emptying emptying // not in the journal, see overtaken.go
 
+	// Inherited says that an older process has made the changes below Least, and Outdated that they cannot be published: see older_process.go.
+	Inherited, Outdated bool `json:",omitempty"`
+
 	OnlyMapped extent.Spans `json:",omitempty"` // of Written: no write call has changed them, see mapped.go
 	Unchanged  unchanged    `json:",omitempty"` // of those
 
@@ -161,6 +164,9 @@ func (c *changes) rest(from int64) changes {
 	left.Unchanged = c.Unchanged.near(left.Written...)
 	if left.Dirty = len(left.Written) > 0; left.Dirty {
 		left.Edited = len(left.Written) > 1 || left.Written[0].From != from
+		if left.Inherited = c.Inherited && from < c.Least; left.Inherited {
+			left.Least = c.Least
+		}
 		if c.Tail != nil {
 			left.Tail, left.Records = new(max(*c.Tail, from)), c.Records[c.recordsBelow(from):]
 		}

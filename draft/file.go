@@ -39,6 +39,8 @@ type File struct {
 	foreign int64        // see [File.Foreign]
 	cuts    uint32       // see [File.Cuts]
 
+	unnumbered bool // info lacks number and revision, see older_process.go
+
 	changes
 	data     *os.File  // what was written; nil: nothing
 	used     int64     // length of data

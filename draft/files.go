@@ -13,7 +13,7 @@
 //	follow.go              versions that others have published
 //	mapped.go              what mappings write; shared_pages.go is for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
-//	journal.go, resume.go  what outlives the process
+//	journal.go, resume.go  what outlives the process; older_process.go is for the upgrade of a mount
 package draft
 
 import (
@@ -170,7 +170,7 @@ func (x *Files) Excess(most int) (numbers []int64) {
 	return numbers[:min(len(numbers), len(x.mu.numbers)-most*3/4)]
 }
 
-// identity is what the masters know a file by. The number differs from the one that programs see only after older masters.
+// identity is what the masters know a file by. The number differs from the one that programs see only after older masters, or an older process.
 type identity struct{ number, version int64 }
 
 func identityOf(info client.Info) identity { return identity{info.FileNumber(), info.ID} }
@@ -180,15 +180,18 @@ func (x *Files) knowLocked(f *File) {
 }
 
 func (x *Files) unknowLocked(f *File) {
-	delete(x.mu.versions, f.identity.number)
-	delete(x.mu.versions, f.identity.version)
+	for _, id := range []int64{f.identity.number, f.identity.version} {
+		if x.mu.versions[id] == f {
+			delete(x.mu.versions, id)
+		}
+	}
 }
 
-// identified notes what the masters know a file by.
+// identified notes what the masters know a file by. An older process may have taken it for two files: then it is the one that has the version.
 func (x *Files) identified(f *File, now identity) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if f.identity != now && x.mu.numbers[f.number] == f {
+	if f.identity != now && x.mu.numbers[f.number] == f && cmp.Or(x.mu.versions[now.version], f) == f {
 		x.unknowLocked(f)
 		f.identity = now
 		x.knowLocked(f)

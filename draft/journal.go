@@ -65,6 +65,7 @@ type state struct {
 	// is false then.
 	Based, Length int64 `json:",omitempty"`
 	Patches       bool  `json:",omitempty"`
+	Unnumbered    bool  `json:",omitempty"` // see [File]
 
 	Unannounced *NewFile `json:",omitempty"`
 }
@@ -106,7 +107,9 @@ func (e entry) apply(files map[int64]*state) {
 	s := files[e.File]
 	switch {
 	case e.Now != nil || e.New != nil:
-		files[e.File] = cmp.Or(e.Now, e.New)
+		s = cmp.Or(e.Now, e.New)
+		s.dropPublished()
+		files[e.File] = s
 	case s == nil:
 	case e.Opens != nil:
 		s.Opens = *e.Opens

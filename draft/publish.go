@@ -89,6 +89,11 @@ func (f *File) publish(ctx context.Context, path string, why occasion) error {
 }
 
 func (f *File) publishWith(ctx context.Context, path string, why occasion, last func() bool) error {
+	if f.Dirty {
+		if err := f.identify(ctx); err != nil {
+			return err
+		}
+	}
 	done := f.takeTurn(why == timed)
 	was := f.info.ID
 	f.turn.last = last

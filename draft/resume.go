@@ -39,6 +39,9 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		if f.sent != 0 {
 			x.mu.versions[f.sent] = f // it may be published
 		}
+		if f.older { // what follows in the journal is of this program
+			f.noteIfPossible()
+		}
 	}
 	x.releaseEarlierClaims()
 	return x.removeUnusedDataLocked()
@@ -47,11 +50,14 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 // resume is the file that an earlier process wrote. Without its bytes there is none.
 func (x *Files) resume(number int64, s *state) (*File, error) {
 	f := newFile(x, s.Published.info())
-	f.number, f.opens, f.resumed, f.sent = number, s.Opens, s.Opens > 0, s.Sent
-	f.changes, f.doubt, f.appended, f.whole, f.time = s.changesNow(), s.Doubt, s.Appended, s.Whole, s.Time
+	if f.older = !s.Patches; f.older {
+		s.upgrade()
+	}
+	f.number, f.opens, f.resumed, f.sent, f.unnumbered = number, s.Opens, s.Opens > 0, s.Sent, s.Unnumbered
+	f.changes, f.doubt, f.appended, f.whole, f.time = s.changes, s.Doubt, s.Appended, s.Whole, s.Time
 	f.mappable.Store(f.resumed) // it may be
 	f.cached.addAll()
-	if f.older = !s.Patches; f.Anew {
+	if f.Anew {
 		f.rewriting = &rewriting{}
 	}
 	switch f.made.Store(s.Unannounced); {
@@ -67,21 +73,6 @@ func (x *Files) resume(number int64, s *state) (*File, error) {
 	f.data, err = os.OpenFile(x.nameOf(number), os.O_RDWR, 0)
 	f.used, f.held = f.Written.End(), f.Written.Bytes()
 	return f, err
-}
-
-// changesNow are the changes of a file, also if an older program has noted it. That kept published bytes among the written ones.
-func (s *state) changesNow() changes {
-	c := s.changes
-	switch {
-	case s.Patches:
-	case !s.Dirty && !s.Removed:
-		return changes{}
-	default:
-		if c.Edited, c.Least = true, s.Length; s.Based < s.Published.Length {
-			c.Cut = &s.Based
-		}
-	}
-	return c
 }
 
 // Resumed says whether an earlier process had the file open, and this one goes on with it.
@@ -115,7 +106,7 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.made.Load(), Filling: f.filling,
+		Unannounced: f.made.Load(), Filling: f.filling, Unnumbered: f.unnumbered,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

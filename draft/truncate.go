@@ -10,6 +10,9 @@ import (
 func (f *File) Truncate(length int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if err := f.identify(context.Background()); err != nil {
+		return err
+	}
 	if f.newer != nil && length > 0 { // the length counts in what others have published
 		if err := f.makeWay(context.Background()); err != nil {
 			return err
@@ -20,7 +23,7 @@ func (f *File) Truncate(length int64) error {
 	}
 	if length == 0 {
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
-		f.whole, f.mapped, f.rewriting = true, false, &rewriting{}
+		f.whole, f.mapped, f.rewriting, f.Inherited, f.Outdated = true, false, &rewriting{}, false, false
 	}
 	if length == f.size() && f.Cut == nil {
 		return nil

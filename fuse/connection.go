@@ -130,11 +130,14 @@ func (m *Mounted) takeOver(ctx context.Context) error {
 	for _, node := range m.nodes.nodes() {
 		m.staleInodes.remember(node)
 	}
-	if m.handles.process > 1 {
-		m.inherit(ctx)
-		return nil // masters may be away
+	defer m.kept.numbered.Store(true)
+	if m.handles.process == 1 {
+		return m.findRoot(ctx)
 	}
-	return m.findRoot(ctx)
+	if m.inherit(ctx); !m.kept.numbered.Load() {
+		m.identifyOpen(ctx)
+	}
+	return nil // masters may be away
 }
 
 // helperOf is the program that unmounts for a user; root needs none.

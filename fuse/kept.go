@@ -39,7 +39,8 @@ type kept struct {
 	rows     atomic.Uint64 // where they begin and end
 	session  atomic.Uint64 // the mount, to masters who keep its locks
 	locks    [lockSlots]keptLock
-	device   [24]byte // see device.go
+	device   [24]byte    // see device.go
+	numbered atomic.Bool // a process has called files by their numbers, see older_process.go
 }
 
 // keptFile is a file that is open in the mount. How it is read is decided for all who have it open, see direct.go.

@@ -37,9 +37,10 @@ type openNode struct {
 	overlong   atomic.Int64                  // meanwhile the length that it has, or -1 if that is not known yet; else 0
 
 	// The lock of openNodes guards these.
-	opens     int
-	inherited bool        // one of the opens stands for all by earlier processes of the mount
-	kept      *draft.File // has the bytes since the last name was removed, if the cluster retains none
+	opens      int
+	renumbered int64       // by which it is held too, see [node.holdAs]; 0: none
+	inherited  bool        // one of the opens stands for all by earlier processes of the mount
+	kept       *draft.File // has the bytes since the last name was removed, if the cluster retains none
 }
 
 // use has a version of an open node read from now on, unless a later one is. Another of the same revision has the same bytes, and counts
@@ -132,6 +133,9 @@ func (n node) release() {
 	}
 	if t.mu.Unlock(); n.m.session != nil {
 		n.m.session.Close(o.number)
+	}
+	if last && o.renumbered != 0 {
+		n.m.session.Close(o.renumbered)
 	}
 	if last && o.misplaced.Load() {
 		n.m.pushes.notePages(n.id, -1)

@@ -108,7 +108,7 @@ func (t writableTree) List(ctx context.Context, path string, o client.StatOption
 
 // shown is a file as the masters describe it, with what this mount has written to it.
 func (c *changes) shown(info client.Info) client.Info {
-	f := cmp.Or(c.files.Version(info.FileNumber()), c.files.Version(info.ID)) // a process of an older version knew it by the latter
+	f := cmp.Or(c.files.Version(info.ID), c.files.Version(info.FileNumber()), c.files.Number(info.FileNumber())) // see older_process.go
 	if f == nil {
 		return info
 	}

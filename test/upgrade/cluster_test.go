@@ -25,7 +25,7 @@ import (
 type cluster struct {
 	t         *testing.T
 	dir       string
-	mount     string
+	mount     string // of h1
 	hosts     []string
 	addresses map[string]string
 	fs        *client.FS
@@ -43,13 +43,13 @@ type process struct {
 // newCluster configures the cluster and starts nothing.
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, dir: t.TempDir(), hosts: []string{"h1", "h2", "h3"}, addresses: map[string]string{}, running: map[string]*process{}}
-	c.mount = filepath.Join(c.dir, "mnt")
+	c.mount = c.mountOf("h1")
 	var masters, journals []string
 	for i, h := range c.hosts {
 		c.addresses[h] = fmt.Sprintf("127.213.%d.%d", os.Getpid()%250+1, i+11)
 		masters, journals = append(masters, h+":9200"), append(journals, h+":9202")
 	}
-	for _, d := range []string{"conf", "ufs", "mnt"} {
+	for _, d := range []string{"conf", "ufs"} {
 		must(t, os.Mkdir(filepath.Join(c.dir, d), 0o755))
 	}
 	must(t, os.WriteFile(filepath.Join(c.dir, "conf", "goosefs-site.properties"), []byte(strings.Join([]string{
@@ -66,6 +66,8 @@ func newCluster(t *testing.T) *cluster {
 	t.Cleanup(c.end)
 	return c
 }
+
+func (c *cluster) mountOf(host string) string { return filepath.Join(c.dir, "mnt-"+host) }
 
 // command is a program with the configuration of the cluster.
 func (c *cluster) command(ctx context.Context, program string, args ...string) *exec.Cmd {
@@ -109,7 +111,8 @@ func (c *cluster) launch(program, role, host string) *process {
 		if c.writable {
 			args = append(args, "-o", "rw")
 		}
-		args = append(args, c.mount, "/")
+		must(c.t, os.MkdirAll(c.mountOf(host), 0o755))
+		args = append(args, c.mountOf(host), "/")
 	} else {
 		args = append(args, "-Dgoosefs."+role+".hostname="+host, "-Dgoosefs."+role+".bind.host="+c.addresses[host],
 			"-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(state, "cache"))
@@ -204,7 +207,9 @@ func (c *cluster) end() {
 			}
 		}
 	}
-	unix.Unmount(c.mount, unix.MNT_DETACH) // one that was killed leaves it
+	for _, h := range c.hosts {
+		unix.Unmount(c.mountOf(h), unix.MNT_DETACH) // one that was killed leaves it
+	}
 }
 
 // ends says whether the process ends within the limit.

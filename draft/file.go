@@ -54,6 +54,7 @@ type File struct {
 
 	cached   cached
 	given    given       // of the pages that other hosts write too
+	dropped  bool        // some of them were not published, see unclear.go
 	mappable atomic.Bool // see [File.MayBeMapped]; changed with mu held, at least for reading
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file

@@ -11,7 +11,7 @@
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
 //	room.go                the wait for room in the cache
 //	follow.go              versions that others have published
-//	mapped.go              what mappings write; shared_pages.go is for pages that other hosts write too
+//	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
 //	journal.go, resume.go  what outlives the process; older_process.go is for the upgrade of a mount
 package draft

@@ -17,6 +17,9 @@ import (
 type given struct {
 	copies *os.File // at their offsets; nil: there are none
 	have   extent.Spans
+
+	missed   extent.Spans // could not be copied, see unclear.go
+	missedAt int64        // the revision when the first of them was
 }
 
 // cached are the pages of a file that the kernel may have. Its lock is taken last.
@@ -58,7 +61,7 @@ func (g *given) put(dir string, p []byte, off int64) (err error) {
 
 // keep forgets all bytes but those of some pages.
 func (g *given) keep(pages extent.Spans) {
-	if g.have = g.have.Common(pages); g.copies == nil {
+	if g.have, g.missed = g.have.Common(pages), g.missed.Common(pages); g.copies == nil {
 		return
 	}
 	if len(g.have) == 0 {
@@ -95,9 +98,11 @@ func (f *File) noteGiven(p []byte, off int64) {
 	if f.cached.add(off, end); !f.mappable.Load() {
 		return
 	}
-	f.given.have = f.given.have.Without(off, end)
+	f.given.have, f.given.missed = f.given.have.Without(off, end), f.given.missed.Without(off, end)
 	for _, s := range f.sharedWithin(off, end) {
-		_ = f.given.put(f.files.opts.Dir, p[s.From-off:s.To-off], s.From) // the file itself has the same bytes, until its next version
+		if f.given.put(f.files.opts.Dir, p[s.From-off:s.To-off], s.From) != nil {
+			f.miss(s)
+		}
 	}
 }
 
@@ -115,7 +120,7 @@ func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
 		if part := p[at-off : to-off]; copied {
 			_, err = f.given.copies.ReadAt(part, at)
 		} else {
-			err = f.readOver(part, at, func(p []byte, off int64) error { return f.readKept(ctx, p, off) })
+			err = f.readOver(part, at, func(p []byte, off int64) error { return f.readUncopied(ctx, p, off) })
 		}
 		at = to
 	}
@@ -125,7 +130,7 @@ func (f *File) lastGiven(ctx context.Context, p []byte, off int64) (err error) {
 // CopyPages copies shared pages that the kernel may have, and may write back too late.
 func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
 	inside := f.cached.among(pages).Common(extent.Spans{{To: f.Info().Length}}.Widened(pageSize()))
-	return f.inPieces(ctx, inside, func(buf []byte, off int64) error {
+	err := f.inPieces(ctx, inside, func(buf []byte, off int64) error {
 		if end := off + int64(len(buf)); !f.mappable.Load() || f.given.have.Within(off, end).Bytes() == end-off {
 			return nil
 		}
@@ -134,4 +139,10 @@ func (f *File) CopyPages(ctx context.Context, pages []client.Span) error {
 		}
 		return f.given.put(f.files.opts.Dir, buf, off)
 	})
+	if err != nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.miss(inside...) // a copy counts first, where there is one
+	}
+	return err
 }

@@ -55,6 +55,7 @@ type state struct {
 	Sent      int64 `json:",omitempty"` // see [File]
 	Removed   bool  `json:",omitempty"`
 	Whole     bool  `json:",omitempty"`
+	Dropped   bool  `json:",omitempty"`
 	Time      time.Time
 	changes
 	Doubt    *doubt   `json:",omitempty"`

@@ -98,7 +98,9 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, last 
 	was := f.info.ID
 	f.turn.last = last
 	err := f.publishInTurn(ctx, path, why)
-	done()
+	if done(); err == nil && f.dropped && why <= syncing {
+		err = errUnclear
+	}
 	if tell := f.files.published; tell != nil && f.info.ID != was {
 		f.unlocked(func() { tell(f) })
 	}

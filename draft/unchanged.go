@@ -107,7 +107,9 @@ func (f *File) Separate(ctx context.Context, pages []client.Span) error {
 	f.mu.RLock()
 	mapped := f.OnlyMapped.Common(pages).Widened(pageSize())
 	f.mu.RUnlock()
-	return f.inPieces(ctx, mapped, func(was []byte, off int64) error {
+	compared := int64(0) // all below this offset
+	err := f.inPieces(ctx, mapped, func(was []byte, off int64) error {
+		compared = off
 		spans := f.OnlyMapped.Common(f.Written.Within(off, off+int64(len(was))))
 		if len(spans) == 0 {
 			return nil
@@ -122,8 +124,13 @@ func (f *File) Separate(ctx context.Context, pages []client.Span) error {
 			}
 			f.Unchanged.set(s.From, s.To, func(at int64, is bool) bool { return is || now[at-s.From] == was[at-off] })
 		}
+		compared += int64(len(was))
 		return f.files.journal.note(entry{File: f.number, Unchanged: f.Unchanged.near(spans...)})
 	})
+	if err != nil && ctx.Err() == nil {
+		f.dropUnclear(mapped.Within(compared, noEnd))
+	}
+	return err
 }
 
 // dropUnchanged takes the marked bytes from the written ones, if one patch can have what is left.

@@ -25,7 +25,7 @@ func (m *Mounted) sharePages(ctx context.Context, d client.Demand) {
 		uncopied = f.CopyPages(ctx, pages)
 	}
 	if err := errors.Join(uncopied, f.Separate(ctx, pages)); err != nil && ctx.Err() == nil {
-		m.log.Warn("a mapping may undo what another host writes to the same page", "path", f.Published().Path, "err", err)
+		m.log.Warn("a mapping cannot share its pages with another host: its writes to them may fail", "path", f.Published().Path, "err", err)
 	}
 }
 

@@ -28,8 +28,7 @@ type changes struct {
 
 	emptying emptying // not in the journal, see overtaken.go
 
-	// Inherited says that an older process has made the changes below Least, and Outdated that they cannot be published: see older_process.go.
-	Inherited, Outdated bool `json:",omitempty"`
+	Inherited bool `json:",omitempty"` // an older process has made those below Least, see older_process.go
 
 	OnlyMapped extent.Spans `json:",omitempty"` // of Written: no write call has changed them, see mapped.go
 	Unchanged  unchanged    `json:",omitempty"` // of those

@@ -67,7 +67,7 @@ func (f *File) dropChanges() {
 	data, used := f.data, f.used
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
 	f.data, f.used, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, 0, false
-	f.dropped = false
+	f.dropped, f.outdated = false, false
 	f.mappable.Store(false)
 	f.given.keep(nil)
 	f.sums.cut(0)

@@ -39,7 +39,9 @@ type File struct {
 	foreign int64        // see [File.Foreign]
 	cuts    uint32       // see [File.Cuts]
 
-	unnumbered bool // info lacks number and revision, see older_process.go
+	// For what an older process has left, see older_process.go.
+	unnumbered bool // info lacks number and revision
+	outdated   bool // its changes were dropped
 
 	changes
 	data     *os.File  // what was written; nil: nothing

@@ -39,7 +39,7 @@ func (f *File) latest() client.Info { return *cmp.Or(f.newer, &f.info) }
 // catchUp uses the later version, if there is one and that is possible.
 func (f *File) catchUp() {
 	if f.newer != nil && f.turn == nil && f.doubt == nil {
-		f.checkInherited(*f.newer)
+		f.dropOutdated(*f.newer)
 	}
 	switch n := f.newer; {
 	case n == nil:

@@ -84,7 +84,7 @@ func (f *File) Gave(p []byte, off int64, length int) {
 		return
 	}
 	f.mu.RLock()
-	matters := len(f.given.have.Within(off, end)) > 0 || len(f.sharedWithin(off, end)) > 0
+	matters := len(f.given.have.Within(off, end))+len(f.given.missed.Within(off, end))+len(f.sharedWithin(off, end)) > 0
 	if f.mu.RUnlock(); matters {
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -66,7 +66,8 @@ type state struct {
 	// is false then.
 	Based, Length int64 `json:",omitempty"`
 	Patches       bool  `json:",omitempty"`
-	Unnumbered    bool  `json:",omitempty"` // see [File]
+
+	Unnumbered, Outdated bool `json:",omitempty"` // see [File]
 
 	Unannounced *NewFile `json:",omitempty"`
 }

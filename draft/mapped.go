@@ -10,6 +10,9 @@ import (
 func (f *File) WriteInside(p []byte, off int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if err := f.identify(context.Background()); err != nil {
+		return err
+	}
 	inside := func() []byte { return p[:max(0, min(int64(len(p)), f.mappedEnd()-off))] }
 	if p = inside(); len(p) == 0 {
 		return nil
@@ -40,7 +43,7 @@ func (f *File) WriteInside(p []byte, off int64) error {
 // sharedBefore reads what the kernel had in the shared pages of a range. was has the length of the range.
 func (f *File) sharedBefore(off, n int64) (pages extent.Spans, was []byte, err error) {
 	pages = f.sharedWithin(off, off+n)
-	for _, s := range f.Unchanged.around(off, off+n) { // those were shared
+	for _, s := range append(f.Unchanged.around(off, off+n), f.given.missed.Within(off, off+n)...) { // those were shared
 		pages = pages.Add(s.From, s.To)
 	}
 	if len(pages) > 0 {

@@ -8,13 +8,15 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/extent"
 )
 
 // An older program published whole files. What its process leaves to this one lacks two things:
 //
 //   - It knew a file only by the id of a version. Until the masters have told its number and revision, the file is unnumbered.
 //   - It did not note which bytes were appended, and could mix published bytes with new ones. So its changes are inherited: they fit only the
-//     version that they were made to. They are published before another host writes. If that host comes first, they fail, as they did there.
+//     version that they were made to. They are published before another host writes. If that host comes first, they are outdated,
+//     and fail as they did there. So do later writes in place, which may depend on them. Later appends go on.
 
 var errOutdated = fmt.Errorf("another host has changed the file since it was written before the upgrade of the mount: %w", syscall.ESTALE)
 
@@ -69,19 +71,27 @@ func (f *File) identify(ctx context.Context) error {
 
 // takeNumber is for the first thing that the masters say of an unnumbered file.
 func (f *File) takeNumber(info client.Info) {
-	if f.info.Number = info.Number; info.ID == f.info.ID {
+	switch f.info.Number = info.Number; {
+	case info.ID == f.info.ID:
 		f.useVersion(info)
+	case info.ID != f.sent: // the kernel may have changed pages of the old version, and nobody has told of the other host's write
+		f.miss(extent.Spans{{To: f.size()}}.Widened(pageSize())...)
 	}
 	f.unnumbered = false
 	f.files.identified(f, identityOf(f.info))
 	f.noteIfPossible()
 }
 
-// checkInherited is called before inherited changes meet another version. A file that was written anew replaces that.
-func (f *File) checkInherited(v client.Info) {
-	if f.Inherited && v.Revision > f.info.Revision && v.ID != f.sent && !f.whole {
-		f.Outdated, f.Tail, f.Records = true, nil, nil
+// dropOutdated drops inherited changes that meet another version. A file that was written anew replaces that instead.
+func (f *File) dropOutdated(v client.Info) {
+	if !f.Inherited || v.Revision <= f.info.Revision || v.ID == f.sent || f.whole || f.stage == removed {
+		return
 	}
+	defer f.countCut(f.size())
+	f.changes, f.outdated = changes{}, true
+	f.sums.cut(0)
+	f.sendAhead(0)
+	f.noteIfPossible()
 }
 
 // wouldOutdate says whether a demand is that of a write which inherited changes can come before. They cannot come before a truncation, or

@@ -47,7 +47,7 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 		case errors.Is(err, errors.ErrUnsupported):
 			f.files.refused()
 			return err
-		case try >= patchTries && len(f.Unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken), errors.Is(err, errOutdated):
+		case try >= patchTries && len(f.Unchanged) == 0, try >= pageTries, errors.Is(err, errOvertaken):
 			return err
 		case errors.Is(err, errShared):
 		case errors.Is(err, syscall.ESTALE):
@@ -108,9 +108,6 @@ func refused(err error) bool {
 func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	if f.orderAgainst(f.latest()); f.emptying.overtaken {
 		return errOvertaken
-	}
-	if f.Outdated {
-		return errOutdated
 	}
 	if upTo, err = f.nextPiece(ctx, min(upTo, f.size())); err != nil {
 		return err
@@ -194,7 +191,7 @@ func (f *File) lookAgain(ctx context.Context) (err error) {
 	if f.unlocked(func() { info, err = f.files.fs.Find(ctx, number) }); err != nil {
 		return err
 	}
-	if f.checkInherited(info); f.Tail != nil && (f.kept(info.Length) != f.kept(f.info.Length) || f.supersededBy(info)) {
+	if f.dropOutdated(info); f.Tail != nil && (f.kept(info.Length) != f.kept(f.info.Length) || f.supersededBy(info)) {
 		return fmt.Errorf("%s was changed in too many places, and appended to, while another host changed its length: %w", info.Path, syscall.ESTALE)
 	}
 	if f.supersededBy(info) {

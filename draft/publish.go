@@ -98,13 +98,24 @@ func (f *File) publishWith(ctx context.Context, path string, why occasion, last 
 	was := f.info.ID
 	f.turn.last = last
 	err := f.publishInTurn(ctx, path, why)
-	if done(); err == nil && f.dropped && why <= syncing {
-		err = errUnclear
+	if done(); err == nil && why <= syncing {
+		err = f.loss()
 	}
 	if tell := f.files.published; tell != nil && f.info.ID != was {
 		f.unlocked(func() { tell(f) })
 	}
 	return err
+}
+
+// loss says why some writes were dropped since the file was opened.
+func (f *File) loss() error {
+	switch {
+	case f.outdated:
+		return errOutdated
+	case f.dropped:
+		return errUnclear
+	}
+	return nil
 }
 
 func (f *File) publishInTurn(ctx context.Context, path string, why occasion) error {

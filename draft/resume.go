@@ -55,7 +55,7 @@ func (x *Files) resume(number int64, s *state) (*File, error) {
 	}
 	f.number, f.opens, f.resumed, f.sent, f.unnumbered = number, s.Opens, s.Opens > 0, s.Sent, s.Unnumbered
 	f.changes, f.doubt, f.appended, f.whole, f.time = s.changes, s.Doubt, s.Appended, s.Whole, s.Time
-	f.dropped = s.Dropped
+	f.dropped, f.outdated = s.Dropped, s.Outdated
 	f.mappable.Store(f.resumed) // it may be
 	f.cached.addAll()
 	if f.Anew {
@@ -107,7 +107,7 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.made.Load(), Filling: f.filling, Unnumbered: f.unnumbered,
+		Unannounced: f.made.Load(), Filling: f.filling, Unnumbered: f.unnumbered, Outdated: f.outdated,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

@@ -21,9 +21,12 @@ func (f *File) Truncate(length int64) error {
 	if err := f.awaitResizable(length); err != nil {
 		return err
 	}
+	if f.outdated && length > 0 {
+		return errOutdated
+	}
 	if length == 0 {
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
-		f.whole, f.mapped, f.rewriting, f.Inherited, f.Outdated = true, false, &rewriting{}, false, false
+		f.whole, f.mapped, f.rewriting, f.Inherited, f.outdated = true, false, &rewriting{}, false, false
 	}
 	if length == f.size() && f.Cut == nil {
 		return nil

@@ -88,6 +88,8 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 		switch {
 		case f.turn != nil && (off < f.turn.frozen || inTail), at == nil && f.followers > 0:
 			f.changed.Wait()
+		case f.outdated && at != nil:
+			return errOutdated
 		case f.stage == removed && inTail:
 			return f.moveTail()
 		case f.stage == removed:

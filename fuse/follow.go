@@ -89,7 +89,10 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 			return client.Info{}, err
 		}
 		info = n.m.shown(info)
-		info.Number = int64(n.ino())                 // a process of an older version may have called the node after a later version
+		twin := n.isTwin(info)
+		if info.Number = int64(n.ino()); twin { // see older_process.go
+			return info, nil
+		}
 		if n.path() != before && try < locateTries { // this mount has renamed it meanwhile, or removed it
 			continue
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 // An older program called a node after the version that it found first. The masters know the file by another number, which they name in
-// pushes and demands. A draft joins the two, so that such a file is followed like any other. A read-only mount has no drafts.
+// pushes and demands. A draft joins the two, so that such a file is followed like any other. A read-only mount has no drafts, and
+// passthrough cannot follow.
 
 // identifyWait bounds the time for which the takeover from such a process waits for the masters.
 const identifyWait = 2 * time.Second
@@ -22,7 +23,7 @@ func (m *Mounted) identifyOpen(ctx context.Context) {
 		var all errgroup.Group
 		all.SetLimit(followsAtOnce)
 		for _, id := range m.openNodes.all() {
-			all.Go(func() error { _, err := node{m, id}.locate(ctx); return err })
+			all.Go(func() error { _, err := node{m, id}.find(ctx); return err })
 		}
 		_ = all.Wait()
 	})
@@ -37,12 +38,18 @@ func (n node) find(ctx context.Context) (client.Info, error) {
 	}
 	info, err := n.m.sharer.Find(ctx, n.number())
 	if number := info.FileNumber(); err == nil && number != int64(n.ino()) && n.isOpen() {
-		if n.m.changes != nil && !n.m.nodeOf(number).isOpen() {
+		if n.m.changes != nil && !n.m.open.passed(n.id) && !n.m.nodeOf(number).isOpen() {
 			n.m.changes.files.Alias(int64(n.ino()), info)
 		}
 		n.holdAs(ctx, number)
 	}
 	return info, err
+}
+
+// isTwin says whether another node stands for the file that this mount shows so. Only that one hears of this mount's writes, so this one
+// must not be found by the name again.
+func (n node) isTwin(shown client.Info) bool {
+	return n.m.changes != nil && !shown.Dir && inoOf(shown) != n.ino()
 }
 
 // holdAs has the cluster keep the bytes of an open node that was held by another number.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"syscall"
 	"time"
 
@@ -164,8 +165,18 @@ func (n node) append(f *draft.File, data []byte, believed int64, request uint64,
 	case off != believed:
 		o.misplaced.Store(true)
 		runFor(context.Background(), blockedAfter, n.showLatest) // a page that this write holds is not shown to anybody
+	default:
+		n.placeCached(f, off+int64(len(data)))
 	}
 	return err
+}
+
+// placeCached publishes appended bytes that a follower of the file would get from the kernel's pages, without asking the mount. It leaves
+// those that end with a page: there the kernel may have split a record.
+func (n node) placeCached(f *draft.File, end int64) {
+	if n.m.open.has(n.id) && end%int64(os.Getpagesize()) != 0 && n.m.leased() && f.WorthPlacing(end) {
+		_ = n.publish(f, f.Share) // the writer hears of that when it syncs or closes
+	}
 }
 
 // Fallocate makes a file longer. Room is not reserved, and no holes are made.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // openFile is a file that a program has open while its mount is upgraded.
@@ -74,6 +75,28 @@ func openCases() []openCase {
 		{"ranges", os.O_RDWR, func(f openFile) { f.write("a"); must(f.t, errors.Join(f.Sync(), f.Truncate(11))); f.writeAt("b", 10) },
 			func(f openFile) { f.change(f.there, 0, "T"); f.writeAt("c", 5); f.reads("T1234c6789b") }, nil, "T1234c6789b"},
 		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, syscall.ESTALE, "0123456789T"},
+		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
+			f.change(f.there, os.O_APPEND, "T")
+			for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				if info, err := os.Stat(f.here); err == nil && info.Size() == 11 {
+					break
+				}
+			}
+			reader, err := os.Open(f.here)
+			must(f.t, err)
+			f.t.Cleanup(func() { reader.Close() })
+		}, func(f openFile) { f.change(f.here, os.O_APPEND, "a") }, nil, "0123456789Ta"},
+		{"tailed", log, idle, func(f openFile) {
+			file, err := os.Open(f.here)
+			must(f.t, err)
+			defer file.Close()
+			tail := openFile{file, f.t, f.here, f.there}
+			tail.reads("0123456789")
+			f.write("a")
+			tail.reads("0123456789a")
+			f.change(f.there, os.O_APPEND, "T")
+			tail.reads("0123456789aT")
+		}, nil, "0123456789aT"},
 	}
 }
 

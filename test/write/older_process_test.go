@@ -210,11 +210,33 @@ func TestOlderProcessLeavesOtherHostsAlone(t *testing.T) {
 					same(t, o.fs, o.path, []byte(one.want))
 				}
 				f = o.takeOver()
+				if identified { // or it is not known which file has become of a later version
+					inPlace := writingAt("x", 0)(f)
+					succeeds(t, appending("later")(f), f.Share(t.Context(), o.path))
+					same(t, o.fs, o.path, []byte(one.want+"later"))
+					if got := string(content(t, f)); got != one.want+"later" || !errors.Is(inPlace, syscall.ESTALE) || !errors.Is(f.Truncate(1), syscall.ESTALE) {
+						t.Errorf("the writer reads %q; its write in place: %v", got, inPlace)
+					}
+				}
 				succeeds(t, rewriting("new")(f), f.Publish(t.Context(), o.path))
 				same(t, o.fs, o.path, []byte("new"))
 			})
 		}
 	}
+}
+
+// The kernel writes back a page that was changed before the upgrade, and before another host's write.
+func TestMappedPageFromBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
+	eachHistory(t, c, "f", func(t *testing.T, o *olderProcess, upgrade func() *draft.File) {
+		otherHost(t, c, o.path, writingAt("T", 5))
+		f := upgrade()
+		if errors.Join(f.WriteInside([]byte("a123456789"), 0), f.Publish(t.Context(), o.path)) == nil {
+			t.Error("no error tells of the lost page")
+		}
+		same(t, o.fs, o.path, []byte("01234T6789"))
+	})
 }
 
 func TestRewriteByAnOlderProcessWins(t *testing.T) {

@@ -74,7 +74,7 @@ func (f *File) takeNumber(info client.Info) {
 	switch f.info.Number = info.Number; {
 	case info.ID == f.info.ID:
 		f.useVersion(info)
-	case info.ID != f.sent: // the kernel may have changed pages of the old version, and nobody has told of the other host's write
+	case info.ID != f.sent && f.mappable.Load(): // the kernel may have changed pages of the old version, and nobody has told of the other host's write
 		f.miss(extent.Spans{{To: f.size()}}.Widened(pageSize())...)
 	}
 	f.unnumbered = false

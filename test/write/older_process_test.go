@@ -239,6 +239,19 @@ func TestMappedPageFromBeforeTheUpgrade(t *testing.T) {
 	})
 }
 
+func TestClosedFileIsMappedAfterTheUpgrade(t *testing.T) {
+	t.Parallel()
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
+	o := openByOlder(t, c, "/f", 0)
+	fmt.Fprintf(&o.journal, `{"File":%d,"Opens":0}`+"\n", o.number)
+	otherHost(t, c, o.path, writingAt("T", 5))
+	f := o.upgrade()
+	f.Observe(stat(t, o.fs, o.path))
+	f.MayBeMapped(true)
+	succeeds(t, f.WriteInside([]byte("a1234T6789"), 0), f.Publish(t.Context(), o.path))
+	same(t, o.fs, o.path, []byte("a1234T6789"))
+}
+
 func TestRewriteByAnOlderProcessWins(t *testing.T) {
 	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // openFile is a file that a program has open while its mount is upgraded.
@@ -56,7 +55,7 @@ type openCase struct {
 	want          string
 }
 
-func openCases() []openCase {
+func (c *cluster) openCases() []openCase {
 	idle := func(openFile) {}
 	const log = os.O_WRONLY | os.O_APPEND
 	return []openCase{
@@ -77,11 +76,10 @@ func openCases() []openCase {
 		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, syscall.ESTALE, "0123456789T"},
 		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
 			f.change(f.there, os.O_APPEND, "T")
-			for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				if info, err := os.Stat(f.here); err == nil && info.Size() == 11 {
-					break
-				}
-			}
+			c.eventually("the older mount shows the append", func() bool {
+				info, err := os.Stat(f.here)
+				return err == nil && info.Size() == 11
+			})
 			reader, err := os.Open(f.here)
 			must(f.t, err)
 			f.t.Cleanup(func() { reader.Close() })
@@ -113,7 +111,7 @@ func TestUpgradeWithOpenFiles(t *testing.T) {
 		c.writable = true
 		c.start(now, "fuse", "h2")
 		cases := map[string]openCase{}
-		for _, one := range openCases() {
+		for _, one := range c.openCases() {
 			for _, versions := range []int{1, 3} { // the older program calls a file after the version that it finds
 				name := fmt.Sprint(one.name, versions)
 				for cases[name] = one; versions > 0; versions-- {

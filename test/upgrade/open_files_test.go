@@ -37,6 +37,25 @@ func (f openFile) reads(want string) {
 	}
 }
 
+// reader opens the file once more, until the end of the test.
+func (f openFile) reader() openFile {
+	f.t.Helper()
+	file, err := os.Open(f.here)
+	must(f.t, err)
+	f.t.Cleanup(func() { file.Close() })
+	f.File = file
+	return f
+}
+
+// sizeOf is -1 for a file that cannot be found.
+func sizeOf(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return -1
+	}
+	return info.Size()
+}
+
 // change has another program write a text at a path: at the start, unless the flags say otherwise.
 func (f openFile) change(path string, flags int, text string) {
 	f.t.Helper()
@@ -56,7 +75,7 @@ type openCase struct {
 }
 
 func (c *cluster) openCases() []openCase {
-	idle := func(openFile) {}
+	idle, tails := func(openFile) {}, map[string]openFile{}
 	const log = os.O_WRONLY | os.O_APPEND
 	return []openCase{
 		{"rewritten", os.O_RDONLY, idle, func(f openFile) { f.change(f.here, os.O_TRUNC, "new"); f.reads("new") }, nil, "new"},
@@ -76,25 +95,23 @@ func (c *cluster) openCases() []openCase {
 		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, syscall.ESTALE, "0123456789T"},
 		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
 			f.change(f.there, os.O_APPEND, "T")
-			c.eventually("the older mount shows the append", func() bool {
-				info, err := os.Stat(f.here)
-				return err == nil && info.Size() == 11
-			})
-			reader, err := os.Open(f.here)
-			must(f.t, err)
-			f.t.Cleanup(func() { reader.Close() })
-		}, func(f openFile) { f.change(f.here, os.O_APPEND, "a") }, nil, "0123456789Ta"},
-		{"tailed", log, idle, func(f openFile) {
-			file, err := os.Open(f.here)
-			must(f.t, err)
-			defer file.Close()
-			tail := openFile{file, f.t, f.here, f.there}
-			tail.reads("0123456789")
+			c.eventually("the older mount shows the append", func() bool { return sizeOf(f.here) == 11 })
+			f.reader().reads("0123456789T")
+		}, func(f openFile) {
+			f.change(f.here, os.O_APPEND, "a")
+			f.reader().reads("0123456789Ta")
+		}, nil, "0123456789Ta"},
+		{"tailed", log, func(f openFile) { // the kernel keeps the page through the upgrade
+			tails[f.here] = f.reader()
 			f.write("a")
-			tail.reads("0123456789a")
+			tails[f.here].reads("0123456789a")
+		}, func(f openFile) {
+			c.eventually("the timer publishes the log", func() bool { return sizeOf(f.there) == 11 })
+			f.write("b")
+			tails[f.here].reads("0123456789ab")
 			f.change(f.there, os.O_APPEND, "T")
-			tail.reads("0123456789aT")
-		}, nil, "0123456789aT"},
+			tails[f.here].reads("0123456789abT")
+		}, nil, "0123456789abT"},
 	}
 }
 

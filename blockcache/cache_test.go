@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"testing"
-	"time"
 )
 
 const (
@@ -105,16 +104,6 @@ func check(t testing.TB, f *File, off, n int64) int64 {
 		t.Fatalf("file %d: ReadAt(%d, %d) = %d, %v", f.entry.info.ID, off, n, m, err)
 	}
 	return int64(m)
-}
-
-// until polls; the deadline is far beyond what is expected.
-func until(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("never happened: " + what)
-		}
-	}
 }
 
 func used(c *Cache) (n int64) {

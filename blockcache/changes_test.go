@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 func TestChangesTellWhatBlocksBecame(t *testing.T) {
@@ -112,7 +114,7 @@ func TestChangesAddUp(t *testing.T) {
 	}
 	audit(t, c)
 	// The evictor may be at work still.
-	until(t, "what is known is what is there", func() bool {
+	wait.Until(t, "what is known is what is there", func() bool {
 		listen()
 		there := map[blockKey]int64{}
 		for b := range c.Blocks() {

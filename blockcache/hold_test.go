@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -57,7 +59,7 @@ func TestAHolderKeepsItsBytes(t *testing.T) {
 			}
 			audit(t, c)
 			holder.Close()
-			until(t, "the orphan's space is given back", func() bool { c.wake(); return used(c) == full })
+			wait.Until(t, "the orphan's space is given back", func() bool { c.wake(); return used(c) == full })
 			audit(t, c)
 		})
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/internal/pack"
+	"goosefs/test/wait"
 )
 
 func packing(path string, quota int64) Options {
@@ -260,7 +261,7 @@ func TestUsesByOtherProcessesKeepPackedFiles(t *testing.T) {
 			if err := c.UsedPacked(id, []int64{6, 999}); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the evictor is done", func() bool { return used(c) <= 2*mib*8/10 })
+			wait.Until(t, "the evictor is done", func() bool { return used(c) <= 2*mib*8/10 })
 		}
 		if !c.Has(6) || !c.Has(12) || c.Stats().EvictedBlocks < 80 {
 			t.Errorf("%s: has the hot file: %v, the pinned one: %v; %+v", policy, c.Has(6), c.Has(12), c.Stats())
@@ -476,7 +477,7 @@ func TestAPackThatOthersTakeAway(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.wake()
-			until(t, "the files are dropped", func() bool { return c.Usage()[0].Used == 0 })
+			wait.Until(t, "the files are dropped", func() bool { return c.Usage()[0].Used == 0 })
 			putLittle(t, c, 6)
 			if !borrow(t, c, mustAcquire(t, c, little(1)).Packed()).has(t, little(6)) {
 				t.Error("there is no new pack")
@@ -526,7 +527,7 @@ func TestFaultsUnderAPack(t *testing.T) {
 			t.Errorf("a full disk with %d files: it has %v", files, readable(t, c, 6))
 		}
 		disk.set(nil)
-		until(t, "there is room again", func() bool { c.wake(); return put(t, mustAcquire(t, c, little(6)), 0, mib) })
+		wait.Until(t, "there is room again", func() bool { c.wake(); return put(t, mustAcquire(t, c, little(6)), 0, mib) })
 		balanced(t, c, path)
 	}
 	for op, errno := range map[string]error{"punch": syscall.EOPNOTSUPP, "truncate": syscall.EFBIG} {
@@ -550,7 +551,7 @@ func TestFaultsUnderAPack(t *testing.T) {
 		}
 		disk.set(nil)
 		c.wake()
-		until(t, "it is freed", func() bool { return used(c) == before-nameSpace-pack.Size(little(6).Length) })
+		wait.Until(t, "it is freed", func() bool { return used(c) == before-nameSpace-pack.Size(little(6).Length) })
 		disk.on("punch", ".pack", syscall.ENOSPC)
 		balanced(t, c, path)
 	})

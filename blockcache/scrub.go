@@ -21,15 +21,15 @@ const scrubLeast = 4 * ChunkSize
 func (c *Cache) scrub(ctx context.Context, rate int64, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for wait(ctx, tick.C) {
+	for received(ctx, tick.C) {
 		c.scrubAll(func(bytes int64) bool {
-			return wait(ctx, time.After(time.Duration(max(bytes, scrubLeast))*time.Second/time.Duration(rate)))
+			return received(ctx, time.After(time.Duration(max(bytes, scrubLeast))*time.Second/time.Duration(rate)))
 		})
 	}
 }
 
-// wait is false if ctx ended first.
-func wait(ctx context.Context, until <-chan time.Time) bool {
+// received waits for the channel, and reports false if ctx ended first.
+func received(ctx context.Context, until <-chan time.Time) bool {
 	select {
 	case <-ctx.Done():
 		return false

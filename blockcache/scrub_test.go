@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // platter is a disk whose bytes differ from those in the page cache: reads past the page cache meet its fault.
@@ -134,7 +136,7 @@ func TestScrubberReportsADamagedOnlyCopy(t *testing.T) {
 		write(t, c, 1, mib+10, true)
 		_, since, _ := c.Changes(0)
 		rot(t, c, 1, mib+9)
-		until(t, "the damage is reported", func() bool {
+		wait.Until(t, "the damage is reported", func() bool {
 			changes, _, _ := c.Changes(since)
 			return len(changes) == 1 && changes[0].Bytes == mib
 		})

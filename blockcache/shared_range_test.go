@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -81,7 +83,7 @@ func TestLentPartsStay(t *testing.T) {
 
 	// A descriptor that its holder gave back protects nothing: it gets a new one.
 	next.Close()
-	until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
+	wait.Until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
 	if _, again, _, err := f.OpenSharedRange(4*mib, mib, other); again == nil {
 		t.Errorf("who gave it back gets %v, %v", again, err)
 	} else {
@@ -131,7 +133,7 @@ func TestPartsAreVerifiedFirst(t *testing.T) {
 				if ready, _, _, err := f.OpenSharedRange(2*mib, mib, 0); err == nil {
 					t.Fatalf("%d bytes are ready that nobody verified", ready)
 				}
-				until(t, "it is right again", func() bool {
+				wait.Until(t, "it is right again", func() bool {
 					f.ReadAt(make([]byte, mib), 2*mib)
 					put(t, f, 2*mib, mib)
 					ready, file, _, err := f.OpenSharedRange(2*mib, mib, 0)
@@ -165,7 +167,7 @@ func TestLentPartsAreBounded(t *testing.T) {
 		t.Errorf("of what is not there: %v", err)
 	}
 	first.Close()
-	until(t, "there is room", func() bool {
+	wait.Until(t, "there is room", func() bool {
 		c.wake()
 		_, file, _, err := files[2].OpenSharedRange(0, mib, 0)
 		if err == nil {

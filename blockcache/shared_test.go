@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -78,7 +80,7 @@ func TestARestartedCacheVerifiesFirst(t *testing.T) {
 	c := mustOpen(t, one(path, 64*mib))
 	wantNoHandout(t, c, 1, ErrUnverified)
 	wantNoHandout(t, c, 2, ErrUnverified)
-	until(t, "the good one is verified", func() bool {
+	wait.Until(t, "the good one is verified", func() bool {
 		f, err := c.OpenShared(1)
 		if err == nil {
 			f.Close()
@@ -86,12 +88,12 @@ func TestARestartedCacheVerifiesFirst(t *testing.T) {
 		return err == nil
 	})
 	wantHandout(t, c, good)
-	until(t, "the bad one is found out", func() bool { _, err := c.OpenShared(2); return err == ErrPartial })
+	wait.Until(t, "the bad one is found out", func() bool { _, err := c.OpenShared(2); return err == ErrPartial })
 	f := mustAcquire(t, c, bad)
 	if !put(t, f, 0, bad.Length) {
 		t.Fatal("not kept")
 	}
-	until(t, "it is whole again", func() bool { // the chunks before the damage were verified by then, those behind not
+	wait.Until(t, "it is whole again", func() bool { // the chunks before the damage were verified by then, those behind not
 		f, err := c.OpenShared(2)
 		if err == nil {
 			f.Close()
@@ -156,7 +158,7 @@ func TestOthersWriteToAFile(t *testing.T) {
 			if err := spoil(dirPath{path}.data(1)); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "it is whole again", func() bool {
+			wait.Until(t, "it is whole again", func() bool {
 				h, err := c.OpenShared(1)
 				if err == nil {
 					wantBytes(t, h, info)
@@ -222,8 +224,8 @@ func TestOthersWriteUnderAHolder(t *testing.T) {
 			if err := story.spoil(dirPath{path}.data(1)); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "it is found out", func() bool { c.wake(); return c.CachedBytes(1) == story.before })
-			until(t, "it is whole again", func() bool {
+			wait.Until(t, "it is found out", func() bool { c.wake(); return c.CachedBytes(1) == story.before })
+			wait.Until(t, "it is whole again", func() bool {
 				put(t, f, 0, info.Length)
 				again, err := c.OpenShared(1)
 				if err == nil {
@@ -284,7 +286,7 @@ func TestHandedOutFilesAreNoVictims(t *testing.T) {
 	}
 	wantBytes(t, held, info)
 	held.Close()
-	until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
+	wait.Until(t, "it is let go", func() bool { c.wake(); return !c.lookup(1).mu.body.shared.Load() })
 	others(200)
 	if n := c.CachedBytes(1); n == info.Length {
 		t.Error("it is never evicted any more")
@@ -322,7 +324,7 @@ func TestHandoutsAreBounded(t *testing.T) {
 	wantHandout(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib}).Close()
 	wantNoHandout(t, c, 3, ErrTooMany)
 	first.Close()
-	until(t, "there is room", func() bool {
+	wait.Until(t, "there is room", func() bool {
 		f, err := c.OpenShared(3)
 		if err == nil {
 			f.Close()

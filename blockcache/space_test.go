@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -97,7 +99,7 @@ func TestPassingHighComesBackToLow(t *testing.T) {
 		}
 	}
 	// The evictor may have begun while the last block was being put.
-	until(t, "used is back at low", func() bool { return used(c) <= quota*7/10+mib })
+	wait.Until(t, "used is back at low", func() bool { return used(c) <= quota*7/10+mib })
 	if left := used(c); left < quota*6/10 {
 		t.Errorf("only %d left: too much was evicted", left)
 	}
@@ -251,7 +253,7 @@ func audit(t *testing.T, c *Cache) {
 			t.Error(w)
 		}
 	}()
-	until(t, "the books are right", func() bool {
+	wait.Until(t, "the books are right", func() bool {
 		wrong = discrepancies(c)
 		return wrong == nil
 	})
@@ -346,7 +348,7 @@ func TestSetQuota(t *testing.T) {
 			if err := c.SetQuota(path, 4*mib); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "what is beyond the quota goes", func() bool { return used(c) <= 4*mib })
+			wait.Until(t, "what is beyond the quota goes", func() bool { return used(c) <= 4*mib })
 			if u := c.Usage()[0]; u.Quota != 4*mib || u.Used < mib {
 				t.Errorf("%d used of %d", u.Used, u.Quota)
 			}
@@ -417,7 +419,7 @@ func TestAllTiersFillAndEvictAsOne(t *testing.T) {
 			}
 		}
 	}
-	until(t, "every tier is at or below high", func() bool {
+	wait.Until(t, "every tier is at or below high", func() bool {
 		for _, u := range c.Usage() {
 			if float64(u.Used) > 0.8*float64(u.Quota) {
 				return false

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"goosefs/diskspace"
+	"goosefs/test/wait"
 )
 
 // diskFolder is a folder that counts as one on a disk.
@@ -96,7 +97,7 @@ func TestTheSpoolOutlivesTheMemory(t *testing.T) {
 
 	c.Pin(1, true)
 	c.LetGo(1)
-	until(t, "it moves to the tier, and can be read meanwhile", func() bool {
+	wait.Until(t, "it moves to the tier, and can be read meanwhile", func() bool {
 		wholeFile(t, c, 1, 3*mib+5)
 		return spooled(c) == 0
 	})
@@ -122,7 +123,7 @@ func TestTheSpoolHasAQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.LetGo(1)
-	until(t, "what does not fit into the tier is dropped", func() bool { return !c.Has(1) && spooled(c) == 0 })
+	wait.Until(t, "what does not fit into the tier is dropped", func() bool { return !c.Has(1) && spooled(c) == 0 })
 	mustWriteDurable(t, c, 2, 3*mib)
 }
 
@@ -135,7 +136,7 @@ func TestASpoolIsEmptiedWhenATierOnADiskComes(t *testing.T) {
 	wholeFile(t, c, 1, mib)
 	mustWriteDurable(t, c, 2, mib)
 	c.LetGo(1)
-	until(t, "the spool is empty", func() bool { return spooled(c) == 0 })
+	wait.Until(t, "the spool is empty", func() bool { return spooled(c) == 0 })
 	wholeFile(t, c, 1, mib)
 }
 

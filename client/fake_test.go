@@ -341,12 +341,3 @@ func errnoOf(err error) syscall.Errno {
 	errors.As(err, &errno)
 	return errno
 }
-
-func eventually(t testing.TB, what string, true func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !true(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -114,7 +115,7 @@ func TestWhatIsAsked(t *testing.T) {
 	for off := int64(4096); off < 8<<20; off += 128 << 10 {
 		mustRead(t, x, data, off, 128<<10)
 	}
-	eventually(t, "pages far ahead are fetched", func() bool { return pagesAsked(w) >= 16 })
+	wait.Until(t, "pages far ahead are fetched", func() bool { return pagesAsked(w) >= 16 })
 	w.set(func(w *prompter) {
 		seen := make(map[int64]bool)
 		for _, r := range w.mu.asked {
@@ -280,7 +281,7 @@ func TestStaleVersion(t *testing.T) {
 		}
 	}
 	m := p.masters[0]
-	eventually(t, "the masters look again", func() bool {
+	wait.Until(t, "the masters look again", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return m.mu.synced == 1
@@ -309,7 +310,7 @@ func TestCloseDuringReads(t *testing.T) {
 			ended <- err
 		}()
 	}
-	eventually(t, "both are under way", func() bool { return len(w.did()) == 2 })
+	wait.Until(t, "both are under way", func() bool { return len(w.did()) == 2 })
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := x.ReadAt(ctx, make([]byte, 10), 0); !errors.Is(err, context.Canceled) {
@@ -336,7 +337,7 @@ func TestSeek(t *testing.T) {
 	for off := int64(0); off < 8<<20; off += 1 << 20 {
 		mustRead(t, x, data, off, 1<<20)
 	}
-	eventually(t, "all pages are here", func() bool {
+	wait.Until(t, "all pages are here", func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		for _, pg := range x.mu.pages {
@@ -372,11 +373,11 @@ func TestSeek(t *testing.T) {
 		}
 		late <- err
 	}()
-	eventually(t, "more is fetched", func() bool { return len(w.did()) > before })
+	wait.Until(t, "more is fetched", func() bool { return len(w.did()) > before })
 	for i := range int64(2 * runsKept) { // the other runs are forgotten
 		go x.ReadAt(t.Context(), make([]byte, 1), 40<<20+i*6<<20)
 	}
-	eventually(t, "the window is forgotten", func() bool {
+	wait.Until(t, "the window is forgotten", func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		return len(x.mu.pages) == 0

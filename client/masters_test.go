@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -260,7 +261,7 @@ func TestCallEnds(t *testing.T) {
 		_, err := f.Stat(context.Background(), "/f", StatOptions{})
 		ended <- err
 	}()
-	eventually(t, "the call is there", func() bool { return len(p.masters[0].did()) > 0 })
+	wait.Until(t, "the call is there", func() bool { return len(p.masters[0].did()) > 0 })
 	f.Close()
 	if err := <-ended; errnoOf(err) != syscall.EBADF {
 		t.Errorf("closed: %v", err)

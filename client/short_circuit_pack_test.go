@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/pack"
+	"goosefs/test/wait"
 	"goosefs/wire/clusterpb"
 )
 
@@ -98,7 +99,7 @@ func TestReadsFromAPack(t *testing.T) {
 	if _, err := closed.ReadAt(t.Context(), make([]byte, 1), 0); errnoOf(err) != syscall.EBADF {
 		t.Errorf("a closed file: %v", err)
 	}
-	eventually(t, "all uses but that of the first request are told", func() bool {
+	wait.Until(t, "all uses but that of the first request are told", func() bool {
 		used, _, _ := l.counts()
 		return len(used) == opens-1 && used[0] == l.x.info.ID
 	})
@@ -121,7 +122,7 @@ func TestTheLastUsesAreToldAtClose(t *testing.T) {
 	l.read(t)
 	l.read(t)
 	l.x.fs.Close()
-	eventually(t, "the use is told", func() bool { used, _, _ := l.counts(); return len(used) == 1 })
+	wait.Until(t, "the use is told", func() bool { used, _, _ := l.counts(); return len(used) == 1 })
 }
 
 func TestABadPackIsNotRead(t *testing.T) {
@@ -168,6 +169,6 @@ func TestAPackIsReadOnlyWhileTheWorkerConfirmsIt(t *testing.T) {
 	if err != errPackLease {
 		t.Errorf("after the lease: %v", err)
 	}
-	eventually(t, "the pack is given back", func() bool { return len(l.borrowed()) == 0 })
+	wait.Until(t, "the pack is given back", func() bool { return len(l.borrowed()) == 0 })
 	l.read(t)
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -257,7 +258,7 @@ func TestCloseGivesBack(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "they read", func() bool { return len(l.did()) > 0 })
+	wait.Until(t, "they read", func() bool { return len(l.did()) > 0 })
 	x.Close()
 	readers.Wait()
 	if len(x.shortCircuit.mu.files) != 0 {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -174,11 +175,11 @@ func TestStatsEnd(t *testing.T) {
 	for range maxInFlight {
 		errs.Go(func() { f.Stat(held, "/held", StatOptions{}) })
 	}
-	eventually(t, "messages are under way", func() bool { return len(p.masters[0].did()) == maxInFlight })
+	wait.Until(t, "messages are under way", func() bool { return len(p.masters[0].did()) == maxInFlight })
 	ctx, cancel := context.WithCancel(t.Context())
 	left := make(chan error, 2)
 	go func() { _, err := f.Stat(ctx, "/left", StatOptions{}); left <- err }()
-	eventually(t, "a call waits", func() bool {
+	wait.Until(t, "a call waits", func() bool {
 		f.stats.mu.Lock()
 		defer f.stats.mu.Unlock()
 		return len(f.stats.mu.waiting) == 1
@@ -188,7 +189,7 @@ func TestStatsEnd(t *testing.T) {
 		t.Error(err)
 	}
 	go func() { _, err := f.Stat(t.Context(), "/closed", StatOptions{}); left <- err }()
-	eventually(t, "another call waits", func() bool {
+	wait.Until(t, "another call waits", func() bool {
 		f.stats.mu.Lock()
 		defer f.stats.mu.Unlock()
 		return len(f.stats.mu.waiting) == 2

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"goosefs/test/wait"
+
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
@@ -44,7 +46,7 @@ func TestNamesAskedOneByOne(t *testing.T) {
 		tree.put(fmt.Sprintf("/d/%02d", i), []byte("x"))
 	}
 	_, m := mounted(t, tree, Options{Root: "/d"})
-	eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	lookup := func(i int) int64 {
 		t.Helper()
 		var out gofuse.EntryOut
@@ -56,7 +58,7 @@ func TestNamesAskedOneByOne(t *testing.T) {
 	for i := range autoListAfter {
 		lookup(i)
 	}
-	eventually(t, "the directory was listed", func() bool { return m.root().cachedListing() != nil })
+	wait.Until(t, "the directory was listed", func() bool { return m.root().cachedListing() != nil })
 	stats := tree.count("stat")
 	for i := range files {
 		lookup(i)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 )
 
 const oldText, newText = "the old version", "the new version, longer"
@@ -42,7 +43,7 @@ func TestChangedFileIsSeenWhenPushed(t *testing.T) {
 	tree.put("/d/f", []byte(newText))
 	wantContent(t, dir+"/d/f", oldText) // believed, as nothing was pushed
 	tree.push("/d/f")
-	eventually(t, "the new version is read", sees(dir+"/d/f", newText))
+	wait.Until(t, "the new version is read", sees(dir+"/d/f", newText))
 	info, err := os.Stat(dir + "/d/f")
 	if err != nil || info.Size() != int64(len(newText)) {
 		t.Errorf("size: %v, %v", info, err)
@@ -57,7 +58,7 @@ func TestChangedFileIsSeenWithoutAStream(t *testing.T) {
 	dir, m := mounted(t, tree, Options{})
 	wantContent(t, dir+"/d/f", oldText)
 	tree.put("/d/f", []byte(newText))
-	eventually(t, "the new version is read", sees(dir+"/d/f", newText))
+	wait.Until(t, "the new version is read", sees(dir+"/d/f", newText))
 	if m.Stats().Watched {
 		t.Error("counts as watched without a stream")
 	}
@@ -69,7 +70,7 @@ func TestChangedFileIsSeenWhenItsTimeIsOver(t *testing.T) {
 	dir, _ := mounted(t, tree, Options{AttrTimeout: 50 * time.Millisecond, EntryTimeout: 50 * time.Millisecond})
 	wantContent(t, dir+"/d/f", oldText)
 	tree.put("/d/f", []byte(newText))
-	eventually(t, "the new version is read", sees(dir+"/d/f", newText))
+	wait.Until(t, "the new version is read", sees(dir+"/d/f", newText))
 }
 
 func TestZeroLifetimesAreStrict(t *testing.T) {
@@ -102,7 +103,7 @@ func TestOpenFileStaysWithItsVersion(t *testing.T) {
 	defer f.Close()
 	tree.put("/f", []byte(newText))
 	tree.push("/f")
-	eventually(t, "the new version is read", sees(dir+"/f", newText))
+	wait.Until(t, "the new version is read", sees(dir+"/f", newText))
 
 	got, err := io.ReadAll(f)
 	if err != nil || string(got) != oldText {
@@ -142,14 +143,14 @@ func TestNewAndRemovedNames(t *testing.T) {
 	}
 	tree.put("/d/new", []byte("new"))
 	tree.push("/d/new")
-	eventually(t, "a new file is seen where none was", sees(dir+"/d/new", "new"))
+	wait.Until(t, "a new file is seen where none was", sees(dir+"/d/new", "new"))
 	tree.remove("/d/f")
 	tree.push("/d/f")
-	eventually(t, "a removed file is gone", absent(dir+"/d/f"))
+	wait.Until(t, "a removed file is gone", absent(dir+"/d/f"))
 	tree.remove("/d/sub")
 	tree.push("/d/sub")
-	eventually(t, "a removed directory is gone", absent(dir+"/d/sub"))
-	eventually(t, "the listing follows", func() bool {
+	wait.Until(t, "a removed directory is gone", absent(dir+"/d/sub"))
+	wait.Until(t, "the listing follows", func() bool {
 		seen := listLong(t, dir+"/d")
 		return len(seen) == 1 && seen["new"] == 3
 	})
@@ -170,9 +171,9 @@ func TestPushedDirectoryStandsForWhatIsInIt(t *testing.T) {
 	tree.remove("/d/b")
 	tree.put("/d/e", []byte("e"))
 	tree.push("/d")
-	eventually(t, "the changed file is seen", sees(dir+"/d/a", newText))
-	eventually(t, "the removed file is gone", absent(dir+"/d/b"))
-	eventually(t, "the listing follows", func() bool { return len(listLong(t, dir+"/d")) == 3 && present(dir+"/d/e")() })
+	wait.Until(t, "the changed file is seen", sees(dir+"/d/a", newText))
+	wait.Until(t, "the removed file is gone", absent(dir+"/d/b"))
+	wait.Until(t, "the listing follows", func() bool { return len(listLong(t, dir+"/d")) == 3 && present(dir+"/d/e")() })
 }
 
 func TestRenamedFileDoesNotComeBack(t *testing.T) {
@@ -182,8 +183,8 @@ func TestRenamedFileDoesNotComeBack(t *testing.T) {
 	wantContent(t, dir+"/d/old", "x")
 	tree.rename("/d/old", "/d/new")
 	tree.push("/d/old", "/d/new")
-	eventually(t, "the new name is there", sees(dir+"/d/new", "x"))
-	eventually(t, "the old name is gone", absent(dir+"/d/old"))
+	wait.Until(t, "the new name is there", sees(dir+"/d/new", "x"))
+	wait.Until(t, "the old name is gone", absent(dir+"/d/old"))
 	for range 3 { // the same version is well known by its new name
 		wantContent(t, dir+"/d/new", "x")
 		if !absent(dir + "/d/old")() {
@@ -199,8 +200,8 @@ func TestRenamedDirectory(t *testing.T) {
 	wantContent(t, dir+"/old/sub/f", "x")
 	tree.rename("/old", "/new")
 	tree.push("/old", "/new")
-	eventually(t, "the file is below the new name", sees(dir+"/new/sub/f", "x"))
-	eventually(t, "the old name is gone", absent(dir+"/old/sub/f"))
+	wait.Until(t, "the file is below the new name", sees(dir+"/new/sub/f", "x"))
+	wait.Until(t, "the old name is gone", absent(dir+"/old/sub/f"))
 }
 
 // A listing or a lookup that is under way while something changes must not be believed for long.
@@ -225,8 +226,8 @@ func TestAnswersThatAnInvalidationOvertakes(t *testing.T) {
 		tree.push("/d/f", "/d/g")
 		release()
 		<-looked
-		eventually(t, call+": the new version is read", sees(dir+"/d/f", newText))
-		eventually(t, call+": the new name is listed", func() bool { return len(listLong(t, dir+"/d")) == 2 })
+		wait.Until(t, call+": the new version is read", sees(dir+"/d/f", newText))
+		wait.Until(t, call+": the new name is listed", func() bool { return len(listLong(t, dir+"/d")) == 2 })
 	}
 }
 
@@ -244,14 +245,14 @@ func TestLostStream(t *testing.T) {
 	if m.Stats().Watched {
 		t.Error("counts as watched though the stream is lost")
 	}
-	eventually(t, "what changed before the loss is seen", sees(dir+"/d/sub/f", newText))
-	eventually(t, "what was removed is gone", absent(dir+"/d/sub/gone"))
+	wait.Until(t, "what changed before the loss is seen", sees(dir+"/d/sub/f", newText))
+	wait.Until(t, "what was removed is gone", absent(dir+"/d/sub/gone"))
 	tree.put("/d/sub/f", []byte(oldText))
-	eventually(t, "what changes without the stream is seen", sees(dir+"/d/sub/f", oldText))
+	wait.Until(t, "what changes without the stream is seen", sees(dir+"/d/sub/f", oldText))
 
 	tree.put("/d/sub/f", []byte(newText))
 	tree.push() // it is back; what was believed before is not
-	eventually(t, "what changed just before it came back is seen", sees(dir+"/d/sub/f", newText))
+	wait.Until(t, "what changed just before it came back is seen", sees(dir+"/d/sub/f", newText))
 	stats := tree.count("stat")
 	deadline := time.Now().Add(2 * unconfirmed)
 	for time.Now().Before(deadline) {
@@ -271,11 +272,11 @@ func TestWatchThatFails(t *testing.T) {
 	tree.fail("watch ", syscall.EIO)
 	var logged safeBuilder
 	dir, m := mounted(t, tree, Options{Log: logTo(&logged)})
-	eventually(t, "the failure is noticed", func() bool { return !m.Stats().Watched })
+	wait.Until(t, "the failure is noticed", func() bool { return !m.Stats().Watched })
 	wantContent(t, dir+"/f", oldText)
 	tree.put("/f", []byte(newText))
-	eventually(t, "changes are seen all the same", sees(dir+"/f", newText))
-	eventually(t, "it is logged", func() bool { return strings.Contains(logged.String(), "cannot receive invalidations") })
+	wait.Until(t, "changes are seen all the same", sees(dir+"/f", newText))
+	wait.Until(t, "it is logged", func() bool { return strings.Contains(logged.String(), "cannot receive invalidations") })
 }
 
 // Dropping a directory in the kernel would make getcwd fail for programs in it.
@@ -309,7 +310,7 @@ func TestChangedAttributesAreSeenWhenPushed(t *testing.T) {
 	reads := tree.count("read")
 	tree.update("/f", func(i *client.Info) { i.Mode = 0o600 })
 	tree.push("/f")
-	eventually(t, "the new mode is seen", func() bool {
+	wait.Until(t, "the new mode is seen", func() bool {
 		info, err := os.Stat(dir + "/f")
 		return err == nil && info.Mode().Perm() == 0o600
 	})
@@ -331,8 +332,8 @@ func TestPagesStayWhenTheStreamBreaks(t *testing.T) {
 	forgotten := m.Stats().Forgotten
 	tree.lose()
 	tree.push("/elsewhere")
-	eventually(t, "the stream is back", func() bool { return m.Stats().Watched && m.Stats().Forgotten > forgotten })
-	eventually(t, "it is asked for again", func() bool {
+	wait.Until(t, "the stream is back", func() bool { return m.Stats().Watched && m.Stats().Forgotten > forgotten })
+	wait.Until(t, "it is asked for again", func() bool {
 		wantContent(t, dir+"/d/f", "x")
 		return tree.count("stat") > stats
 	})
@@ -369,7 +370,7 @@ func TestOpenFileNeedsNoMaster(t *testing.T) {
 				wantErrno(t, "opening by name", err, syscall.EIO)
 				return
 			}
-			eventually(t, "what the name means is asked for again", func() bool {
+			wait.Until(t, "what the name means is asked for again", func() bool {
 				f, err := os.Open(dir + "/f")
 				if err == nil {
 					f.Close()

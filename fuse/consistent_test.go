@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 )
 
 // In a consistent namespace a mount believes what it knows for a moment only, though the masters push: they cannot push what
@@ -18,7 +19,7 @@ func TestConsistentNamespace(t *testing.T) {
 	tree.update("/strict", consistent)
 	tree.update("/strict/f", consistent)
 	dir, m := mounted(t, tree, Options{})
-	eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	names := func(at string) int {
 		entries, err := os.ReadDir(dir + at)
 		if err != nil {
@@ -36,8 +37,8 @@ func TestConsistentNamespace(t *testing.T) {
 	}
 	tree.update("/strict/f", consistent)
 	tree.update("/strict/g", consistent)
-	eventually(t, "the new version is read", sees(dir+"/strict/f", newText))
-	eventually(t, "the new name is listed", func() bool { return names("/strict") == 2 })
+	wait.Until(t, "the new version is read", sees(dir+"/strict/f", newText))
+	wait.Until(t, "the new name is listed", func() bool { return names("/strict") == 2 })
 	wantContent(t, dir+"/plain/f", oldText)
 	if n := names("/plain"); n != 1 {
 		t.Errorf("%d names in /plain, which nobody pushed", n)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 	"goosefs/wire"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -185,7 +186,7 @@ func TestAskedForAgain(t *testing.T) {
 		tree.put(fmt.Sprintf("/d/%02d", i), []byte("x"))
 	}
 	_, m := mounted(t, tree, Options{Root: "/d"})
-	eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	sizes := func() map[string]int64 { // of a listing that the kernel asks for anew
 		h, seen := &dirHandle{n: m.root()}, make(map[string]int64)
 		defer h.close()
@@ -201,7 +202,7 @@ func TestAskedForAgain(t *testing.T) {
 		}
 	}
 	sizes()
-	eventually(t, "the listing is kept", func() bool { return m.root().cachedListing() != nil })
+	wait.Until(t, "the listing is kept", func() bool { return m.root().cachedListing() != nil })
 	stats := tree.count("stat")
 	if seen := sizes(); len(seen) != 52 || tree.count("list") != 1 {
 		t.Errorf("%d entries by %d lists", len(seen), tree.count("list"))

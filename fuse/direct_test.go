@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 )
 
 // diskTree is a memTree some of whose files are on a disk of this host as well.
@@ -126,14 +127,14 @@ func TestMixedOpens(t *testing.T) {
 				t.Errorf("%s: other bytes", what)
 			}
 		}
-		eventually(t, what, func() bool { return m.Stats().Direct == direct })
+		wait.Until(t, what, func() bool { return m.Stats().Direct == direct })
 	}
 	closed := func(files ...*os.File) {
 		t.Helper()
 		for _, f := range files {
 			f.Close()
 		}
-		eventually(t, "nothing is open", func() bool { return m.Stats().Open == 0 })
+		wait.Until(t, "nothing is open", func() bool { return m.Stats().Open == 0 })
 	}
 	a := openFile(t, dir+"/f") // not cached yet
 	tree.keep(t, id, data)
@@ -213,7 +214,7 @@ func TestPassthroughAndODirect(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	f.Close()
-	eventually(t, "it is closed", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "it is closed", func() bool { return m.Stats().Open == 0 })
 	openFile(t, dir+"/f")
 	if m.Stats().Passed != 1 {
 		t.Errorf("afterwards: %+v", m.Stats())
@@ -229,7 +230,7 @@ func TestPassthroughIsOneVersion(t *testing.T) {
 	f := openFile(t, dir+"/f")
 	tree.keep(t, tree.put("/f", fresh), fresh)
 	tree.push("/f")
-	eventually(t, "the new version is opened", func() bool { return bytes.Equal(whole(t, openFile(t, dir+"/f")), fresh) })
+	wait.Until(t, "the new version is opened", func() bool { return bytes.Equal(whole(t, openFile(t, dir+"/f")), fresh) })
 	if !bytes.Equal(whole(t, f), old) {
 		t.Error("the old version is not read to its end")
 	}
@@ -304,12 +305,12 @@ func TestReadModeIsShown(t *testing.T) {
 	tree.keep(t, id, data)
 	told("/f", "mount, until the file is closed everywhere; reason when it was opened: no worker has it")
 	f.Close()
-	eventually(t, "it is closed", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "it is closed", func() bool { return m.Stats().Open == 0 })
 	told("/f", "passthrough")
 	f = openFile(t, dir+"/f")
 	told("/f", "passthrough")
 	f.Close()
-	eventually(t, "it is closed", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "it is closed", func() bool { return m.Stats().Open == 0 })
 	m.passthrough.refuse.Store(uintptr(syscall.ELOOP))
 	openFile(t, dir+"/f")
 	told("/f", "descriptor")

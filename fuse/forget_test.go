@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -35,7 +36,7 @@ func TestListedFilesAreForgotten(t *testing.T) {
 	}
 	list()
 	known := func() int { return len(m.nodes.nodes()) }
-	eventually(t, fmt.Sprintf("the kernel knows %d files at most", m.maxListed), func() bool { return known() <= m.maxListed+3 })
+	wait.Until(t, fmt.Sprintf("the kernel knows %d files at most", m.maxListed), func() bool { return known() <= m.maxListed+3 })
 	if got := whole(t, open); string(got) != "x" {
 		t.Errorf("the open file reads %q", got)
 	}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 // A late stat may clear pages of a file that was cut and has grown again. They are read once more, with no further change.
@@ -35,6 +37,6 @@ func TestPagesOfACutFileAreDroppedAgain(t *testing.T) {
 	for range 2 {
 		before := reads()
 		n.dropPagesLater(o)
-		eventually(t, "the page is read again", func() bool { return reads() > before })
+		wait.Until(t, "the page is read again", func() bool { return reads() > before })
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,9 +24,9 @@ func TestListingIsOneCall(t *testing.T) {
 	tree.mkdir("/big/sub")
 	dir, m := mounted(t, tree, Options{})
 	// What is learned before changes are heard is believed for a second only: that is the root, which is asked for once more.
-	eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	before := tree.count("stat")
-	eventually(t, "the root is known for longer", func() bool {
+	wait.Until(t, "the root is known for longer", func() bool {
 		_, err := os.Stat(dir)
 		return err == nil && tree.count("stat") > before
 	})
@@ -129,7 +130,7 @@ func TestSeekInDirectory(t *testing.T) {
 	if _, err := unix.Seek(fd, 0, 0); err != nil { // rewinddir
 		t.Fatal(err)
 	}
-	eventually(t, "rewinddir shows what is new", func() bool {
+	wait.Until(t, "rewinddir shows what is new", func() bool {
 		unix.Seek(fd, 0, 0)
 		again, _ := rawEntries(t, fd)
 		return len(again) == 303
@@ -185,7 +186,7 @@ func TestDirectoryThatBecameAFile(t *testing.T) {
 		t.Errorf("listed %v, %v, want ESTALE", names, err)
 	}
 	tree.push("/d")
-	eventually(t, "the file is seen", func() bool {
+	wait.Until(t, "the file is seen", func() bool {
 		got, _ := os.ReadFile(dir + "/d")
 		return string(got) == "file now"
 	})

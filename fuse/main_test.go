@@ -158,17 +158,6 @@ func mounted(t testing.TB, tree Tree, o Options) (dir string, m *Mounted) {
 	return dir, m
 }
 
-// eventually tries until it works, for some seconds.
-func eventually(t testing.TB, what string, try func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !try(); {
-		if time.Now().After(deadline) {
-			t.Fatal("did not happen: " + what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
-
 func wantErrno(t testing.TB, what string, err error, want syscall.Errno) {
 	t.Helper()
 	if got := errnoIn(err); got != want {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/fuse/mountinfo"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -357,7 +358,7 @@ func TestDeadMountIsReplaced(t *testing.T) {
 		wantContent(t, dir+"/hello", "hello from the child\n")
 		p.cmd.Process.Kill()
 		p.cmd.Wait()
-		eventually(t, "the mount is dead", func() bool {
+		wait.Until(t, "the mount is dead", func() bool {
 			_, err := os.Stat(dir)
 			return errnoIn(err) == syscall.ENOTCONN
 		})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,7 +44,7 @@ func TestReadsWithoutOpen(t *testing.T) {
 	if m.Stats().Reads != reads {
 		t.Error("pages were not kept")
 	}
-	eventually(t, "files that nobody reads are closed", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "files that nobody reads are closed", func() bool { return m.Stats().Open == 0 })
 	if opens := m.Stats().Opens; tree.count("close") != int(opens) {
 		t.Errorf("%d were opened and %d closed", opens, tree.count("close"))
 	}
@@ -81,7 +82,7 @@ func TestWithoutOpenAFileStaysWithItsVersion(t *testing.T) {
 	defer f.Close()
 	tree.put("/f", []byte(newText))
 	tree.push("/f")
-	eventually(t, "the new version is read", sees(dir+"/f", newText))
+	wait.Until(t, "the new version is read", sees(dir+"/f", newText))
 	forgetPages(t, f)
 	got, err := io.ReadAll(f)
 	if err != nil || string(got) != oldText {
@@ -94,7 +95,7 @@ func TestWithoutOpenAFileStaysWithItsVersion(t *testing.T) {
 	wantContent(t, dir+"/f", newText)
 	tree.remove("/f")
 	tree.push("/f")
-	eventually(t, "it is gone", absent(dir+"/f"))
+	wait.Until(t, "it is gone", absent(dir+"/f"))
 }
 
 // The shelf on its own: what is idle is bounded, what is read is never closed, and after the end nothing is kept.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // leaveDeadMount leaves what a killed process does.
@@ -44,7 +46,7 @@ func TestMountPointTakenDuringTheStart(t *testing.T) {
 				}
 				release, result := slow.hold("stat /"), make(chan error, 1)
 				go func() { result <- start(slow, dir) }()
-				eventually(t, "the mount asks for its root", func() bool { return slow.count("stat") > 0 })
+				wait.Until(t, "the mount asks for its root", func() bool { return slow.count("stat") > 0 })
 				if by == "file" {
 					if err := os.WriteFile(dir+"/f", []byte("theirs"), 0o600); err != nil {
 						t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/internal/prefetch"
+	"goosefs/test/wait"
 )
 
 // prefetchingTree counts what it is asked to prefetch. Files with an even number are those of worker 0, the others of worker 1.
@@ -137,7 +138,7 @@ func TestDirectoriesAreListedAhead(t *testing.T) {
 			tree.put(fmt.Sprintf("/walk/d%02d/f0", i), []byte("small"))
 		}
 		dir, m := mounted(t, tree, Options{Prefetch: on, EntryTimeout: time.Minute, AttrTimeout: time.Minute})
-		eventually(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+		wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
 		list := func(name string, want int) (listings int64) {
 			if entries, err := os.ReadDir(dir + name); err != nil || len(entries) != want {
 				t.Fatalf("%s: %d entries, %v", name, len(entries), err)

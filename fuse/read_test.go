@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -48,7 +49,7 @@ func TestReadWholeFiles(t *testing.T) {
 			}
 		}
 		// The kernel releases a file a moment after close.
-		eventually(t, "all files are closed", func() bool { return m.Stats().Open == 0 && tree.count("close") == tree.count("open") })
+		wait.Until(t, "all files are closed", func() bool { return m.Stats().Open == 0 && tree.count("close") == tree.count("open") })
 	}
 }
 
@@ -161,7 +162,7 @@ func TestSubtreeAsRoot(t *testing.T) {
 	wantContent(t, dir+"/f", "f")
 	tree.put("/a/b/f", []byte("f2"))
 	tree.push("/a/b/f", "/elsewhere/f")
-	eventually(t, "the change below the shown root is seen", func() bool {
+	wait.Until(t, "the change below the shown root is seen", func() bool {
 		got, _ := os.ReadFile(dir + "/f")
 		return string(got) == "f2"
 	})
@@ -283,5 +284,5 @@ func TestClosingFails(t *testing.T) {
 	tree.fail("close /f", errors.New("no"))
 	dir, m := mounted(t, tree, Options{})
 	wantContent(t, dir+"/f", "x")
-	eventually(t, "the file counts as closed", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "the file counts as closed", func() bool { return m.Stats().Open == 0 })
 }

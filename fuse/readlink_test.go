@@ -5,6 +5,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 // A link is a link, by lookup and in a listing, and the kernel follows it.
@@ -59,7 +61,7 @@ func TestLinks(t *testing.T) {
 	tree.remove("/d/link")
 	tree.put("/d/link", []byte("file"))
 	tree.push("/d/link", "/d")
-	eventually(t, "a file where the link was", func() bool {
+	wait.Until(t, "a file where the link was", func() bool {
 		b, err := os.ReadFile(dir + "/d/link")
 		return err == nil && string(b) == "file"
 	})

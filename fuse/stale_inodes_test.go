@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -37,7 +39,7 @@ func TestOthersChangeAFileThatIsOpen(t *testing.T) {
 				for _, f := range files {
 					f.Close()
 				}
-				eventually(t, "they are closed", func() bool { return m.Stats().Open == left })
+				wait.Until(t, "they are closed", func() bool { return m.Stats().Open == left })
 			}
 			right := func(when string, direct, spoiled int64) *os.File {
 				t.Helper()

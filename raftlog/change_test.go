@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
+
 	"go.etcd.io/raft/v3/raftpb"
 )
 
@@ -51,7 +53,7 @@ func (c *cluster) add(m Member) {
 
 func (c *cluster) promote(id uint64) {
 	c.t.Helper()
-	c.eventually(fmt.Sprintf("member %d to have a vote", id), func() bool {
+	wait.Until(c.t, fmt.Sprintf("member %d to have a vote", id), func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		err := c.leader(c.voters()...).Promote(ctx, id)

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
+
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -351,7 +353,7 @@ func (c *cluster) leader(among ...uint64) *Log {
 		}
 	}
 	var leader *Log
-	c.eventually("a leader", func() bool {
+	wait.Until(c.t, "a leader", func() bool {
 		leader = nil
 		for _, id := range among {
 			role, _ := c.logs[id].Watch()
@@ -399,21 +401,9 @@ func (c *cluster) propose(l *Log, cmd string) any {
 func (c *cluster) converged(want ...string) {
 	c.t.Helper()
 	for id := range c.logs {
-		c.eventually(fmt.Sprintf("member %d to have %d commands (has %d)", id, len(want), len(c.lists[id].commands())), func() bool {
+		wait.Until(c.t, fmt.Sprintf("member %d to have %d commands (has %d)", id, len(want), len(c.lists[id].commands())), func() bool {
 			return slices.Equal(c.lists[id].commands(), want)
 		})
-	}
-}
-
-func (c *cluster) eventually(what string, ok func() bool) {
-	c.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			for id, l := range c.logs {
-				c.t.Logf("member %d: %+v err %v", id, l.Status(), l.Err())
-			}
-			c.t.Fatalf("waited in vain for %s", what)
-		}
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // A hundred proposals at once are far fewer writes, on every member.
@@ -36,7 +38,7 @@ func groupCommit(t *testing.T) {
 		group.Go(func() { c.propose(leader, cmd) })
 	}
 	group.Wait()
-	c.eventually("all to have all", func() bool {
+	wait.Until(c.t, "all to have all", func() bool {
 		return len(c.lists[1].commands()) == 100 && len(c.lists[2].commands()) == 100 && len(c.lists[3].commands()) == 100
 	})
 	for id := 1; id <= 3; id++ {

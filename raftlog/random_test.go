@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // The schedule of faults follows from the seed; the interleaving of goroutines does not.
@@ -176,7 +178,7 @@ func (h *history) read(t *testing.T, l *Log, state *list) {
 }
 
 func (h *history) check(t *testing.T, c *cluster) {
-	c.eventually("all to be equal", func() bool {
+	wait.Until(c.t, "all to be equal", func() bool {
 		one := c.lists[1].commands()
 		return slices.Contains(one, "the end") && slices.Equal(one, c.lists[2].commands()) && slices.Equal(one, c.lists[3].commands())
 	})

@@ -17,6 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -98,7 +100,7 @@ func TestSegmentsAreDeleted(t *testing.T) {
 		c.propose(c.leader(), want[i])
 	}
 	path := filepath.Join(c.dir, "1", "journal", journalName(genesisIndex))
-	c.eventually("few segments", func() bool {
+	wait.Until(c.t, "few segments", func() bool {
 		segments, err := filepath.Glob(filepath.Join(path, "*.wal"))
 		return err == nil && len(segments) < 8
 	})

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
+
 	"go.etcd.io/etcd/server/v3/storage/wal"
 )
 
@@ -70,7 +72,7 @@ func TestFullDisk(t *testing.T) {
 		if err := leader.TransferLeadership(t.Context(), follower.cfg.ID); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("the other to lead", func() bool { role, _ := follower.Watch(); return role.Leading })
+		wait.Until(c.t, "the other to lead", func() bool { role, _ := follower.Watch(); return role.Leading })
 		c.propose(follower, "after")
 		time.Sleep(3 * time.Second)
 		if got := c.lists[leader.cfg.ID].commands(); !slices.Equal(got, []string{"before"}) {
@@ -174,13 +176,13 @@ func TestSegmentThatWasNotAllocated(t *testing.T) {
 		found, _ := filepath.Glob(filepath.Join(path, "*.tmp"))
 		return found
 	}
-	c.eventually("a segment ahead", func() bool { return len(prepared()) > 0 })
+	wait.Until(c.t, "a segment ahead", func() bool { return len(prepared()) > 0 })
 	for _, file := range prepared() {
 		if err := os.Truncate(file, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.eventually("the journal to be opened anew", func() bool {
+	wait.Until(c.t, "the journal to be opened anew", func() bool {
 		j := &journal{path: path}
 		ok, err := j.prepared()
 		return ok && err == nil
@@ -214,7 +216,7 @@ func TestFullTmpfs(t *testing.T) {
 	l := c.leader()
 	c.propose(l, "before")
 	want := []string{"before"}
-	c.eventually("the ballast", func() bool {
+	wait.Until(c.t, "the ballast", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "journal", ballastName))
 		return err == nil
 	})
@@ -228,7 +230,7 @@ func TestFullTmpfs(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.Close()
-		c.eventually("to be full", func() bool { return l.Status().Full })
+		wait.Until(c.t, "to be full", func() bool { return l.Status().Full })
 		if _, err := l.Propose(t.Context(), []byte("no")); !errors.Is(err, ErrFull) {
 			t.Errorf("round %d: %v", round, err)
 		}
@@ -244,7 +246,7 @@ func TestFullTmpfs(t *testing.T) {
 		if err := os.Remove(hog); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("space", func() bool { return !l.Status().Full })
+		wait.Until(c.t, "space", func() bool { return !l.Status().Full })
 		for range 20 {
 			cmd := strings.Repeat("x", 16<<10)
 			want = append(want, cmd)

@@ -25,6 +25,7 @@ import (
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -198,20 +199,11 @@ func (s *site) client(host, mode string) *client.FS {
 	return f
 }
 
-func (s *site) eventually(what string, done func() bool) {
-	s.t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.t.Fatalf("it does not happen that %s", what)
-		}
-	}
-}
-
 // awaitVotes returns when all masters have a vote, and know the leader.
 func (s *site) awaitVotes(f *client.FS) {
 	s.t.Helper()
 	for _, addr := range s.masters {
-		s.eventually(addr+" is in the quorum", func() bool {
+		wait.Until(s.t, addr+" is in the quorum", func() bool {
 			c, err := f.ClusterOf(s.t.Context(), addr)
 			votes := 0
 			for _, m := range c.Masters {
@@ -259,7 +251,7 @@ func (s *site) load(f *client.FS) (goesOn, stop func()) {
 	return func() {
 		s.t.Helper()
 		had := rounds.Load()
-		s.eventually("the load goes on", func() bool { return rounds.Load() > had+1 })
+		wait.Until(s.t, "the load goes on", func() bool { return rounds.Load() > had+1 })
 	}, stop
 }
 
@@ -309,7 +301,7 @@ func TestMoveToTLSAndRenewUnderLoad(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var keeping sync.WaitGroup
 		keeping.Go(func() { Keep(ctx, s.networks[host], s.masters, slog.Default()) })
-		s.eventually(host+" renews", func() bool { return !pki.Due(s.own(host).Own.Leaf, time.Now()) })
+		wait.Until(s.t, host+" renews", func() bool { return !pki.Due(s.own(host).Own.Leaf, time.Now()) })
 		cancel()
 		keeping.Wait()
 		goesOn()
@@ -390,7 +382,7 @@ func TestRevoke(t *testing.T) {
 
 	s.check(os.Remove(filepath.Join(s.folder("m0"), pki.RevokedFile))) // the journal has it, too
 	s.start("m0", "REQUIRED")
-	s.eventually("the master knows it again", func() bool { return len(s.own("m0").Revoked) == 2 })
+	wait.Until(s.t, "the master knows it again", func() bool { return len(s.own("m0").Revoked) == 2 })
 	refused("m0:9200")
 
 	s.says("client/"+user, "c", s.run("m0", "", "token", "client", user), "join")

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
@@ -161,7 +162,7 @@ func TestACLsInTheUnderFileSystem(t *testing.T) {
 		must(t, w.Close())
 	}
 	for name, want := range map[string]os.FileMode{"sub": 0o705, "empty": 0o604, "CACHE_THROUGH": 0o604, "ASYNC_THROUGH": 0o604} {
-		eventually(t, name+" is in the under file system", func() bool {
+		wait.Until(t, name+" is in the under file system", func() bool {
 			_, err := os.Stat(filepath.Join(c.Root, "d", name))
 			return err == nil
 		})

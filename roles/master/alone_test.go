@@ -15,7 +15,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
-	"goosefs/roles/rolestest"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
@@ -169,16 +168,6 @@ func wantNames(t *testing.T, f *client.FS, p string, sync bool, want ...string) 
 	t.Helper()
 	if got := names(t, f, p, sync); !slices.Equal(got, want) {
 		t.Errorf("%s has %v, want %v", p, got, want)
-	}
-}
-
-// eventually polls until ok.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(rolestest.Patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -81,11 +82,11 @@ func TestAuditLog(t *testing.T) {
 	}
 
 	// A log that cannot be written stops no call, and doctor says so.
-	eventually(t, "the calls are logged", func() bool { text, _ := os.ReadFile(path); return strings.Contains(string(text), "cmd=authenticate") })
+	wait.Until(t, "the calls are logged", func() bool { text, _ := os.ReadFile(path); return strings.Contains(string(text), "cmd=authenticate") })
 	must(t, os.Rename(filepath.Dir(path), filepath.Dir(path)+".moved"))
 	must(t, os.Symlink("nowhere", filepath.Dir(path)))
 	before := filepath.Join(filepath.Dir(path)+".moved", "audit.log")
-	eventually(t, "doctor tells of the audit log", func() bool {
+	wait.Until(t, "doctor tells of the audit log", func() bool {
 		stat(t, boss, "/d")
 		return slices.ContainsFunc(leading(t, boss).Problems, func(line string) bool { return strings.Contains(line, "cannot write its audit log") })
 	})

@@ -17,6 +17,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 )
 
@@ -59,7 +60,7 @@ func TestBackupAndRestore(t *testing.T) {
 	data := bytes.Repeat([]byte("goose"), 1<<18)
 	put(t, q.root, "dir/file", string(data))
 	read(t, f, "/dir/file", data)
-	eventually(t, "it is cached", func() bool { return cached(t, f) >= int64(len(data)) })
+	wait.Until(t, "it is cached", func() bool { return cached(t, f) >= int64(len(data)) })
 	for i := range 50 {
 		must(t, f.Mkdir(t.Context(), fmt.Sprintf("/d%02d", i), client.MkdirOptions{CacheOnly: true}))
 	}
@@ -92,7 +93,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if id := leading(t, f).ID; id == old || id == "" {
 		t.Errorf("the restored cluster is %q, the old one was %q", id, old)
 	}
-	eventually(t, "what was cached for the old cluster is dropped", func() bool {
+	wait.Until(t, "what was cached for the old cluster is dropped", func() bool {
 		workers, err := f.Workers(t.Context())
 		return err == nil && len(workers) == 1 && workers[0].Live && cached(t, f) == 0
 	})
@@ -213,7 +214,7 @@ func TestDailyBackup(t *testing.T) {
 	}
 	must(t, f.Mkdir(t.Context(), "/d", client.MkdirOptions{CacheOnly: true}))
 	var made []string
-	eventually(t, "the backup, and the old one is deleted", func() bool {
+	wait.Until(t, "the backup, and the old one is deleted", func() bool {
 		var err error
 		made, err = filepath.Glob(filepath.Join(dir, "goosefs-backup-*.gz"))
 		must(t, err)

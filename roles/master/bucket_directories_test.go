@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
@@ -172,8 +173,8 @@ func TestBucketThatCannotFollow(t *testing.T) {
 	want(t, l.Remove(t.Context(), "/b/x", client.RemoveOptions{}), syscall.EIO, "503 Service Unavailable")
 	wantNames(t, l.FS, "/b", true, "x")
 	b.fail(nil)
-	eventually(t, "the bucket follows", func() bool { return has(t, b, "b/x") && !has(t, b, "a") })
-	eventually(t, "the file can be removed", func() bool { return l.Remove(t.Context(), "/b/x", client.RemoveOptions{}) == nil })
+	wait.Until(t, "the bucket follows", func() bool { return has(t, b, "b/x") && !has(t, b, "a") })
+	wait.Until(t, "the file can be removed", func() bool { return l.Remove(t.Context(), "/b/x", client.RemoveOptions{}) == nil })
 }
 
 // Whenever a leader goes, the next one finishes what the bucket has to do, and nobody sees a name twice or not at all.
@@ -196,7 +197,7 @@ func TestLeadersFinishMoves(t *testing.T) {
 	var steps []string
 	for {
 		at := ""
-		eventually(t, "the bucket gets further", func() bool {
+		wait.Until(t, "the bucket gets further", func() bool {
 			select {
 			case at = <-b.reached:
 				return true

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
@@ -451,7 +452,7 @@ func TestSafeMode(t *testing.T) {
 	m := alone(t, func(o *master.Options) { o.RootUFS = "mem://late" }, nil)
 	ctx := t.Context()
 	cluster := clusterpb.NewClusterClient(m.conn)
-	eventually(t, "the master leads", func() bool {
+	wait.Until(t, "the master leads", func() bool {
 		s, err := cluster.Status(ctx, &clusterpb.StatusRequest{})
 		return err == nil && s.GetLeader() == "m:9200" && s.GetSafeMode()
 	})

@@ -14,6 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 )
 
 // copyFolder makes the folders of master to those that master from has; both are stopped.
@@ -70,7 +71,7 @@ func TestClonedFolder(t *testing.T) {
 			q.stop(2)
 			must(t, os.CopyFS(q.folder(7), os.DirFS(q.folder(2))))
 			q.start(2, soon, 0, 1, 2)
-			eventually(t, "the leader is elected", func() bool {
+			wait.Until(t, "the leader is elected", func() bool {
 				leads, err := f.Elect(t.Context(), journal(c.leader))
 				return err == nil && leads == journal(c.leader)
 			})
@@ -82,7 +83,7 @@ func TestClonedFolder(t *testing.T) {
 			q.stop(7)
 			q.awaitHealth(f)
 			q.awaitVoters(f, 0, 1, 2)
-			eventually(t, "it leads", func() bool {
+			wait.Until(t, "it leads", func() bool {
 				leads, err := f.Elect(t.Context(), journal(2))
 				return err == nil && leads == journal(2)
 			})
@@ -171,7 +172,7 @@ func TestDivergedState(t *testing.T) {
 	}
 	q.stop(2)
 	q.refused(2, nil, syscall.EBADMSG, "this master is out of service: after ", 0, 1, 2)
-	eventually(t, "the leader names it", func() bool {
+	wait.Until(t, "the leader names it", func() bool {
 		return slices.ContainsFunc(leading(t, f).Problems, func(line string) bool {
 			return strings.HasPrefix(line, "Master q2:9202 is out of service: after ") &&
 				strings.HasSuffix(line, "Stop it, run goosefs fsadmin journal rejoin there, and start it again.")

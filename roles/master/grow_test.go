@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 )
 
 // add takes a master into the quorum that was started a moment ago.
 func (q *quorum) add(f *client.FS, i int) {
 	q.t.Helper()
-	eventually(q.t, host(i)+" is taken in", func() bool {
+	wait.Until(q.t, host(i)+" is taken in", func() bool {
 		err := f.AddMaster(q.t.Context(), journal(i))
 		return err == nil || errors.Is(err, syscall.EEXIST)
 	})

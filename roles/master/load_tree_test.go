@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/cosn/costest"
@@ -147,7 +148,7 @@ func TestLoadTreeIsShared(t *testing.T) {
 		})
 	}
 	<-g.reach
-	eventually(t, "both ask", func() bool { return m.AskingForTree("/") == 2 }) // or the second call could start another listing, late
+	wait.Until(t, "both ask", func() bool { return m.AskingForTree("/") == 2 }) // or the second call could start another listing, late
 	leave()
 	left.Wait()
 	<-g.ended
@@ -160,7 +161,7 @@ func TestLoadTreeIsShared(t *testing.T) {
 		})
 	}
 	<-g.reach
-	eventually(t, "all ask", func() bool { return m.AskingForTree("/") == 10 })
+	wait.Until(t, "all ask", func() bool { return m.AskingForTree("/") == 10 })
 	close(g.open)
 	all.Wait()
 	if n := g.lists.Load(); n != 2 {

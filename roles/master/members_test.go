@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/raftlog"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
@@ -156,7 +157,7 @@ func (q *quorum) awaitVoters(f *client.FS, want ...int) {
 	for _, i := range want {
 		addrs = append(addrs, journal(i))
 	}
-	eventually(q.t, fmt.Sprintf("the votes of %v", addrs), func() bool {
+	wait.Until(q.t, fmt.Sprintf("the votes of %v", addrs), func() bool {
 		var got []string
 		for _, m := range leading(q.t, f).Masters {
 			if m.Learner {
@@ -172,7 +173,7 @@ func (q *quorum) awaitVoters(f *client.FS, want ...int) {
 // awaitAvailable waits until the leader hears from a member again: until then the member cannot be elected.
 func (q *quorum) awaitAvailable(f *client.FS, i int) {
 	q.t.Helper()
-	eventually(q.t, host(i)+" counts as available", func() bool {
+	wait.Until(q.t, host(i)+" counts as available", func() bool {
 		return slices.ContainsFunc(leading(q.t, f).Masters, func(m client.Master) bool { return m.JournalAddress == journal(i) && m.Available })
 	})
 }
@@ -180,7 +181,7 @@ func (q *quorum) awaitAvailable(f *client.FS, i int) {
 // awaitGone waits until the leader knows that a member is away.
 func (q *quorum) awaitGone(f *client.FS, i int) {
 	q.t.Helper()
-	eventually(q.t, host(i)+" counts as away", func() bool {
+	wait.Until(q.t, host(i)+" counts as away", func() bool {
 		return slices.ContainsFunc(leading(q.t, f).Masters, func(m client.Master) bool { return m.JournalAddress == journal(i) && !m.Available })
 	})
 }
@@ -194,7 +195,7 @@ func (q *quorum) awaitProblem(f *client.FS, line string, of ...int) {
 			q.t.Logf("the last problems: %q", s.Problems)
 		}
 	}()
-	eventually(q.t, line, func() bool {
+	wait.Until(q.t, line, func() bool {
 		if len(of) == 0 {
 			s = leading(q.t, f)
 		} else {
@@ -207,7 +208,7 @@ func (q *quorum) awaitProblem(f *client.FS, line string, of ...int) {
 // awaitHealth waits until the leader has nothing to complain of.
 func (q *quorum) awaitHealth(f *client.FS) {
 	q.t.Helper()
-	eventually(q.t, "all is well", func() bool {
+	wait.Until(q.t, "all is well", func() bool {
 		s := leading(q.t, f)
 		return s.Leader != "" && len(s.Problems) == 0
 	})
@@ -245,7 +246,7 @@ func (q *quorum) memberID(f *client.FS, i int) uint64 {
 // awaitAnother waits until master i, which was emptied, is a member with another id than it had.
 func (q *quorum) awaitAnother(f *client.FS, i int, old uint64) {
 	q.t.Helper()
-	eventually(q.t, "another member is at "+journal(i), func() bool {
+	wait.Until(q.t, "another member is at "+journal(i), func() bool {
 		id := q.memberID(f, i)
 		return id != 0 && id != old
 	})
@@ -319,7 +320,7 @@ func TestElect(t *testing.T) {
 	for range 2 {
 		for i := range 3 {
 			q.elect(f, i)
-			eventually(t, host(i)+" serves", func() bool { return leading(t, f).Leader == address(i) })
+			wait.Until(t, host(i)+" serves", func() bool { return leading(t, f).Leader == address(i) })
 		}
 	}
 	q.elect(f, 2) // which leads: nothing to do
@@ -337,7 +338,7 @@ func TestElect(t *testing.T) {
 	_, err := f.Elect(t.Context(), "")
 	must(t, err)
 	q.start(0, nil, 0, 1, 2)
-	eventually(t, "it can lead again", func() bool {
+	wait.Until(t, "it can lead again", func() bool {
 		leads, err := f.Elect(t.Context(), journal(0))
 		return err == nil && leads == journal(0)
 	})

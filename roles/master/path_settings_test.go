@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 )
@@ -84,13 +85,13 @@ func TestPathTTL(t *testing.T) {
 		_, err := f.Stat(ctx, p, client.StatOptions{})
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	eventually(t, "the namespace's file goes", func() bool { return gone("/n/top") })
+	wait.Until(t, "the namespace's file goes", func() bool { return gone("/n/top") })
 	if gone("/n/d/goes") {
 		t.Fatal("the time of the namespace went before that of the path")
 	}
 	must(t, f.ChangeSettings(ctx, "/n/d", client.SettingsChange{TTL: new(time.Millisecond), Action: new(client.TTLDelete)}))
 	must(t, f.ChangeSettings(ctx, "/n/d/kept", client.SettingsChange{TTL: new(time.Duration(0))}))
-	eventually(t, "the path's file goes", func() bool { return gone("/n/d/goes") })
+	wait.Until(t, "the path's file goes", func() bool { return gone("/n/d/goes") })
 	if has(t, source, "d/goes") {
 		t.Error("it is in the under file system still")
 	}
@@ -115,12 +116,12 @@ func TestPin(t *testing.T) {
 	load("pinned", "first")
 	must(t, f.ChangeSettings(ctx, "/pinned", client.SettingsChange{Pinned: new(true)}))
 	load(files[2:]...)
-	eventually(t, "what is not pinned is evicted", func() bool { return !cached("first") })
+	wait.Until(t, "what is not pinned is evicted", func() bool { return !cached("first") })
 	if !cached("pinned") {
 		t.Error("the pinned file was evicted")
 	}
 	must(t, f.ChangeSettings(ctx, "/pinned", client.SettingsChange{Pinned: new(false)}))
-	eventually(t, "it is evicted", func() bool {
+	wait.Until(t, "it is evicted", func() bool {
 		load("first", "a", "b", "c", "d")
 		load("e", "f", "g", "h")
 		return !cached("pinned")
@@ -153,16 +154,16 @@ func TestCopies(t *testing.T) {
 		}
 	}
 	must(t, f.ChangeSettings(ctx, "/d", client.SettingsChange{CopiesMin: new(2)}))
-	eventually(t, "two workers hold each block", copies(2, 3))
+	wait.Until(t, "two workers hold each block", copies(2, 3))
 	c.StopMaster(0)
 	c.StartMaster(0)
 	if got := settingsText(t, f); got != "/d" {
 		t.Errorf("after a restart there are settings for %q", got)
 	}
 	must(t, f.ChangeSettings(ctx, "/d", client.SettingsChange{CopiesMin: new(3)}))
-	eventually(t, "three workers hold each block", copies(3, 3))
+	wait.Until(t, "three workers hold each block", copies(3, 3))
 	must(t, f.ChangeSettings(ctx, "/d", client.SettingsChange{CopiesMin: new(0), CopiesMax: new(1)}))
-	eventually(t, "one worker holds each block", copies(1, 1))
+	wait.Until(t, "one worker holds each block", copies(1, 1))
 	if stat(t, f, "/other").Percent != 0 {
 		t.Error("a file was loaded for which nothing is set")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 )
 
 // A recovery that cannot be noted does not begin, and a damaged note starts no master.
@@ -18,14 +19,14 @@ func TestRecoverOnBadDisk(t *testing.T) {
 	q.stop(2)
 	order := filepath.Join(q.folder(1), "journal", "RECOVER")
 	must(t, os.Mkdir(order+".tmp", 0o700))
-	eventually(t, "the order cannot be written", func() bool {
+	wait.Until(t, "the order cannot be written", func() bool {
 		_, err := f.Recover(t.Context(), address(1), true)
 		return errors.Is(err, syscall.EISDIR)
 	})
 	must(t, errors.Join(q.running[1].Err(), os.Remove(order+".tmp")))
 	_, err := f.Recover(t.Context(), address(1), true)
 	must(t, err)
-	eventually(t, "it wants to start again", func() bool { return errors.Is(q.running[1].Err(), master.ErrRestart) })
+	wait.Until(t, "it wants to start again", func() bool { return errors.Is(q.running[1].Err(), master.ErrRestart) })
 	q.stop(1)
 
 	text, err := os.ReadFile(order)

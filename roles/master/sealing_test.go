@@ -24,6 +24,7 @@ import (
 	"goosefs/secrets"
 	"goosefs/test/marker"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 )
@@ -134,12 +135,12 @@ func (v *vault) backup(f *client.FS) string {
 
 func (v *vault) awaitAbsent(text string) {
 	v.t.Helper()
-	eventually(v.t, "no master stores "+text, func() bool { return len(marker.Find(v.t, text, v.dir)) == 0 })
+	wait.Until(v.t, "no master stores "+text, func() bool { return len(marker.Find(v.t, text, v.dir)) == 0 })
 }
 
 func (v *vault) awaitProblemWith(f *client.FS, text string) {
 	v.t.Helper()
-	eventually(v.t, "doctor says: "+text, func() bool {
+	wait.Until(v.t, "doctor says: "+text, func() bool {
 		return slices.ContainsFunc(leading(v.t, f).Problems, func(line string) bool { return strings.Contains(line, text) })
 	})
 }
@@ -238,7 +239,7 @@ func TestUpgradeSealsSecrets(t *testing.T) {
 	v.awaitAvailable(f, 0)
 	v.awaitProblemWith(f, "Master q0:9202 does not have the key "+keyID(t, key))
 	_, _ = f.Elect(ctx, journal(0)) // it may hand over before the answer
-	eventually(t, "q0 hands over", func() bool {
+	wait.Until(t, "q0 hands over", func() bool {
 		leader := leading(t, f).Leader
 		return strings.Contains(v.log.String(), "has a key for secrets that this one lacks") && leader != "" && leader != address(0)
 	})
@@ -260,7 +261,7 @@ func TestLostKeyKeepsPendingWrites(t *testing.T) {
 	defer w.Close()
 	f := v.client(0)
 	awaitWorker := func() {
-		eventually(t, "the worker reports", func() bool { all, _ := f.Workers(ctx); return len(all) == 1 && all[0].Live })
+		wait.Until(t, "the worker reports", func() bool { all, _ := f.Workers(ctx); return len(all) == 1 && all[0].Live })
 	}
 	write := func(p string) {
 		file, err := f.CreateFile(ctx, p, client.CreateOptions{Type: client.AsyncThrough})
@@ -296,7 +297,7 @@ func TestLostKeyKeepsPendingWrites(t *testing.T) {
 	want(t, f.UpdateMount(ctx, "/bucket", client.MountOptions{Options: map[string]string{"aws.secretKey": secret, "pin": "******"}}), syscall.EIO, "--option pin=VALUE")
 
 	must(t, f.UpdateMount(ctx, "/bucket", bucketOptions()))
-	eventually(t, "the pending files arrive", func() bool {
+	wait.Until(t, "the pending files arrive", func() bool {
 		return content(t, v.bucket, "before") == "/bucket/before" && content(t, v.bucket, "after") == "/bucket/after"
 	})
 	read(t, f, "/bucket/f", []byte("data"))

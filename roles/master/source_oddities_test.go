@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
 	"goosefs/ufs/mem"
@@ -132,7 +133,7 @@ func TestFullJournalLeavesSource(t *testing.T) {
 	m := alone(t, func(o *master.Options) { o.FreeSpace = free.Load }, map[string]ufs.UFS{"mem://root": src})
 	wantNames(t, m.FS, "/", false, "moved", "removed")
 	free.Store(0)
-	eventually(t, "the master notices that its disk is full", func() bool {
+	wait.Until(t, "the master notices that its disk is full", func() bool {
 		c, err := m.Cluster(t.Context())
 		return err == nil && c.Full
 	})
@@ -144,7 +145,7 @@ func TestFullJournalLeavesSource(t *testing.T) {
 		t.Error("what was refused was done in the source all the same")
 	}
 	free.Store(1 << 40)
-	eventually(t, "changes are taken again", func() bool { return m.Rename(t.Context(), "/moved", "/moved2") == nil })
+	wait.Until(t, "changes are taken again", func() bool { return m.Rename(t.Context(), "/moved", "/moved2") == nil })
 	if !strings.Contains(strings.Join(names(t, m.FS, "/", false), " "), "moved2") {
 		t.Error("the moved file is not listed")
 	}

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/ufstest"
@@ -127,7 +128,7 @@ func progress(t *testing.T, f *client.FS, n int64) {
 		return s.Dirs
 	}
 	begin := dirs()
-	eventually(t, "directories are made", func() bool { return dirs() >= begin+n })
+	wait.Until(t, "directories are made", func() bool { return dirs() >= begin+n })
 }
 
 // Leaders come and go in every way while a client lists, stats and makes directories: it notices nothing.
@@ -148,7 +149,7 @@ func TestLeadersComeAndGo(t *testing.T) {
 		old := c.Leader()
 		begun := time.Now()
 		lose.take(old)
-		eventually(t, "another master leads", func() bool {
+		wait.Until(t, "another master leads", func() bool {
 			leader, err := f.Leader(t.Context())
 			return err == nil && leader != rolestest.MasterName(old)+":9200"
 		})
@@ -165,7 +166,7 @@ func caughtUp(t *testing.T, c *rolestest.Cluster, f *client.FS, i int) {
 	t.Helper()
 	leader, err := f.ClusterOf(t.Context(), c.Addresses()[c.Leader()])
 	must(t, err)
-	eventually(t, fmt.Sprintf("%s catches up", rolestest.MasterName(i)), func() bool {
+	wait.Until(t, fmt.Sprintf("%s catches up", rolestest.MasterName(i)), func() bool {
 		s, err := f.ClusterOf(t.Context(), c.Addresses()[i])
 		return err == nil && s.Applied >= leader.Applied && s.Leader == leader.Leader
 	})
@@ -222,7 +223,7 @@ func TestLeaderWithoutMajority(t *testing.T) {
 	c.Join(rolestest.MasterName(old))
 	caughtUp(t, c, f, old)
 	hint := ""
-	eventually(t, "the old leader names the new one", func() bool {
+	wait.Until(t, "the old leader names the new one", func() bool {
 		_, err := rpc.GetStatus(ctx, &pb.GetStatusPRequest{Path: &p})
 		hint, _ = wire.LeaderHint(err)
 		return hint != ""
@@ -244,7 +245,7 @@ func TestNoLeader(t *testing.T) {
 	f := c.Client()
 	c.StopMaster(1)
 	c.StopMaster(2)
-	eventually(t, "the last master knows of no leader", func() bool {
+	wait.Until(t, "the last master knows of no leader", func() bool {
 		s, err := f.ClusterOf(t.Context(), c.Addresses()[0])
 		return err == nil && s.Leader == "" && s.SafeMode && len(s.Masters) == 3
 	})
@@ -266,7 +267,7 @@ func TestFollowerFallsBehind(t *testing.T) {
 	for i := range 100 {
 		must(t, f.Mkdir(t.Context(), fmt.Sprintf("/d%d", i), client.MkdirOptions{}))
 	}
-	eventually(t, "the follower counts as away", func() bool {
+	wait.Until(t, "the follower counts as away", func() bool {
 		s, err := f.ClusterOf(t.Context(), c.Addresses()[c.Leader()])
 		return err == nil && !s.Masters[follower].Available
 	})
@@ -357,7 +358,7 @@ func TestLeaderDiesInTheMiddle(t *testing.T) {
 				t.Error("the first try, on a master that was unplugged, ends well")
 			}
 			again := func() (err error) {
-				eventually(t, "a leader answers", func() bool {
+				wait.Until(t, "a leader answers", func() bool {
 					conn := cluster.Conn(cluster.Leader())
 					defer conn.Close()
 					err = c.call(t.Context(), pb.NewFileSystemMasterClientServiceClient(conn), op(1))
@@ -395,14 +396,14 @@ func TestBlocksGo(t *testing.T) {
 	write(t, c, "d/file", data)
 	write(t, c, "other", data[:1000])
 	read(t, f, "/d/file", data)
-	eventually(t, "all is cached", func() bool { return cached(t, f) >= int64(len(data)) })
+	wait.Until(t, "all is cached", func() bool { return cached(t, f) >= int64(len(data)) })
 	must(t, f.Free(t.Context(), "/", true))
 	if got := cached(t, f); got != 0 {
 		t.Errorf("%d bytes are cached after free", got)
 	}
 	read(t, f, "/d/file", data)
 	read(t, f, "/other", data[:1000])
-	eventually(t, "all is cached", func() bool { return cached(t, f) >= int64(len(data))+1000 })
+	wait.Until(t, "all is cached", func() bool { return cached(t, f) >= int64(len(data))+1000 })
 
 	// A worker is away while the file is removed, and the leader that ordered it is gone when it comes back.
 	away := ""
@@ -417,11 +418,11 @@ func TestBlocksGo(t *testing.T) {
 	}
 	c.StopWorker(index)
 	must(t, f.Remove(t.Context(), "/d", client.RemoveOptions{Recursive: true}))
-	eventually(t, "only the other file is cached", func() bool { return cached(t, f) <= 64<<10 })
+	wait.Until(t, "only the other file is cached", func() bool { return cached(t, f) <= 64<<10 })
 	c.StopMaster(c.Leader())
 	c.StartWorker(index)
 	c.WaitForWorkers(3)
-	eventually(t, "the orphans are dropped", func() bool { return cached(t, f) <= 64<<10 })
+	wait.Until(t, "the orphans are dropped", func() bool { return cached(t, f) <= 64<<10 })
 	read(t, f, "/other", data[:1000])
 }
 
@@ -433,17 +434,17 @@ func TestNextLeaderDropsOrphans(t *testing.T) {
 	data := bytes.Repeat([]byte("goose"), 1<<18)
 	write(t, c, "file", data)
 	read(t, f, "/file", data)
-	eventually(t, "it is cached", func() bool { return cached(t, f) >= int64(len(data)) })
+	wait.Until(t, "it is cached", func() bool { return cached(t, f) >= int64(len(data)) })
 	leader := c.Leader()
 	c.Net.Cut(rolestest.WorkerName(0), rolestest.MasterName(leader))
-	eventually(t, "the leader misses the worker", func() bool {
+	wait.Until(t, "the leader misses the worker", func() bool {
 		workers, err := f.Workers(t.Context())
 		return err == nil && len(workers) == 1 && !workers[0].Live
 	})
 	must(t, f.Remove(t.Context(), "/file", client.RemoveOptions{}))
 	c.StopMaster(leader)
 	c.WaitForWorkers(1)
-	eventually(t, "the orphan is dropped", func() bool { return cached(t, f) == 0 })
+	wait.Until(t, "the orphan is dropped", func() bool { return cached(t, f) == 0 })
 }
 
 // A file that changed at the source is another; what was cached of the old one goes, and the new one is read. So goes
@@ -455,21 +456,21 @@ func TestOldVersionsGo(t *testing.T) {
 	old := bytes.Repeat([]byte("old"), 1<<20)
 	write(t, c, "file", old)
 	read(t, f, "/file", old)
-	eventually(t, "the old one is cached", func() bool { return cached(t, f) >= int64(len(old)) })
+	wait.Until(t, "the old one is cached", func() bool { return cached(t, f) >= int64(len(old)) })
 	write(t, c, "file", []byte("new"))
 	if info, err := f.Stat(t.Context(), "/file", client.StatOptions{Sync: true}); err != nil || info.Length != 3 {
 		t.Fatalf("changed: %+v, %v", info, err)
 	}
-	eventually(t, "the old one is not cached any more", func() bool { return cached(t, f) == 0 })
+	wait.Until(t, "the old one is not cached any more", func() bool { return cached(t, f) == 0 })
 	read(t, f, "/file", []byte("new"))
 
 	other := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(other, "x"), old, 0o644))
 	must(t, f.Mount(t.Context(), "/m", other, client.MountOptions{}))
 	read(t, f, "/m/x", old)
-	eventually(t, "the mount's file is cached", func() bool { return cached(t, f) >= int64(len(old)) })
+	wait.Until(t, "the mount's file is cached", func() bool { return cached(t, f) >= int64(len(old)) })
 	must(t, f.Unmount(t.Context(), "/m"))
-	eventually(t, "it is not cached any more", func() bool { return cached(t, f) < int64(len(old)) })
+	wait.Until(t, "it is not cached any more", func() bool { return cached(t, f) < int64(len(old)) })
 }
 
 // A mount whose source is ill makes no other wait.
@@ -543,7 +544,7 @@ func watch(t *testing.T, f *client.FS) *heard {
 // take waits until all of want were heard, forgets what was, and says what else there was.
 func (h *heard) take(t *testing.T, want ...string) (others []string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("hear of %v", want), func() bool {
+	wait.Until(t, fmt.Sprintf("hear of %v", want), func() bool {
 		h.Lock()
 		defer h.Unlock()
 		for _, p := range want {
@@ -580,7 +581,7 @@ func TestInvalidations(t *testing.T) {
 		write(t, c, name, []byte(name))
 	}
 	h := watch(t, f)
-	eventually(t, "the stream is up", func() bool { up, _ := h.counts(); return up == 1 })
+	wait.Until(t, "the stream is up", func() bool { up, _ := h.counts(); return up == 1 })
 
 	// What becomes known is news of nothing but of names that may have been asked for in vain.
 	stat(t, f, "/d")
@@ -638,9 +639,9 @@ func TestInvalidations(t *testing.T) {
 	// Leadership ends, and the stream with it; the next leader's goes on.
 	leader := c.Leader()
 	c.SilenceMaster(leader)
-	eventually(t, "the end is heard of", func() bool { _, lost := h.counts(); return lost == 1 })
+	wait.Until(t, "the end is heard of", func() bool { _, lost := h.counts(); return lost == 1 })
 	c.Join(rolestest.MasterName(leader))
-	eventually(t, "the stream is up again", func() bool { up, _ := h.counts(); return up == 2 })
+	wait.Until(t, "the stream is up again", func() bool { up, _ := h.counts(); return up == 2 })
 	must(t, f.Mkdir(ctx, "/after", client.MkdirOptions{}))
 	h.take(t, "/after")
 }

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -57,15 +58,15 @@ func TestExpireAgainstASickSource(t *testing.T) {
 		_, err := f.Stat(ctx, p, client.StatOptions{})
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	eventually(t, "the other goes", func() bool { return gone("/a/d/good") })
-	eventually(t, "it is told", func() bool {
+	wait.Until(t, "the other goes", func() bool { return gone("/a/d/good") })
+	wait.Until(t, "it is told", func() bool {
 		return log.has("cannot expire some files") && log.has("permission denied")
 	})
 	if gone("/a/d/bad") || !has(t, src, "d/bad") || has(t, src, "d/good") {
 		t.Error("what could not be removed is gone, or what could is there")
 	}
 	src.SetPlan()
-	eventually(t, "it goes", func() bool { return gone("/a/d/bad") })
+	wait.Until(t, "it goes", func() bool { return gone("/a/d/bad") })
 	if has(t, src, "d/bad") || !has(t, src, "d") {
 		t.Error("the file is there, or its folder is not")
 	}

@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // While masters are upgraded one by one, the leader does without what the old ones do not know. Afterwards no old one can come.
@@ -43,14 +44,14 @@ func TestMastersOfTwoVersions(t *testing.T) {
 		_, err := f.StartLoad(t.Context(), "/a", client.LoadOptions{})
 		want(t, err, syscall.ENOTSUP, "runs goosefs 0.0.1, which does not know this: upgrade it first")
 	}
-	eventually(t, "the leader knows that all masters are new", func() bool {
+	wait.Until(t, "the leader knows that all masters are new", func() bool {
 		_, err := f.StartLoad(t.Context(), "/a", client.LoadOptions{})
 		return err == nil
 	})
 	q.stop(0)
 	q.wipe(0)
 	q.start(0, old, 0, 1, 2)
-	eventually(t, "an old master is refused", func() bool {
+	wait.Until(t, "an old master is refused", func() bool {
 		return strings.Contains(said.String(), "runs goosefs 0.0.1, and the journal needs format 3: install the version of the other masters there")
 	})
 }

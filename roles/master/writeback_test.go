@@ -14,6 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/master"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
 	"goosefs/ufs/mem"
@@ -190,7 +191,7 @@ func TestNoClaimAroundAHeldChange(t *testing.T) {
 		t.Errorf("while the store is silent: %v", err)
 	}
 	src.SetPlan()
-	eventually(t, "the tree can be claimed", func() bool {
+	wait.Until(t, "the tree can be claimed", func() bool {
 		wantNames(t, m.FS, "/tree", false)
 		return claim() == nil
 	})
@@ -212,7 +213,7 @@ func TestBacklogIsBounded(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "the full backlog has failed twice", func() bool {
+	wait.Until(t, "the full backlog has failed twice", func() bool {
 		b, err := m.FS.Backlog(t.Context(), "/", 0)
 		if err != nil || b.Total().Changes > most {
 			t.Fatalf("%+v, %v", b, err)

@@ -12,6 +12,7 @@ import (
 	"goosefs/roles/proxy/internal/checksum"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 func TestMultipart(t *testing.T) {
@@ -84,19 +85,19 @@ func TestMultipartRefusals(t *testing.T) {
 	if a := s.do("GET /bkt?uploads&key-marker=d/1&max-uploads=1", ""); a.text("Key") != "d/2" || a.text("IsTruncated") != "true" {
 		t.Errorf("the second upload: %s", a.body)
 	}
-	s.eventually("the parts are cached", func() bool { return s.cached() >= blockSize })
+	wait.Until(s.t, "the parts are cached", func() bool { return s.cached() >= blockSize })
 	u.do("DELETE "+u.target, "").is(204, "")
 	u.parts = first
 	u.complete().fails(s3err.NoSuchUpload)
-	s.eventually("the parts leave the cache", func() bool { return s.cached() == 0 })
+	wait.Until(s.t, "the parts leave the cache", func() bool { return s.cached() == 0 })
 }
 
 func TestAbandonedUploadIsAborted(t *testing.T) {
 	s := start(t, rolestest.Options{MultipartAfter: 2 * time.Second})
-	s.eventually("an upload gets a part in time", func() bool {
+	wait.Until(s.t, "an upload gets a part in time", func() bool {
 		return s.do("PUT "+s.upload("k").target+"&partNumber=1", "part").status == 200
 	})
-	s.eventually("it is gone", func() bool { return s.do("GET /bkt?uploads", "").ok().text("Key") == "" && s.cached() == 0 })
+	wait.Until(s.t, "it is gone", func() bool { return s.do("GET /bkt?uploads", "").ok().text("Key") == "" && s.cached() == 0 })
 }
 
 func TestLostPartReplacesNothing(t *testing.T) {
@@ -106,7 +107,7 @@ func TestLostPartReplacesNothing(t *testing.T) {
 	u := s.upload("k").add(1, "new")
 	s.another(func(o *Options) { o.Writes = client.MustCache }).do("PUT /bkt/cached", "x").ok()
 	s.cluster.StopWorker(0)
-	s.eventually("what only that worker had counts as lost", func() bool {
+	wait.Until(s.t, "what only that worker had counts as lost", func() bool {
 		info, err := s.fs.Stat(t.Context(), "/bkt/cached", client.StatOptions{})
 		return err == nil && info.Persistence == "LOST"
 	})

@@ -22,6 +22,7 @@ import (
 	"goosefs/roles/proxy/internal/checksum"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
@@ -83,10 +84,10 @@ func TestSendfile(t *testing.T) {
 	remote := s.another(func(o *Options) { o.Client.Node = "elsewhere" })
 	for _, key := range []string{"found", "put", "parts"} {
 		remote.do("GET /bkt/"+key, "").is(200, data)
-		s.eventually(key+" goes by sendfile", func() bool {
+		wait.Until(s.t, key+" goes by sendfile", func() bool {
 			before := s.proxy.counts.direct.Load()
 			s.do("GET /bkt/"+key, "", "Range: bytes=5-").is(206, data[5:])
-			s.eventually("the request is over", func() bool { return s.proxy.running.Load() == 0 })
+			wait.Until(s.t, "the request is over", func() bool { return s.proxy.running.Load() == 0 })
 			return s.proxy.counts.direct.Load()-before == int64(len(data)-5)
 		})
 	}
@@ -124,7 +125,7 @@ func TestEveryFileHasAStableETag(t *testing.T) {
 	s.store()
 	old := s.do("HEAD /bkt/put", "").etag()
 	s.must(os.WriteFile(s.stored("put"), []byte("another"), 0o644))
-	s.eventually("the change shows", func() bool { return s.do("GET /bkt/put", "").ok().body == "another" })
+	wait.Until(s.t, "the change shows", func() bool { return s.do("GET /bkt/put", "").ok().body == "another" })
 	if now := s.do("HEAD /bkt/put", "").etag(); now == old || !strings.HasSuffix(now, `-1"`) {
 		t.Errorf("the ETag was %s, and is %s", old, now)
 	}
@@ -241,7 +242,7 @@ func TestBrokenUploadLeavesTheOldObject(t *testing.T) {
 			t.Errorf("the store has %.40q", got)
 		}
 	}
-	s.eventually("the refused bytes leave the cache", func() bool { return s.cached() < blockSize })
+	wait.Until(s.t, "the refused bytes leave the cache", func() bool { return s.cached() < blockSize })
 }
 
 func TestRefusals(t *testing.T) {
@@ -324,14 +325,14 @@ func TestSlowClients(t *testing.T) {
 	if _, err := io.ReadAll(silent); err != nil {
 		t.Errorf("a client without headers: %v", err)
 	}
-	s.eventually("the reader is dropped", func() bool { return s.proxy.running.Load() == 0 })
+	wait.Until(s.t, "the reader is dropped", func() bool { return s.proxy.running.Load() == 0 })
 	if sent := s.proxy.counts.sent.Load(); sent >= 24<<20 {
 		t.Errorf("%d bytes went to a client that reads none", sent)
 	}
 
 	one := patient.another(func(o *Options) { o.Requests = 1 })
 	waiting := one.head(one.signed("PUT /bkt/k", ""), 1)
-	one.eventually("the first request runs", func() bool { return one.proxy.running.Load() == 1 })
+	wait.Until(one.t, "the first request runs", func() bool { return one.proxy.running.Load() == 1 })
 	one.do("GET /", "").fails(s3err.SlowDown)
 	waiting.Close()
 }

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )
@@ -70,7 +71,7 @@ func TestPutReplacesWhatOthersWrote(t *testing.T) {
 		}
 	}
 	try := 0
-	s.eventually("a put that does not wait replaces it too", func() bool { // on a busy host its look may take too long
+	wait.Until(s.t, "a put that does not wait replaces it too", func() bool { // on a busy host its look may take too long
 		try++
 		key := fmt.Sprint("async", try)
 		s.outside(key)
@@ -146,7 +147,7 @@ func TestSickSourceHoldsNoRequest(t *testing.T) {
 		s.do("PUT /bkt/"+key, key).ok()
 	}
 	close(healed)
-	s.eventually("the store has both", func() bool {
+	wait.Until(s.t, "the store has both", func() bool {
 		return s.fs.Flush(t.Context(), "/", nil) == nil && s.stores("down", "down") && s.stores("slow", "slow")
 	})
 }

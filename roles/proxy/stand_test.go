@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/roles/proxy/internal/s3err"
@@ -80,15 +79,6 @@ func (s *stand) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
-	}
-}
-
-func (s *stand) eventually(what string, holds func() bool) {
-	s.t.Helper()
-	for end := time.Now().Add(3 * rolestest.Patience); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.t.Fatalf("it never happens that %s", what)
-		}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -66,7 +67,7 @@ func TestKeysAreIssuedAndRevoked(t *testing.T) {
 
 	_, err = s.accesskey("", "revoke", s.key.ID)
 	s.must(err)
-	s.eventually("the key is refused", func() bool { return s.send(presigned).code() == s3err.InvalidAccessKeyID })
+	wait.Until(s.t, "the key is refused", func() bool { return s.send(presigned).code() == s3err.InvalidAccessKeyID })
 }
 
 func TestProxyActsAsTheUserOfTheKey(t *testing.T) {

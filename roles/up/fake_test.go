@@ -24,6 +24,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // The test binary is also the program that pods run, and the `up` that others stop or kill: real processes, real
@@ -338,7 +339,7 @@ func startUp(t *testing.T, dir, until string, args ...string) *process {
 
 func (p *process) await(text string) {
 	p.t.Helper()
-	eventually(p.t, fmt.Sprintf("up says %q", text), func() bool { return strings.Contains(p.out.String(), text) })
+	wait.Until(p.t, fmt.Sprintf("up says %q", text), func() bool { return strings.Contains(p.out.String(), text) })
 }
 
 // wait returns its exit code.
@@ -352,16 +353,6 @@ func (p *process) wait() int {
 		p.t.Fatal(err)
 	}
 	return 0
-}
-
-// eventually waits for something that other processes do.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }
 
 // rewriting says if golden files are to be written: datadriven's -rewrite.

@@ -17,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -114,7 +115,7 @@ func (r *real) kill(pod string) {
 func (r *real) killServer(pod string) {
 	r.t.Helper()
 	pid := r.pid(pod)
-	eventually(r.t, "a process serves the mount", func() bool {
+	wait.Until(r.t, "a process serves the mount", func() bool {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 		if err != nil {
 			r.t.Fatal(err)
@@ -187,7 +188,7 @@ func TestRealClusterLivesAndDies(t *testing.T) {
 	r.kill("hbase-fuse-0")
 	for _, pod := range []string{leader, "hbase-worker-0", "hbase-worker-2", "hbase-fuse-0"} {
 		line := regexp.MustCompile(`(?m)^` + pod + ` +1/1 +Running +1 `)
-		eventually(t, pod+" is back with RESTARTS 1", func() bool { return line.MatchString(r.goosefs("get", "pod", pod, "--dir", r.dir)) })
+		wait.Until(t, pod+" is back with RESTARTS 1", func() bool { return line.MatchString(r.goosefs("get", "pod", pod, "--dir", r.dir)) })
 	}
 	if got := r.sum(big); got != want {
 		t.Error("wrong bytes through the new mount")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/test/wait"
 )
 
 // scene is a supervisor over fake pods.
@@ -131,7 +132,7 @@ func TestPodThatIsKilledComesBackAndIsCounted(t *testing.T) {
 	if err := before.Process.signal(syscall.SIGKILL, false); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the pod is ready again", func() bool { e := s.entry("hbase-master-0"); return e.Ready && e.Restarts == 1 })
+	wait.Until(t, "the pod is ready again", func() bool { e := s.entry("hbase-master-0"); return e.Ready && e.Restarts == 1 })
 	after := s.entry("hbase-master-0")
 	if after.Process.PID == before.Process.PID || after.LastExit != "signal: killed" || !after.Created.Equal(before.Created) {
 		t.Errorf("entry after restart: %+v", after)
@@ -173,7 +174,7 @@ func TestPodThatNeverAnswersIsNamed(t *testing.T) {
 		o.probe = func(context.Context, Pod) error { return fmt.Errorf("silence") }
 	})
 	s.start([]Pod{s.pod(RoleWorker, nil)})
-	eventually(t, "the pod has printed something", func() bool {
+	wait.Until(t, "the pod has printed something", func() bool {
 		return len(lastLines(s.layout.log("hbase-worker-0"), 0, 1)) == 1
 	})
 	err := s.await(context.Background(), time.Millisecond)
@@ -245,7 +246,7 @@ func TestPodThatIgnoresTermIsKilled(t *testing.T) {
 func TestStopDuringBackoff(t *testing.T) {
 	s := newScene(t, func(o *supervisorOptions) { o.backoff = backoff{first: time.Hour, max: time.Hour, healthy: time.Hour} })
 	s.start([]Pod{s.pod(RoleMaster, map[string]string{"test.crash": "yes"})})
-	eventually(t, "the pod backs off", func() bool { return s.entry("hbase-master-0").Status == StatusBackOff })
+	wait.Until(t, "the pod backs off", func() bool { return s.entry("hbase-master-0").Status == StatusBackOff })
 	s.stop()
 	if got := s.entry("hbase-master-0").Status; got != StatusCompleted {
 		t.Errorf("status %s", got)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // story makes the output of `up` comparable: times, pids, addresses and the order in which pods answer differ.
@@ -145,7 +146,7 @@ func TestDemonstrationThatFails(t *testing.T) {
 			}
 			if !once {
 				go func() {
-					eventually(t, "it stays", func() bool { return strings.Contains(said.String(), "It runs until Ctrl-C") })
+					wait.Until(t, "it stays", func() bool { return strings.Contains(said.String(), "It runs until Ctrl-C") })
 					signals <- os.Interrupt
 				}()
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -55,7 +56,7 @@ func TestBackgroundFill(t *testing.T) {
 			t.Fatalf("it is not to be fetched: %v", reply)
 		}
 	}
-	eventually(t, func() bool { _, f = askFor(t, conn, "one", block|wire.BlockMask); return f != nil }, func() string { return "it is never whole" })
+	wait.Until(t, "the block is whole", func() bool { _, f = askFor(t, conn, "one", block|wire.BlockMask); return f != nil })
 	if got, err := io.ReadAll(f); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -110,7 +111,7 @@ func TestBackgroundFillYields(t *testing.T) {
 		_, _, err := read(t.Context(), s.client(), request(other, 0, mib))
 		came <- err
 	}()
-	eventually(t, func() bool { return len(s.source.asked()) > 0 && s.worker.fills.busy() }, func() string { return "nothing is fetched" })
+	wait.Until(t, "a fetch runs", func() bool { return len(s.source.asked()) > 0 && s.worker.fills.busy() })
 	s.source.misbehave(nil)
 	if n, err := s.worker.backgroundFills.fetch(t.Context(), file); n != 3*mib || err != nil {
 		t.Errorf("%d bytes beside a reader who waits, %v", n, err)
@@ -122,7 +123,7 @@ func TestBackgroundFillYields(t *testing.T) {
 	if err := <-came; err != nil {
 		t.Error(err)
 	}
-	eventually(t, func() bool { return !s.worker.fills.busy() }, func() string { return "something is fetched still" })
+	wait.Until(t, "no fetch runs", func() bool { return !s.worker.fills.busy() })
 }
 
 // A file that is large for the cache is not fetched for nobody in particular, nor is one for which there is no room, nor

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -257,7 +258,7 @@ func TestCancelledReader(t *testing.T) {
 		}
 		stayed <- err
 	}()
-	eventually(t, func() bool { return len(b.source.asked()) == 1 }, func() string { return "no flight" })
+	wait.Until(t, "the source is read", func() bool { return len(b.source.asked()) == 1 })
 	cancel()
 	if err := <-left; err != context.Canceled {
 		t.Error(err)
@@ -284,7 +285,7 @@ func TestNothingKept(t *testing.T) {
 	if n := b.fills.counts.fromUFS.Load(); n != 12*mib {
 		t.Errorf("%d bytes were fetched for %d", n, 12*mib)
 	}
-	eventually(t, func() bool { return b.fills.refused.Load() != 0 }, func() string { return "the refusal went unnoticed" })
+	wait.Until(t, "the refusal is counted", func() bool { return b.fills.refused.Load() != 0 })
 	b.fills.mu.Lock()
 	defer b.fills.mu.Unlock()
 	if b.fills.mu.bytes > b.fills.lingers {
@@ -432,7 +433,7 @@ func TestShare(t *testing.T) {
 	for i := range int64(16) {
 		group.Go(func() { b.read(t.Context(), x, i*mib, mib) })
 	}
-	eventually(t, func() bool { return !x.src.fetching.TryAcquire(1) }, func() string { return "the sick mount's share is not used up" })
+	wait.Until(t, "the failing mount's share is used up", func() bool { return !x.src.fetching.TryAcquire(1) })
 	if got, err := b.read(t.Context(), b.open(2), 0, 4*mib); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the mount that is well: %v", err)
 	}

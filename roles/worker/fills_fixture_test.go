@@ -13,9 +13,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
@@ -126,18 +126,7 @@ func (b *testFills) soFar(x *file, n int64) []byte {
 // cached waits until so many bytes of the file are cached.
 func (b *testFills) cached(id, bytes int64) {
 	b.t.Helper()
-	eventually(b.t, func() bool { return b.cache.CachedBytes(id<<24|wire.BlockMask) == bytes }, func() string {
-		return fmt.Sprintf("%d bytes are cached, want %d", b.cache.CachedBytes(id<<24|wire.BlockMask), bytes)
-	})
-}
-
-func eventually(t testing.TB, true func() bool, otherwise func() string) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !true(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(otherwise())
-		}
-	}
+	wait.Until(b.t, fmt.Sprintf("%d bytes are cached", bytes), func() bool { return b.cache.CachedBytes(id<<24|wire.BlockMask) == bytes })
 }
 
 // directory is what masters know: which file of the source an id stands for, and in which version.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -81,7 +82,7 @@ func TestBuffersOfStreams(t *testing.T) {
 			t.Fatalf("in messages of %d bytes: %d bytes, %v", size, len(got), err)
 		}
 	}
-	eventually(t, func() bool { return pool.out.Load() == 0 }, func() string { return fmt.Sprintf("%d buffers are out", pool.out.Load()) })
+	wait.Until(t, "all buffers are returned", func() bool { return pool.out.Load() == 0 })
 	for range 20 {
 		ctx, cancel := context.WithCancel(t.Context())
 		stream, err := c.ReadBlock(ctx)
@@ -97,7 +98,7 @@ func TestBuffersOfStreams(t *testing.T) {
 		}
 		cancel()
 	}
-	eventually(t, func() bool { runtime.GC(); return pool.held.Load() == 0 }, func() string { return fmt.Sprintf("%d buffers are held", pool.held.Load()) })
+	wait.Until(t, "all buffers are freed", func() bool { runtime.GC(); return pool.held.Load() == 0 })
 }
 
 // A client that does not read what it asked for holds back the worker, which holds a few buffers for it and no more.
@@ -175,5 +176,5 @@ func TestFrameBuffers(t *testing.T) {
 		l.pool.Put(l.buf)
 	}
 	taken = nil // gRPC drops the others
-	eventually(t, func() bool { runtime.GC(); return b.held.Load() == 0 }, func() string { return fmt.Sprintf("%d bytes are held", b.held.Load()) })
+	wait.Until(t, "all buffers are freed", func() bool { runtime.GC(); return b.held.Load() == 0 })
 }

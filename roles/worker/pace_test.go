@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 )
 
@@ -96,7 +97,7 @@ func TestAheadDoesNotGrowByWaiting(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { return !b.fills.busy() }, func() string { return "it never ends" })
+	wait.Until(t, "the fetch ends", func() bool { return !b.fills.busy() })
 	if n := b.fills.counts.fromUFS.Load(); n != 12*mib {
 		t.Errorf("%d MiB were fetched for 8 MiB, and 1 MiB ahead", n/mib)
 	}

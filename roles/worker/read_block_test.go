@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -211,7 +212,7 @@ func TestClientLeaves(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel()
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) >= mib }, func() string { return "nothing is kept" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) >= mib })
 	s.stopWorker() // does not wait for the client
 }
 
@@ -256,7 +257,7 @@ func TestNoMasters(t *testing.T) {
 	if _, _, err := read(t.Context(), c, request(block, 0, mib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib }, func() string { return "not cached" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib })
 	s.stopWorker()
 	s.masters[0].stop()
 	s.startWorker() // knows of the file only what its disk says

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 )
 
@@ -23,12 +24,12 @@ func TestReadHeld(t *testing.T) {
 	if _, _, err := read(t.Context(), c, request(block+1, 0, 2*mib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 2*mib }, func() string { return "not cached" })
-	eventually(t, func() bool { // until then the bytes come from memory, whatever the disk has
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 2*mib })
+	wait.Until(t, "the fetch ends", func() bool { // until then the bytes come from memory, whatever the disk has
 		s.worker.fills.mu.Lock()
 		defer s.worker.fills.mu.Unlock()
 		return len(s.worker.fills.mu.flights) == 0
-	}, func() string { return "the fetch has not ended" })
+	})
 	asked := fmt.Sprint(s.source.asked())
 	got, _, err := read(wire.OnlyHeld(t.Context()), c, request(block+1, 1000, mib))
 	if err != nil || !bytes.Equal(got, data[4*mib+1000:][:mib]) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -65,7 +66,7 @@ func TestLoadIsReported(t *testing.T) {
 	s := newTestWorker(t, 2, Options{})
 	c := s.client()
 	for _, l := range s.worker.reports.masters() {
-		eventually(t, func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.mu.connected }, func() string { return "the worker does not report to " + l.master })
+		wait.Until(t, "the worker reports to "+l.master, func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.mu.connected })
 	}
 	for i := range int64(20) {
 		block := s.put(i+1, fmt.Sprint("f", i), randomBytes(100*kib))
@@ -127,7 +128,7 @@ func TestBlocks(t *testing.T) {
 	if _, _, err := read(t.Context(), c, request(block, 64*kib, 64*kib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 64*kib }, func() string { return "it is not kept" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 64*kib })
 	if _, err := c.AsyncCache(t.Context(), &pb.AsyncCacheRequest{BlockId: proto.Int64(block + 1)}); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -69,7 +70,7 @@ func TestPartsAfterARestart(t *testing.T) {
 	if _, _, err := read(t.Context(), s.client(), request(block, 0, mib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib }, func() string { return "not cached" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib })
 	s.stopWorker()
 	s.startWorker()
 	reply, f := askPart(t, dialHandouts(t, path), 0, block|wire.BlockMask, mib/2, mib, 0)

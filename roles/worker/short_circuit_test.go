@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -82,7 +83,7 @@ func TestHandouts(t *testing.T) {
 		}
 	}
 	var f *os.File
-	eventually(t, func() bool { _, f = askFor(t, conn, "one", file); return f != nil }, func() string { return "no descriptor" })
+	wait.Until(t, "a descriptor is handed out", func() bool { _, f = askFor(t, conn, "one", file); return f != nil })
 	same := func(what string) {
 		t.Helper()
 		got, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<30))
@@ -117,7 +118,7 @@ func TestHandoutsAfterARestart(t *testing.T) {
 	if _, _, err := read(t.Context(), s.client(), request(block, 0, 3*mib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 3*mib }, func() string { return "not cached" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 3*mib })
 	s.stopWorker()
 	s.startWorker()
 	conn := dialHandouts(t, path)
@@ -125,7 +126,7 @@ func TestHandoutsAfterARestart(t *testing.T) {
 	if f != nil || !reply.GetLater() {
 		t.Errorf("at once: %v", reply)
 	}
-	eventually(t, func() bool { _, f = askFor(t, conn, "one", block|wire.BlockMask); return f != nil }, func() string { return "it is never verified" })
+	wait.Until(t, "the block is verified", func() bool { _, f = askFor(t, conn, "one", block|wire.BlockMask); return f != nil })
 	if got, err := io.ReadAll(f); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -166,7 +167,7 @@ func TestHandoutsRefused(t *testing.T) {
 	for _, c := range all {
 		c.Close()
 	}
-	eventually(t, func() bool {
+	wait.Until(t, "a connection is accepted again", func() bool {
 		c, err := wire.DialHandouts(path)
 		if err != nil {
 			return false
@@ -177,7 +178,7 @@ func TestHandoutsRefused(t *testing.T) {
 		}
 		_, err = wire.ReceivePacket(c, &clusterpb.HandoutReply{})
 		return err == nil
-	}, func() string { return "nobody is let in any more" })
+	})
 }
 
 // A worker whose socket cannot be made serves all the same.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
 	"goosefs/wire"
@@ -32,7 +33,7 @@ func TestRemounted(t *testing.T) {
 		_, err := b.read(t.Context(), x, 0, 64*kib)
 		slow <- err
 	}()
-	eventually(t, func() bool { return len(opened[0].asked()) == 1 }, func() string { return "no flight" })
+	wait.Until(t, "the source is read", func() bool { return len(opened[0].asked()) == 1 })
 	for _, id := range []int64{1, 2} {
 		b.masters.change(id, func(f *clusterpb.FileSource) { f.Options = map[string]string{"key": "new"} })
 	}
@@ -47,7 +48,7 @@ func TestRemounted(t *testing.T) {
 	if _, err := b.read(t.Context(), x, mib, 64*kib); err != nil {
 		t.Error(err)
 	}
-	eventually(t, opened[0].isClosed, func() string { return "the first stays open" }) // a flight ends after its reader has the bytes
+	wait.Until(t, "the first source is closed", opened[0].isClosed) // a flight ends after its reader has the bytes
 	if len(opened[1].asked()) != 1 {
 		t.Errorf("the second was asked for %v", opened[1].asked())
 	}

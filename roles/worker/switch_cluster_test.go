@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -34,7 +35,7 @@ func TestSwitchCluster(t *testing.T) {
 	if _, _, err := read(t.Context(), c, request(block, 0, mib)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib }, func() string { return "not cached" })
+	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == mib })
 	noCache := request(block, 3*mib, mib)
 	noCache.OpenUfsBlockOptions = &pb.OpenUfsBlockOptions{NoCache: new(bool)}
 	*noCache.OpenUfsBlockOptions.NoCache = true
@@ -95,11 +96,11 @@ func TestMasterOfAnotherClusterWithoutLeader(t *testing.T) {
 	resets, met := relic.mu.resets, relic.mu.met
 	relic.mu.Unlock()
 	relic.start()
-	eventually(t, func() bool {
+	wait.Until(t, "the old master is asked", func() bool {
 		relic.mu.Lock()
 		defer relic.mu.Unlock()
 		return relic.mu.met > met+1
-	}, func() string { return "the relic is not even asked" })
+	})
 	relic.mu.Lock()
 	defer relic.mu.Unlock()
 	if relic.mu.resets != resets || len(relic.mu.blocks) > 0 || s.worker.cache.CachedBytes(block|wire.BlockMask) != mib {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"goosefs/test/program"
 )
 
 // faults are all kinds.
@@ -21,7 +23,7 @@ var share = []string{"kill-leader", "cut-one-way", "power-cut-all"}
 
 func TestChaos(t *testing.T) {
 	told := chosen(t)
-	p := program(t)
+	p := executable(t)
 	seed := said.seed
 	if seed == 0 {
 		seed = rand.Uint64() >> 16
@@ -29,7 +31,7 @@ func TestChaos(t *testing.T) {
 	for _, f := range told {
 		for _, tool := range f.tools {
 			_, err := exec.LookPath(tool)
-			need(t, err)
+			program.Need(t, err)
 		}
 	}
 	n := newNetwork(t)

@@ -25,7 +25,7 @@ func TestFailover(t *testing.T) {
 	if said.kills == 0 {
 		t.Skip("it takes a while: make failover")
 	}
-	p := program(t)
+	p := executable(t)
 	dir, err := os.MkdirTemp("", "goosefs-failover-")
 	if err != nil {
 		t.Fatal(err)

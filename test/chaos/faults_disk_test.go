@@ -39,7 +39,7 @@ func trace(s *story, m *master, rule string) (end func() int, err error) {
 	}
 	calls, _, _ := strings.Cut(rule, ":")
 	out := filepath.Join(s.dir, "strace")
-	cmd := exec.Command("strace", "-f", "-qq", "-o", out, "-e", "trace="+calls, "-e", "inject="+rule, "-p", fmt.Sprint(p.pid()))
+	cmd := exec.Command("strace", "-f", "-qq", "-o", out, "-e", "trace="+calls, "-e", "inject="+rule, "-p", fmt.Sprint(p.Pid()))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func trace(s *story, m *master, rule string) (end func() int, err error) {
 		os.Remove(out)
 		return strings.Count(string(said), "(INJECTED)") + strings.Count(string(said), "(DELAYED)")
 	}
-	for until := time.Now().Add(5 * time.Second); !traced(p.pid()); time.Sleep(5 * time.Millisecond) {
+	for until := time.Now().Add(5 * time.Second); !traced(p.Pid()); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(until) {
 			end()
 			return nil, errors.New("strace does not attach")
@@ -87,14 +87,14 @@ func failSync(s *story) error {
 			return err
 		}
 		m.expect()
-		died := p.ends(8 * time.Second)
+		died := p.ExitsWithin(8 * time.Second)
 		met := end()
 		switch {
 		case met == 0:
 		case !died:
 			return fmt.Errorf("%s goes on after a failed fsync", m.host.name)
-		case p.cmd.ProcessState.ExitCode() != 1:
-			return fmt.Errorf("%s ended with code %d after a failed fsync", m.host.name, p.cmd.ProcessState.ExitCode())
+		case p.Cmd.ProcessState.ExitCode() != 1:
+			return fmt.Errorf("%s ended with code %d after a failed fsync", m.host.name, p.Cmd.ProcessState.ExitCode())
 		default:
 			s.injected++
 		}

@@ -46,7 +46,7 @@ func exhaustDescriptors(s *story) error {
 // withoutDescriptors takes from a master what descriptors it does not use yet, while somebody new calls, and gives them
 // back: then the caller is answered.
 func (s *story) withoutDescriptors(m *master) error {
-	pid := m.running().pid()
+	pid := m.running().Pid()
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -10,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/need"
+	"goosefs/test/program"
 	"goosefs/test/workload"
 )
 
@@ -38,23 +38,16 @@ func TestMain(m *testing.M) {
 	flag.StringVar(&said.docs, "docs", "", "the folder of documents that get the result")
 	flag.IntVar(&said.kills, "kills", 0, "how often TestFailover kills the leader; 0: not at all")
 	flag.Parse()
-	os.Exit(goosefs.Main(m))
+	os.Exit(program.Main(m))
 }
 
-// program is the path of the program under test. Every test that runs it begins here.
-func program(t testing.TB) string {
+// executable returns the path of the program under test. Every test that runs it begins here.
+func executable(t testing.TB) string {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		need(t, errors.New("only root can make network namespaces"))
-	}
-	for _, tool := range []string{"ip", "nft"} {
-		_, err := exec.LookPath(tool)
-		need(t, err)
-	}
-	return goosefs.Path(t, "three masters")
+	need.Root(t)
+	need.Installed(t, "ip", "nft")
+	return program.Path(t, "three masters")
 }
-
-func need(t testing.TB, err error) { t.Helper(); goosefs.Need(t, err) }
 
 // command runs a tool of the system to its end.
 func command(name string, args ...string) (string, error) {

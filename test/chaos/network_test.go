@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/program"
 	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
@@ -46,7 +47,7 @@ func newNetwork(t testing.TB) *network {
 	n := &network{prefix: fmt.Sprintf("gfchaos%d", os.Getpid())}
 	t.Cleanup(n.remove)
 	bridge := n.prefix + "-net"
-	need(t, runAllOf(
+	program.Need(t, runAllOf(
 		"ip netns add "+bridge,
 		"ip -n "+bridge+" link add name bridge type bridge",
 		"ip -n "+bridge+" link set bridge up"))
@@ -65,7 +66,7 @@ func newNetwork(t testing.TB) *network {
 func (n *network) add(t testing.TB, bridge, name string, number int) *host {
 	t.Helper()
 	h := &host{name: name, ns: n.prefix + "-" + name, ip: fmt.Sprintf("10.213.7.%d", number)}
-	need(t, runAllOf(
+	program.Need(t, runAllOf(
 		"ip netns add "+h.ns,
 		"ip -n "+h.ns+" link add eth0 type veth peer name "+name+" netns "+bridge,
 		"ip -n "+bridge+" link set "+name+" master bridge up",
@@ -74,7 +75,7 @@ func (n *network) add(t testing.TB, bridge, name string, number int) *host {
 		"ip -n "+h.ns+" link set lo up"))
 	var err error
 	h.file, err = os.Open(namespaces + h.ns)
-	need(t, err)
+	program.Need(t, err)
 	return h
 }
 

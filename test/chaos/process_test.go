@@ -9,6 +9,9 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // master is one of the three: a host, a folder, and a process that comes and goes. A site runs its workers and its mount so, too.
@@ -22,31 +25,8 @@ type master struct {
 
 	mu struct {
 		sync.Mutex
-		process  *process
+		process  *program.Process
 		expected bool // that it has ended
-	}
-}
-
-// process is one life of a master.
-type process struct {
-	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
-}
-
-func (p *process) pid() int { return p.cmd.Process.Pid }
-
-// ends says whether the process ends within the limit.
-func (p *process) ends(limit time.Duration) bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-	}
-	select {
-	case <-p.done:
-		return true
-	case <-time.After(limit):
-		return false
 	}
 }
 
@@ -54,7 +34,7 @@ func (p *process) ends(limit time.Duration) bool {
 func (m *master) start() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if p := m.mu.process; p != nil && !p.ends(0) {
+	if p := m.mu.process; p != nil && !p.Exited() {
 		return nil
 	}
 	log, err := os.OpenFile(m.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -66,24 +46,20 @@ func (m *master) start() error {
 	cmd := exec.Command(m.program, m.args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Dir, cmd.Env = m.disk.dir, append(os.Environ(), "TMPDIR="+m.disk.dir, "AWS_EC2_METADATA_DISABLED=true")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := m.host.inside(cmd.Start); err != nil {
+	return m.host.inside(func() error {
+		p, err := program.Launch(m.host.name, cmd)
+		if err == nil {
+			m.mu.process, m.mu.expected = p, false
+		}
 		return err
-	}
-	p := &process{cmd: cmd, done: make(chan struct{})}
-	go func() {
-		cmd.Wait()
-		close(p.done)
-	}()
-	m.mu.process, m.mu.expected = p, false
-	return nil
+	})
 }
 
 // running is the process, or nil if there is none.
-func (m *master) running() *process {
+func (m *master) running() *program.Process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if p := m.mu.process; p != nil && !p.ends(0) {
+	if p := m.mu.process; p != nil && !p.Exited() {
 		return p
 	}
 	return nil
@@ -100,7 +76,7 @@ func (m *master) expect() {
 func (m *master) endedAlone() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.mu.process != nil && m.mu.process.ends(0) && !m.mu.expected
+	return m.mu.process != nil && m.mu.process.Exited() && !m.mu.expected
 }
 
 // kill ends the process by SIGKILL and says whether that ended one.
@@ -110,9 +86,11 @@ func (m *master) kill() bool {
 		return false
 	}
 	m.expect()
-	p.cmd.Process.Kill()
-	<-p.done
-	state := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	p.Signal(syscall.SIGKILL) // not its whole group
+	if !p.ExitsWithin(wait.Limit) {
+		return false
+	}
+	state := p.Cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return state.Signaled() && state.Signal() == syscall.SIGKILL
 }
 
@@ -123,14 +101,14 @@ func (m *master) stop() error {
 		return fmt.Errorf("%s does not run", m.host.name)
 	}
 	m.expect()
-	p.cmd.Process.Signal(syscall.SIGTERM)
-	if !p.ends(20 * time.Second) {
-		p.cmd.Process.Signal(syscall.SIGQUIT) // its goroutines go to its log
-		p.ends(2 * time.Second)
+	p.Signal(syscall.SIGTERM)
+	if !p.ExitsWithin(20 * time.Second) {
+		p.Signal(syscall.SIGQUIT) // its goroutines go to its log
+		p.ExitsWithin(2 * time.Second)
 		m.kill()
 		return fmt.Errorf("%s does not end by SIGTERM", m.host.name)
 	}
-	if code := p.cmd.ProcessState.ExitCode(); code != 0 {
+	if code := p.Cmd.ProcessState.ExitCode(); code != 0 {
 		return fmt.Errorf("%s, asked to stop, ended with code %d", m.host.name, code)
 	}
 	return nil
@@ -139,7 +117,7 @@ func (m *master) stop() error {
 // pause stops the process until resume, and says whether there was one.
 func (m *master) pause() bool {
 	p := m.running()
-	return p != nil && p.cmd.Process.Signal(syscall.SIGSTOP) == nil
+	return p != nil && p.Signal(syscall.SIGSTOP) == nil
 }
 
 // freeze pauses the master and returns when no thread of it runs any more, or only inside the kernel.
@@ -149,7 +127,7 @@ func (m *master) freeze() error {
 		return fmt.Errorf("%s does not run", m.host.name)
 	}
 	for until := time.Now().Add(10 * time.Second); time.Now().Before(until); time.Sleep(time.Millisecond) {
-		stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.pid()))
+		stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid()))
 		if err != nil {
 			return err
 		}
@@ -169,7 +147,7 @@ func (m *master) freeze() error {
 
 func (m *master) resume() {
 	if p := m.running(); p != nil {
-		p.cmd.Process.Signal(syscall.SIGCONT)
+		p.Signal(syscall.SIGCONT)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/program"
 	"goosefs/ufs/s3/s3test"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -35,9 +36,9 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	p := program(t)
+	p := executable(t)
 	_, err := exec.LookPath("mkfs.ext4")
-	need(t, err)
+	program.Need(t, err)
 	dir, err := os.MkdirTemp("", "goosefs-chaos-writes-")
 	must(t, err)
 	s := &site{point: filepath.Join(dir, "mnt")}
@@ -122,7 +123,7 @@ func (s *site) killMount() error {
 	if p := s.mount.running(); p != nil {
 		s.mount.expect()
 		s.mount.pause()
-		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.pid()))
+		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Pid()))
 		for _, list := range lists {
 			text, _ := os.ReadFile(list)
 			for child := range strings.FieldsSeq(string(text)) {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"goosefs/test/program"
 )
 
 // authType is how clients log in: as they do by default.
@@ -36,7 +38,7 @@ func TestPython(t *testing.T) {
 		"python":       {"test_read", "test_names", "test_page_cache", "test_races", "test_tables", "test_write"},
 		"python-0.1.9": {"test_read", "test_names", "test_page_cache", "test_short_circuit", "test_write"},
 	}
-	program(t)
+	executable(t)
 	for venv := range venvs {
 		installed(t, venv)
 	}
@@ -50,7 +52,7 @@ func TestPython(t *testing.T) {
 
 // TestRust has the Rust crate, and OpenDAL on top of it, use a cluster.
 func TestRust(t *testing.T) {
-	program(t)
+	executable(t)
 	c := start(t, 1, 2)
 	run(t, c.cargo(t))
 }
@@ -60,7 +62,7 @@ func (c *cluster) cargo(t *testing.T, words ...string) *exec.Cmd {
 	t.Helper()
 	target := installed(t, "target")
 	cargo, err := exec.LookPath("cargo")
-	need(t, err)
+	program.Need(t, err)
 	cmd := exec.CommandContext(t.Context(), cargo, append([]string{"test", "--locked", "--offline", "--quiet"}, words...)...)
 	cmd.Dir = "rust"
 	cmd.Env = append(environment(c.variables()...), "CARGO_TARGET_DIR="+target)

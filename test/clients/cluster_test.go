@@ -10,11 +10,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
 )
 
 // blockSize of files that the cluster finds: small, so that few bytes are several blocks.
@@ -28,8 +27,8 @@ type cluster struct {
 	ufs     string
 	ports   ports
 	more    []string // properties of all processes
-	masters []*process
-	workers []*process
+	masters []*program.Process
+	workers []*program.Process
 	stalled atomic.Bool // the bucket of TestHadoopFileSystem begins no upload
 }
 
@@ -42,12 +41,12 @@ func workerHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 // start starts so many masters and workers, and returns when all serve.
 func start(t testing.TB, masters, workers int, properties ...string) *cluster {
 	t.Helper()
-	program(t)
+	executable(t)
 	c := &cluster{t: t, home: t.TempDir(), more: properties}
 	c.ufs = filepath.Join(c.home, "ufs")
 	must(t, os.Mkdir(c.ufs, 0o755))
 	c.ports = freePorts(t, max(masters, workers))
-	c.masters, c.workers = make([]*process, masters), make([]*process, workers)
+	c.masters, c.workers = make([]*program.Process, masters), make([]*program.Process, workers)
 	for i := range c.masters {
 		c.startMaster(i)
 	}
@@ -137,15 +136,15 @@ func (c *cluster) startWorker(i int, own ...string) {
 }
 
 // run runs one process, which ends with the test.
-func (c *cluster) run(verb string, i int, own ...string) *process {
+func (c *cluster) run(verb string, i int, own ...string) *program.Process {
 	c.t.Helper()
 	args := []string{verb}
 	for _, p := range c.properties(own...) {
 		args = append(args, "-D"+p)
 	}
-	cmd := exec.Command(program(c.t), args...)
+	cmd := exec.Command(executable(c.t), args...)
 	cmd.Env = environment()
-	return startProcess(c.t, fmt.Sprintf("%s-%d", verb, i), cmd)
+	return program.Start(c.t, fmt.Sprintf("%s-%d", verb, i), cmd)
 }
 
 // goosefs runs a command of a user and returns what it prints.
@@ -156,7 +155,7 @@ func (c *cluster) goosefs(args ...string) string {
 	for _, p := range c.properties() {
 		args = append(args, "-D"+p)
 	}
-	cmd := exec.CommandContext(ctx, program(c.t), args...)
+	cmd := exec.CommandContext(ctx, executable(c.t), args...)
 	cmd.Env = environment()
 	out, _ := cmd.CombinedOutput()
 	return string(out)
@@ -178,44 +177,4 @@ func (c *cluster) variables() []string {
 func environment(more ...string) []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GOOSEFS_") })
 	return append(env, more...)
-}
-
-// process is a program that runs beside the test, in a process group of its own.
-type process struct {
-	cmd  *exec.Cmd
-	out  *goosefs.Output
-	done chan struct{} // closed when it has ended
-}
-
-// startProcess starts cmd and ends it with the test. If the test dies, the kernel ends it.
-func startProcess(t testing.TB, name string, cmd *exec.Cmd) *process {
-	t.Helper()
-	p := &process{cmd: cmd, out: &goosefs.Output{}, done: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = p.out, p.out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	cmd.WaitDelay = time.Second
-	must(t, cmd.Start())
-	go func() {
-		cmd.Wait()
-		close(p.done)
-	}()
-	t.Cleanup(func() {
-		p.end(t, name)
-		if t.Failed() {
-			t.Logf("%s said\n%s", name, p.out.Tail(60))
-		}
-	})
-	return p
-}
-
-// end asks a process to end, and insists.
-func (p *process) end(t testing.TB, name string) {
-	p.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-p.done:
-	case <-time.After(20 * time.Second):
-		t.Errorf("%s does not end by SIGTERM", name)
-		p.cmd.Process.Kill()
-		<-p.done
-	}
 }

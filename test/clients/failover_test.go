@@ -7,35 +7,28 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/program"
 )
 
 // TestLeaderKilled kills the leader of three masters while a client reads and makes directories: it finds the next one by itself,
 // and nothing that it was told is lost.
 func TestLeaderKilled(t *testing.T) {
-	program(t)
+	executable(t)
 	interpreter := filepath.Join(installed(t, "python"), "bin", "python")
 	c := start(t, 3, 2)
 	cmd := exec.CommandContext(t.Context(), interpreter, "-B", "-m", "unittest", "test_failover")
 	cmd.Dir, cmd.Env = "python", environment(c.variables()...)
-	p := startProcess(t, "the client", cmd)
-	for end := time.Now().Add(time.Minute); !strings.Contains(p.out.String(), "begun"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the client does not begin:\n%s", p.out)
-		}
-	}
+	p := program.Start(t, "the client", cmd)
+	p.Await(t, "begun")
 	time.Sleep(time.Second) // it is amid its turns; they take longer
 	leader := c.leader()
 	t.Logf("master %d leads, and is killed", leader)
-	must(t, c.masters[leader].cmd.Process.Signal(syscall.SIGKILL))
-	select {
-	case <-p.done:
-	case <-time.After(2 * time.Minute):
-		t.Fatalf("the client hangs:\n%s", p.out)
+	must(t, c.masters[leader].Signal(syscall.SIGKILL))
+	if code := p.Wait(t); code != 0 || !strings.Contains(p.Out.String(), "turns, the slowest took") {
+		t.Errorf("the client ends with code %d:\n%s", code, p.Out)
 	}
-	if code := p.cmd.ProcessState.ExitCode(); code != 0 || !strings.Contains(p.out.String(), "turns, the slowest took") {
-		t.Errorf("the client ends with code %d:\n%s", code, p.out)
-	}
-	t.Log(p.out.Tail(8))
+	t.Log(p.Out.Tail(8))
 }
 
 // leader is the number of the master that leads.

@@ -26,7 +26,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/test/engines"
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -143,7 +143,7 @@ func TestHadoopSecured(t *testing.T) {
 	keys := t.TempDir()
 	tls := func(own string, args ...string) {
 		args = append(append([]string{"tls"}, args...), "-Dgoosefs.security.tls.folder="+filepath.Join(keys, own))
-		if out, err := exec.Command(program(t), args...).CombinedOutput(); err != nil {
+		if out, err := exec.Command(executable(t), args...).CombinedOutput(); err != nil {
 			t.Fatalf("goosefs %v: %v\n%s", args, err, out)
 		}
 	}
@@ -156,7 +156,7 @@ func TestHadoopSecured(t *testing.T) {
 	c := start(t, 1, 0, "goosefs.security.tls.mode=REQUIRED", "goosefs.security.tls.folder="+filepath.Join(keys, "master"),
 		"goosefs.security.authorization.permission.enabled=true", "goosefs.security.authentication.kernel.enabled=false",
 		"goosefs.master.limits.user.calls.per.second=50")
-	c.workers = make([]*process, 1)
+	c.workers = make([]*program.Process, 1)
 	c.startWorker(0, "goosefs.security.tls.folder="+filepath.Join(keys, "worker"))
 	c.awaitReport("report summary", "Live Workers: 1", 1)
 	c.goosefs("fs", "chmod", "777", "/")
@@ -272,20 +272,20 @@ func (c *cluster) mountPoint() string {
 	}
 	must(c.t, os.Mkdir(dir, 0o755))
 	_, err := os.Stat("/dev/fuse")
-	need(c.t, err)
+	program.Need(c.t, err)
 	args := []string{"fuse", "-o", "rw"}
 	for _, p := range c.properties("goosefs.work.dir=" + dir + "-work") {
 		args = append(args, "-D"+p)
 	}
-	cmd := exec.Command(program(c.t), append(args, dir)...)
+	cmd := exec.Command(executable(c.t), append(args, dir)...)
 	cmd.Env = environment()
-	p := startProcess(c.t, "mount", cmd)
+	p := program.Start(c.t, "mount", cmd)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		if mounts, _ := os.ReadFile("/proc/self/mounts"); bytes.Contains(mounts, []byte(dir+" ")) {
 			return dir
 		}
 		if time.Now().After(end) {
-			c.t.Fatalf("no mount:\n%s", p.out)
+			c.t.Fatalf("no mount:\n%s", p.Out)
 		}
 	}
 }
@@ -300,7 +300,7 @@ func (c *cluster) junit(t *testing.T, class string, options ...string) {
 func (c *cluster) java(t *testing.T, engine engines.Engine, class string, args ...string) string {
 	t.Helper()
 	cmd := engine.Command(t, class, append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx1g"}, args...)...)
-	var log goosefs.Output
+	var log program.Output
 	cmd.Stderr, cmd.SysProcAttr = &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	answers, err := cmd.StdinPipe()
 	must(t, err)
@@ -335,7 +335,7 @@ func (c *cluster) obey(request []string) (answer string) {
 	case "kill":
 		c.kill(c.named(args[0]), nil)
 	case "pause":
-		must(c.t, c.named(args[0]).cmd.Process.Signal(syscall.SIGSTOP))
+		must(c.t, c.named(args[0]).Signal(syscall.SIGSTOP))
 	case "stall", "resume":
 		c.stalled.Store(verb == "stall")
 	case "heal":
@@ -347,7 +347,7 @@ func (c *cluster) obey(request []string) (answer string) {
 }
 
 // named is the leader, or the worker of a host.
-func (c *cluster) named(name string) *process {
+func (c *cluster) named(name string) *program.Process {
 	for i, p := range c.workers {
 		if name == workerHost(i) {
 			return p
@@ -359,9 +359,9 @@ func (c *cluster) named(name string) *process {
 // heal starts what was killed and continues what was paused. It returns when all serve.
 func (c *cluster) heal() {
 	c.t.Helper()
-	revive := func(all []*process, start func(int)) {
+	revive := func(all []*program.Process, start func(int)) {
 		for i, p := range all {
-			if p.cmd.Process.Signal(syscall.SIGCONT) != nil {
+			if p.Signal(syscall.SIGCONT) != nil {
 				start(i)
 			}
 		}

@@ -9,12 +9,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/program"
 )
 
 // Clients of both languages write and read while leaders are killed, and started again: what they were told is there is there
 // afterwards (python/test_kills.py and rust's kills.rs say what else they want).
 func TestLeadersKilledAmidWrites(t *testing.T) {
-	program(t)
+	executable(t)
 	c := start(t, 3, 2)
 	clients := c.busyClients(t)
 	for range 3 {
@@ -31,7 +33,7 @@ func TestLeadersKilledAmidWrites(t *testing.T) {
 // Clients write and read while workers are killed, and started again. There are always others, and what was written to the one
 // that was killed is there when it is back.
 func TestWorkersKilledAmidWrites(t *testing.T) {
-	program(t)
+	executable(t)
 	c := start(t, 1, 3)
 	clients := c.busyClients(t)
 	for i := range 2 {
@@ -46,8 +48,7 @@ func TestWorkersKilledAmidWrites(t *testing.T) {
 
 // busyClient is a client's program that goes on until its standard input ends.
 type busyClient struct {
-	*process
-	name  string
+	*program.Process
 	stdin io.WriteCloser
 }
 
@@ -60,32 +61,23 @@ func (c *cluster) busyClients(t *testing.T) (all []*busyClient) {
 	for name, cmd := range map[string]*exec.Cmd{"python": python, "rust": rust} {
 		stdin, err := cmd.StdinPipe()
 		must(t, err)
-		all = append(all, &busyClient{startProcess(t, name, cmd), name, stdin})
+		all = append(all, &busyClient{program.Start(t, name, cmd), stdin})
 	}
 	for _, b := range all {
-		b.await(t, "begun")
+		b.Await(t, "begun")
 	}
 	return all
 }
 
-func (b *busyClient) await(t *testing.T, words string) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !strings.Contains(b.out.String(), words); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s never says %q:\n%s", b.name, words, b.out)
-		}
-	}
-}
-
 // kill kills a process without a warning, of which its clients are told by a line.
-func (c *cluster) kill(p *process, clients []*busyClient) {
+func (c *cluster) kill(p *program.Process, clients []*busyClient) {
 	c.t.Helper()
 	for _, b := range clients {
 		_, err := fmt.Fprintln(b.stdin, "killed")
 		must(c.t, err)
 	}
-	must(c.t, p.cmd.Process.Signal(syscall.SIGKILL))
-	<-p.done
+	must(c.t, p.Signal(syscall.SIGKILL))
+	p.Wait(c.t)
 }
 
 // awaitReport waits until a command of fsadmin prints some words so often.
@@ -109,15 +101,10 @@ func (c *cluster) finish(t *testing.T, clients []*busyClient) {
 		must(t, b.stdin.Close())
 	}
 	for _, b := range clients {
-		select {
-		case <-b.done:
-		case <-time.After(2 * time.Minute):
-			t.Fatalf("%s hangs:\n%s", b.name, b.out)
-		}
-		if code := b.cmd.ProcessState.ExitCode(); code != 0 || !strings.Contains(b.out.String(), "files written") {
-			t.Errorf("%s ends with code %d:\n%s", b.name, code, b.out)
+		if code := b.Wait(t); code != 0 || !strings.Contains(b.Out.String(), "files written") {
+			t.Errorf("%s ends with code %d:\n%s", b.Name, code, b.Out)
 		} else {
-			t.Logf("%s:\n%s", b.name, b.out)
+			t.Logf("%s:\n%s", b.Name, b.Out)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/program"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/wire/auth"
 )
@@ -16,10 +17,10 @@ import (
 // boto3, pyarrow, DuckDB, rclone and a mount read what each of them writes (s3/test_s3.py): in a folder, and in a bucket. Afterwards each
 // store has just what the namespace has.
 func TestS3(t *testing.T) {
-	program(t)
+	executable(t)
 	python := filepath.Join(installed(t, "s3"), "bin", "python")
 	rclone, err := exec.LookPath("../../bin/stores/bin/rclone") // of tools/prepare
-	need(t, err)
+	program.Need(t, err)
 	rclone, err = filepath.Abs(rclone)
 	must(t, err)
 	c := start(t, 1, 2)

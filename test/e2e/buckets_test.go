@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"goosefs/test/need"
+	"goosefs/test/program"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/s3/s3test"
 
@@ -157,13 +159,13 @@ fs.close()
 `
 
 // python runs a program with the official client, which finds the pods' names in a hosts file of its own.
-func (c *cluster) python(program string, args ...string) {
+func (c *cluster) python(script string, args ...string) {
 	c.t.Helper()
-	needRoot(c.t)
+	need.Root(c.t)
 	interpreter, err := filepath.Abs(filepath.Join("..", "..", "bin", "clients", "python", "bin", "python"))
 	must(c.t, err)
 	_, err = os.Stat(interpreter)
-	need(c.t, err)
+	program.Need(c.t, err)
 	var record struct {
 		Hosts   map[string]string
 		Masters []string
@@ -178,7 +180,7 @@ func (c *cluster) python(program string, args ...string) {
 	own := filepath.Join(c.home, "hosts")
 	must(c.t, os.WriteFile(own, []byte(hosts), 0o644))
 	const within = `mount --bind "$0" /etc/hosts && exec "$@"`
-	cmd := exec.Command("unshare", append([]string{"--mount", "sh", "-c", within, own, interpreter, "-c", program, strings.Join(record.Masters, ",")}, args...)...)
+	cmd := exec.Command("unshare", append([]string{"--mount", "sh", "-c", within, own, interpreter, "-c", script, strings.Join(record.Masters, ",")}, args...)...)
 	if r := run(c.t, cmd); r.code != 0 {
 		c.t.Errorf("the Python client: exit code %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
@@ -200,7 +202,7 @@ func (c *cluster) logged(text string) (lines int) {
 // hides wants a text nowhere that people look at: not in what up printed and logged, nor in what commands print.
 func (c *cluster) hides(secret string) {
 	c.t.Helper()
-	places := map[string]string{"up": c.up.out.String()}
+	places := map[string]string{"up": c.up.Out.String()}
 	for _, command := range []string{"fs mount", "getConf", "ns ls", "ns stat hbase", "fsadmin report ufs", "get dataset --dir " + c.dir + " -o yaml"} {
 		r := c.try(strings.Fields(command)...)
 		if r.code != 0 {
@@ -225,8 +227,8 @@ func (c *cluster) hides(secret string) {
 // TestBuckets has a user mount buckets by a manifest, read them twice, and write to them by the command line and by the
 // official Python client.
 func TestBuckets(t *testing.T) {
-	program(t)
-	needMount(t)
+	executable(t)
+	need.Mount(t)
 	root := publicDir(t)
 	tr := growTree(t, root, int(sized(60, 10_000)), int(sized(12, 100)), sized(24<<20, 2<<30))
 	for _, test := range []struct {

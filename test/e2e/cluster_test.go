@@ -12,11 +12,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // cluster is what `goosefs up` runs in a temporary folder.
@@ -26,14 +27,14 @@ type cluster struct {
 	dir       string // --dir
 	mount     string // --mount
 	manifests []string
-	up        *process
+	up        *program.Process
 }
 
 // newCluster writes the seed's manifests. Each old text of the pairs is replaced by the new one, and must be there.
 func newCluster(t testing.TB, source string, pairs ...string) *cluster {
 	t.Helper()
-	program(t)
-	needMount(t)
+	executable(t)
+	need.Mount(t)
 	home := publicDir(t)
 	c := &cluster{t: t, home: home, dir: filepath.Join(home, "goosefs"), mount: filepath.Join(home, "mnt")}
 	pairs = append([]string{"https://mirrors.tuna.tsinghua.edu.cn/apache/hbase/stable/", source}, pairs...)
@@ -69,7 +70,7 @@ func (c *cluster) sweep() {
 	for _, pod := range c.pods() {
 		if pid, err := c.findPod(pod); err == nil {
 			syscall.Kill(-pid, syscall.SIGKILL)
-			if c.up == nil || c.up.ends(0) {
+			if c.up == nil || c.up.Exited() {
 				c.t.Errorf("%s (pid %d) outlived its up", pod, pid)
 			}
 		}
@@ -89,7 +90,7 @@ func (c *cluster) showLogs() {
 	logs, _ := filepath.Glob(filepath.Join(c.dir, "logs", "*.log"))
 	for _, path := range logs {
 		text, _ := os.ReadFile(path)
-		c.t.Logf("%s\n%s", filepath.Base(path), goosefs.LastLines(string(text), 25))
+		c.t.Logf("%s\n%s", filepath.Base(path), program.LastLines(string(text), 25))
 	}
 }
 
@@ -100,7 +101,7 @@ func (c *cluster) upCommand(args ...string) *exec.Cmd {
 		command = append(command, "-f", m)
 	}
 	command = append(command, "--dir", c.dir, "--mount", c.mount)
-	cmd := exec.Command(program(c.t), append(command, args...)...)
+	cmd := exec.Command(executable(c.t), append(command, args...)...)
 	cmd.Env = environment()
 	cmd.Dir = c.home
 	return cmd
@@ -109,8 +110,8 @@ func (c *cluster) upCommand(args ...string) *exec.Cmd {
 // start runs `goosefs up` until all is shown. It ends with the test.
 func (c *cluster) start(args ...string) {
 	c.t.Helper()
-	c.up = start(c.t, "goosefs up", 60*time.Second, c.upCommand(args...))
-	c.up.await("It runs until Ctrl-C", 3*time.Minute)
+	c.up = program.Start(c.t, "goosefs up", c.upCommand(args...))
+	c.up.Await(c.t, "It runs until Ctrl-C")
 }
 
 // startCold is start without the demonstration, which would read the dataset.
@@ -122,8 +123,8 @@ func (c *cluster) startCold() {
 // stop ends `goosefs up` as Ctrl-C does.
 func (c *cluster) stop() {
 	c.t.Helper()
-	c.up.signal(syscall.SIGINT)
-	if code := c.up.code(60 * time.Second); code != 0 {
+	c.up.Signal(syscall.SIGINT)
+	if code := c.up.Wait(c.t); code != 0 {
 		c.t.Errorf("after Ctrl-C up ends with code %d", code)
 	}
 }
@@ -137,7 +138,7 @@ func (c *cluster) try(args ...string) result {
 // tryWith does so with another configuration.
 func (c *cluster) tryWith(conf string, args ...string) result {
 	c.t.Helper()
-	cmd := exec.Command(program(c.t), args...)
+	cmd := exec.Command(executable(c.t), args...)
 	cmd.Env = environment("GOOSEFS_CONF_DIR=" + conf)
 	cmd.Dir = c.home
 	return run(c.t, cmd)
@@ -181,7 +182,7 @@ func (c *cluster) findPod(pod string) (int, error) {
 	}
 	// A pid may be somebody else's by now. A process that ends is gone when the last of its threads is.
 	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
-	if err != nil || !slices.Contains(kernelNames(program(c.t)), strings.TrimSpace(string(name))) {
+	if err != nil || !slices.Contains(kernelNames(executable(c.t)), strings.TrimSpace(string(name))) {
 		return 0, fmt.Errorf("pid %d is not %s", pid, pod)
 	}
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
@@ -226,7 +227,7 @@ func (c *cluster) signal(pod string, s syscall.Signal) {
 func (c *cluster) awaitRestarts(pod string, restarts int) {
 	c.t.Helper()
 	line := regexp.MustCompile(fmt.Sprintf(`(?m)^%s +1/1 +Running +%d +\d+s`, pod, restarts))
-	eventually(c.t, 20*time.Second, fmt.Sprintf("%s is back with RESTARTS %d", pod, restarts), func() bool {
+	wait.Until(c.t, fmt.Sprintf("%s is back with RESTARTS %d", pod, restarts), func() bool {
 		return line.MatchString(c.goosefs("get", "pod", pod, "--dir", c.dir))
 	})
 }

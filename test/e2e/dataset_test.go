@@ -22,7 +22,7 @@ const (
 // TestSeedsManifests runs the seed's two manifests as they are but for the mount point, which is a web server over 300
 // files: the mount has the same names, sizes, times and bytes.
 func TestSeedsManifests(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 300, 20, sized(64<<20, 1<<30))
 	for name, server := range map[string]func(testing.TB, string) *webServer{"nginx": newNginx, "apache2": newApache} {
@@ -31,7 +31,7 @@ func TestSeedsManifests(t *testing.T) {
 			web.start()
 			c := newCluster(t, web.url(), seedTierFor(t)...)
 			c.start()
-			if want := fmt.Sprintf("sha256 of %d files, equal in both passes", len(tr.files)); !strings.Contains(c.up.out.String(), want) {
+			if want := fmt.Sprintf("sha256 of %d files, equal in both passes", len(tr.files)); !strings.Contains(c.up.Out.String(), want) {
 				t.Errorf("the demonstration does not say %q", want)
 			}
 			compareListing(t, tr, c.path())

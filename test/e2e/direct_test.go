@@ -11,19 +11,20 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"goosefs/test/wait"
 )
 
 // TestWorkerDiesWhileItsFileIsOpen kills a worker whose file a program reads directly. The program reads on, from the disk;
 // what the next worker does to the file is no matter to it; and who opens the file later gets the same bytes.
 func TestWorkerDiesWhileItsFileIsOpen(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 24<<20, "file")
 	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1")...)
 	c.startCold()
 	c.goosefs("fs", "load", "/hbase/file")
-	eventually(t, 10*time.Second, "fs stat says that the file is read directly", func() bool {
+	wait.Until(t, "fs stat says that the file is read directly", func() bool {
 		return strings.Contains(c.goosefs("fs", "stat", "/hbase/file"), "Read on this host directly")
 	})
 	f, err := os.Open(c.path("file"))

@@ -8,17 +8,19 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/fuse"
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // A file that a program is writing outlives the pod of the mount, whose own temporary files go with it.
 func TestOpenFilesOutliveTheServer(t *testing.T) {
-	needMount(t)
-	needRoot(t)
+	need.Mount(t)
+	need.Root(t)
 	if !fuse.CanOutlive() {
-		need(t, errors.New("a mount ends with its process before Linux 6.9"))
+		program.Need(t, errors.New("a mount ends with its process before Linux 6.9"))
 	}
 	root, home := publicDir(t), publicDir(t)
 	drafts := filepath.Join(home, "drafts")
@@ -26,11 +28,11 @@ func TestOpenFilesOutliveTheServer(t *testing.T) {
 	must(t, os.MkdirAll(outdated, 0o700))
 	n := newDriverNode(t, root, home)
 	n.drive()
-	serve := func() *process {
-		cmd := exec.Command(program(t), "fuse", "-Dgoosefs.master.rpc.addresses="+n.masters, "--driver", n.mounts, "-o", "rw", "default/data")
+	serve := func() *program.Process {
+		cmd := exec.Command(executable(t), "fuse", "-Dgoosefs.master.rpc.addresses="+n.masters, "--driver", n.mounts, "-o", "rw", "default/data")
 		cmd.Env = append(environment("GOOSEFS_CONF_DIR="+home, "GOOSEFS_FUSE_DRAFTS_FOLDER="+drafts), "TMPDIR="+t.TempDir())
-		p := start(t, "server", 30*time.Second, cmd)
-		p.await("mount is up", time.Minute)
+		p := program.Start(t, "server", cmd)
+		p.Await(t, "mount is up")
 		return p
 	}
 	server := serve()
@@ -42,23 +44,23 @@ func TestOpenFilesOutliveTheServer(t *testing.T) {
 	writer := exec.Command("dd", "of="+filepath.Join(n.target("all"), "checkpoint"), "bs=64K", "conv=fsync")
 	input, err := writer.StdinPipe()
 	must(t, err)
-	written := start(t, "writer", 30*time.Second, writer)
+	written := program.Start(t, "writer", writer)
 	var want []byte
 	for i := range 3 {
 		part := bytes.Repeat([]byte{byte('a' + i)}, 1<<20) // more than the pipe holds
 		_, err := input.Write(part)
 		must(t, err)
 		if want = append(want, part...); i < 2 {
-			server.signal(syscall.SIGTERM)
-			server.code(time.Minute)
+			server.Signal(syscall.SIGTERM)
+			server.Wait(t)
 			server = serve()
 		}
 	}
 	must(t, input.Close())
-	if code := written.code(time.Minute); code != 0 {
-		t.Fatalf("the writer ends with code %d:\n%s", code, written.out)
+	if code := written.Wait(t); code != 0 {
+		t.Fatalf("the writer ends with code %d:\n%s", code, written.Out)
 	}
-	eventually(t, time.Minute, "the file is stored", func() bool {
+	wait.Until(t, "the file is stored", func() bool {
 		got, _ := os.ReadFile(filepath.Join(root, "checkpoint"))
 		return bytes.Equal(got, want)
 	})

@@ -14,6 +14,9 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/roles/csi"
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
@@ -28,10 +31,10 @@ func TestDriver(t *testing.T) {
 	if os.Getenv("GOOSEFS_TEST_DRIVER") == "" {
 		t.Skip("make test-kubernetes runs this")
 	}
-	needMount(t)
-	needRoot(t)
+	need.Mount(t)
+	need.Root(t)
 	if !fuse.CanOutlive() {
-		need(t, errors.New("a mount ends with its process before Linux 6.9"))
+		program.Need(t, errors.New("a mount ends with its process before Linux 6.9"))
 	}
 	root, home := publicDir(t), publicDir(t)
 	newTree(t, root, 3<<20, "large/a", "large/b")
@@ -64,44 +67,44 @@ func TestDriver(t *testing.T) {
 
 	user := startMountUser(t, n.target("all"), root, 1)
 	t.Log("the server's pod is deleted")
-	server.signal(syscall.SIGTERM)
-	server.code(20 * time.Second)
+	server.Signal(syscall.SIGTERM)
+	server.Wait(t)
 	server = n.serve()
 	t.Log("the server's pod is killed")
-	server.signal(syscall.SIGKILL)
-	server.ends(20 * time.Second)
+	server.Signal(syscall.SIGKILL)
+	server.Wait(t)
 	server = n.serve()
 	t.Log("the driver is killed, and the server's pod deleted before there is another driver")
-	driver.signal(syscall.SIGKILL)
-	driver.ends(20 * time.Second)
-	server.signal(syscall.SIGTERM)
-	server.await("waiting for the driver", 10*time.Second)
+	driver.Signal(syscall.SIGKILL)
+	driver.Wait(t)
+	server.Signal(syscall.SIGTERM)
+	server.Await(t, "waiting for the driver")
 	driver = n.drive()
-	server.code(20 * time.Second)
+	server.Wait(t)
 	server = n.serve()
 	t.Log("the driver is replaced")
-	driver.signal(syscall.SIGTERM)
-	if code := driver.code(20 * time.Second); code != 0 {
+	driver.Signal(syscall.SIGTERM)
+	if code := driver.Wait(t); code != 0 {
 		t.Errorf("the driver ended with %d", code)
 	}
 	driver = n.drive()
-	driver.await("a server has given its mount back", 10*time.Second)
+	driver.Await(t, "a server has given its mount back")
 	must(t, n.publish("late", nil))
 	user.end()
-	if strings.Contains(server.out.String(), "passthrough is not available") {
+	if strings.Contains(server.Out.String(), "passthrough is not available") {
 		t.Error("the driver does not give the kernel files for a server without rights")
 	}
 
 	// The mount ends when it has neither a server nor users.
 	n.unpublish("late", "all")
-	server.signal(syscall.SIGTERM)
-	server.code(20 * time.Second)
-	driver.await("a mount waits for its next server", 10*time.Second)
+	server.Signal(syscall.SIGTERM)
+	server.Wait(t)
+	driver.Await(t, "a mount waits for its next server")
 	if mountedAt(n.point()) == "" {
 		t.Error("the mount has ended, though a pod uses it")
 	}
 	n.unpublish("part", "part", "never")
-	eventually(t, 10*time.Second, "nothing is mounted", func() bool { return mountedAt(n.point()) == "" })
+	wait.Until(t, "nothing is mounted", func() bool { return mountedAt(n.point()) == "" })
 
 	// A cluster that is removed takes its mount from pods.
 	server = n.serve()
@@ -109,12 +112,12 @@ func TestDriver(t *testing.T) {
 	held, err := os.Open(n.target("all"))
 	must(t, err)
 	defer held.Close()
-	server.signal(syscall.SIGTERM)
-	server.code(20 * time.Second)
-	end := func() *process {
-		return start(t, "end", time.Second, exec.Command(program(t), "csi", "end", "--mounts", n.mounts, "default/data"))
+	server.Signal(syscall.SIGTERM)
+	server.Wait(t)
+	end := func() *program.Process {
+		return program.Start(t, "end", exec.Command(executable(t), "csi", "end", "--mounts", n.mounts, "default/data"))
 	}
-	if code := end().code(30 * time.Second); code != 0 {
+	if code := end().Wait(t); code != 0 {
 		t.Fatalf("the command ends with code %d", code)
 	}
 	if _, err := held.ReadDir(-1); !errors.Is(err, syscall.ENOTCONN) {
@@ -125,14 +128,14 @@ func TestDriver(t *testing.T) {
 	// It does so also if the driver is being replaced just then. The next one knows nothing of a mount that has no server.
 	server = n.serve()
 	must(t, n.publish("all", nil))
-	for _, p := range []*process{server, driver} {
-		p.signal(syscall.SIGTERM)
-		p.code(20 * time.Second)
+	for _, p := range []*program.Process{server, driver} {
+		p.Signal(syscall.SIGTERM)
+		p.Wait(t)
 	}
 	ending := end()
-	ending.await("waiting for the driver", 10*time.Second)
+	ending.Await(t, "waiting for the driver")
 	n.drive()
-	if code := ending.code(30 * time.Second); code != 0 {
+	if code := ending.Wait(t); code != 0 {
 		t.Errorf("the command ends with code %d", code)
 	}
 	n.unpublish("all")
@@ -158,9 +161,9 @@ func newDriverNode(t *testing.T, root, home string) *driverNode {
 		fmt.Sprintf("goosefs.master.rpc.port=%d", port), fmt.Sprintf("goosefs.master.embedded.journal.port=%d", freePort(t)),
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", freePort(t)),
 	})
-	cluster := exec.Command(program(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, properties...), root)...)
+	cluster := exec.Command(executable(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, properties...), root)...)
 	cluster.Env = environment("GOOSEFS_CONF_DIR=" + home)
-	start(t, "local", 30*time.Second, cluster).await("goosefs serves", 30*time.Second)
+	program.Start(t, "local", cluster).Await(t, "goosefs serves")
 	n := &driverNode{t: t, kubelet: filepath.Join(home, "kubelet"), mounts: filepath.Join(home, "mounts"), home: home, masters: fmt.Sprintf("%s:%d", host, port)}
 	must(t, os.MkdirAll(filepath.Join(n.kubelet, "plugins_registry"), 0o755))
 	must(t, os.MkdirAll(filepath.Join(n.kubelet, "pods"), 0o755))
@@ -184,21 +187,21 @@ func (n *driverNode) point() string { return filepath.Join(n.mounts, "default/da
 func (n *driverNode) target(volume string) string { return filepath.Join(n.kubelet, "pods", volume) }
 
 // drive starts a driver.
-func (n *driverNode) drive() *process {
+func (n *driverNode) drive() *program.Process {
 	n.t.Helper()
-	p := start(n.t, "driver", 10*time.Second, exec.Command(program(n.t), "csi", "--node", "node", "--kubelet", n.kubelet, "--mounts", n.mounts))
-	p.await("the driver is up", 10*time.Second)
+	p := program.Start(n.t, "driver", exec.Command(executable(n.t), "csi", "--node", "node", "--kubelet", n.kubelet, "--mounts", n.mounts))
+	p.Await(n.t, "the driver is up")
 	return p
 }
 
 // serve starts a server for the mount, without any capability.
-func (n *driverNode) serve() *process {
+func (n *driverNode) serve() *program.Process {
 	n.t.Helper()
-	cmd := exec.Command("setpriv", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", program(n.t), "fuse",
+	cmd := exec.Command("setpriv", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", executable(n.t), "fuse",
 		"-Dgoosefs.master.rpc.addresses="+n.masters, "-Dgoosefs.work.dir="+n.home, "--driver", n.mounts, "-o", "rw", "default/data")
 	cmd.Env = environment("GOOSEFS_CONF_DIR=" + n.home)
-	p := start(n.t, "server", 30*time.Second, cmd)
-	p.await("mount is up", 30*time.Second)
+	p := program.Start(n.t, "server", cmd)
+	p.Await(n.t, "mount is up")
 	return p
 }
 

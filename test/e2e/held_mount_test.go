@@ -19,6 +19,9 @@ import (
 	"time"
 
 	"goosefs/fuse"
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,14 +30,14 @@ import (
 // holds the mount, for which systemd keeps the connection. Programs that read, map, list, look, write, rename and lock notice nothing. It
 // runs for GOOSEFS_TEST_MOUNT_FOR, or a short time.
 func TestMountOutlivesItsProcesses(t *testing.T) {
-	needMount(t)
-	needRoot(t)
+	need.Mount(t)
+	need.Root(t)
 	if !fuse.CanOutlive() {
-		need(t, errors.New("a mount ends with its process before Linux 6.9"))
+		program.Need(t, errors.New("a mount ends with its process before Linux 6.9"))
 	}
 	kinds, long := mountFaults, false
 	faults := len(kinds) // every one once
-	builds := []string{program(t)}
+	builds := []string{executable(t)}
 	if lasts, err := time.ParseDuration(os.Getenv("GOOSEFS_TEST_MOUNT_FOR")); err == nil {
 		faults = int(lasts / time.Second)
 		builds, long = append(builds, otherBuild(t)), true
@@ -51,9 +54,9 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 		fmt.Sprintf("goosefs.master.rpc.port=%d", port), fmt.Sprintf("goosefs.master.embedded.journal.port=%d", freePort(t)),
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", freePort(t)),
 	})
-	cluster := exec.Command(program(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, properties...), root)...)
+	cluster := exec.Command(executable(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, properties...), root)...)
 	cluster.Env = environment("GOOSEFS_CONF_DIR=" + home)
-	start(t, "local", 30*time.Second, cluster).await("goosefs serves", 30*time.Second)
+	program.Start(t, "local", cluster).Await(t, "goosefs serves")
 
 	k := newMountKeeper(t, builds, point, "-o", "rw", fmt.Sprintf("-Dgoosefs.master.rpc.addresses=%s:%d", host, port), "-Dgoosefs.work.dir="+home)
 	var users [4]*mountUser
@@ -74,7 +77,7 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 		u.end()
 	}
 	// On a busy host the programs write faster than the folder follows. All arrives, without a conflict.
-	flush := exec.Command(program(t), append([]string{"fs"}, append(properties, "flush", "--timeout", "10min")...)...)
+	flush := exec.Command(executable(t), append([]string{"fs"}, append(properties, "flush", "--timeout", "10min")...)...)
 	flush.Env = cluster.Env
 	if out, err := flush.CombinedOutput(); err != nil {
 		t.Errorf("fs flush: %v\n%s", err, out)
@@ -310,7 +313,7 @@ func (k *mountKeeper) server() int {
 	holder := k.holder.Process.Pid
 	k.mu.Unlock()
 	var servers []int
-	eventually(k.t, 10*time.Second, "a process serves the mount", func() bool {
+	wait.Until(k.t, "a process serves the mount", func() bool {
 		servers = children(holder)
 		return len(servers) == 1
 	})

@@ -8,6 +8,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // hosts are processes that somebody has started by hand, each on a host of its own: the masters m1, m2 and m3, the
@@ -18,7 +22,7 @@ type hosts struct {
 	home      string
 	conf      string // folder of the properties that all have
 	mount     string
-	processes map[string]*process
+	processes map[string]*program.Process
 }
 
 // properties that every host has.
@@ -58,16 +62,16 @@ func defines(properties []string) []string {
 func (h *hosts) start(host, verb string, env, before, after []string, more ...string) {
 	h.t.Helper()
 	args := append(append(append(append([]string{}, before...), verb), after...), more...)
-	cmd := h.lan.on(host, program(h.t), args...)
+	cmd := h.lan.on(host, executable(h.t), args...)
 	cmd.Env = append(environment(), env...)
 	cmd.Dir = h.home
-	h.processes[host] = start(h.t, "goosefs "+verb+" on "+host, 30*time.Second, cmd)
+	h.processes[host] = program.Start(h.t, "goosefs "+verb+" on "+host, cmd)
 }
 
 // on runs a command of a user on a host, by default with the properties of all.
 func (h *hosts) on(host string, args ...string) result {
 	h.t.Helper()
-	cmd := h.lan.on(host, program(h.t), args...)
+	cmd := h.lan.on(host, executable(h.t), args...)
 	cmd.Env = environment("GOOSEFS_CONF_DIR=" + h.conf)
 	return run(h.t, cmd)
 }
@@ -100,9 +104,9 @@ func (h *hosts) leader(only string) string {
 // newHosts starts all of them, each configured in another way that GooseFS knows.
 func newHosts(t *testing.T) *hosts {
 	t.Helper()
-	program(t)
-	needMount(t)
-	h := &hosts{t: t, home: publicDir(t), processes: map[string]*process{}}
+	executable(t)
+	need.Mount(t)
+	h := &hosts{t: t, home: publicDir(t), processes: map[string]*program.Process{}}
 	h.mount = filepath.Join(h.home, "mnt")
 	h.conf = filepath.Join(h.home, "conf")
 	h.lan = newLAN(t, "m1", "m2", "m3", "w1", "w2", "c1", "web")
@@ -137,7 +141,7 @@ func newHosts(t *testing.T) *hosts {
 	h.start("w2", "worker", []string{common, variable("GOOSEFS_WORKER_JAVA_OPTS", h.own("w2"))}, nil, nil)
 	h.start("c1", "fuse", []string{variable("GOOSEFS_FUSE_JAVA_OPTS", append(h.properties(), h.own("c1")...))}, nil, nil, h.mount)
 	for host, said := range map[string]string{"m1": "master is up", "m2": "master is up", "m3": "master is up", "w1": "worker is up", "w2": "worker is up", "c1": "mount is up"} {
-		h.processes[host].await(said, 30*time.Second)
+		h.processes[host].Await(t, said)
 	}
 	return h
 }
@@ -146,7 +150,7 @@ func newHosts(t *testing.T) *hosts {
 // then a worker: reads go on, what the lost leader was asked to do does not happen, and both come back by themselves.
 func TestHosts(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 40, 5, 48<<20)
 	h := newHosts(t)
@@ -160,7 +164,7 @@ func TestHosts(t *testing.T) {
 		t.Error("fs mount says nothing")
 	}
 	mounted := filepath.Join(h.mount, "hbase")
-	eventually(t, 10*time.Second, "the dataset is in the mount", func() bool {
+	wait.Until(t, "the dataset is in the mount", func() bool {
 		_, err := os.Stat(mounted)
 		return err == nil
 	})
@@ -173,9 +177,9 @@ func TestHosts(t *testing.T) {
 
 	for _, host := range []string{"c1", "w1", "w2", "m1", "m2", "m3"} {
 		p := h.processes[host]
-		p.signal(syscall.SIGTERM)
-		if code := p.code(30 * time.Second); code != 0 {
-			t.Errorf("%s ends with code %d", p.name, code)
+		p.Signal(syscall.SIGTERM)
+		if code := p.Wait(t); code != 0 {
+			t.Errorf("%s ends with code %d", p.Name, code)
 		}
 	}
 	if kind := mountedAt(h.mount); kind != "" {
@@ -194,7 +198,7 @@ func (h *hosts) loseLeader(tr *tree, mounted string) {
 	h.lan.cut(leader)
 	began := time.Now()
 	other := ""
-	eventually(t, 10*time.Second, "another leads", func() bool {
+	wait.Until(t, "another leads", func() bool {
 		other = h.leader("")
 		return other != "" && other != leader
 	})
@@ -216,7 +220,7 @@ func (h *hosts) loseLeader(tr *tree, mounted string) {
 
 	h.lan.mend(leader)
 	began = time.Now()
-	eventually(t, 20*time.Second, "it follows", func() bool {
+	wait.Until(t, "it follows", func() bool {
 		now := h.leader("")
 		return now != "" && h.leader(leader) == now
 	})
@@ -237,7 +241,7 @@ func (h *hosts) loseWorker(tr *tree, mounted string) {
 	tr.verify(t, mounted)
 	t.Logf("all files were read in %.1fs without w1", time.Since(began).Seconds())
 	h.lan.mend("w1")
-	eventually(t, 20*time.Second, "w1 reports again", func() bool {
+	wait.Until(t, "w1 reports again", func() bool {
 		return regexp.MustCompile(`(?m)^w1 +[01] +capacity`).MatchString(h.must("fsadmin", "report", "capacity"))
 	})
 	tr.verify(t, mounted)

@@ -13,13 +13,14 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // TestKill loses, while cat reads a cold file through the mount, the leader, a follower, the worker that serves the
 // file, and the mount itself. All but the last are not noticed by cat.
 func TestKill(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, sized(48<<20, 256<<20), "follower", "leader", "worker", "leader again", "late", "mount")
 	web := newNginx(t, root)
@@ -111,7 +112,7 @@ func TestKill(t *testing.T) {
 func (c *cluster) cat(name string, after int64, disturb func()) (sum [sha256.Size]byte, err error) {
 	c.t.Helper()
 	cmd := exec.Command("cat", c.path(name))
-	var said goosefs.Output
+	var said program.Output
 	cmd.Stderr = &said
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, err := cmd.StdoutPipe()
@@ -135,7 +136,7 @@ func (c *cluster) cat(name string, after int64, disturb func()) (sum [sha256.Siz
 func (c *cluster) server(name string) string {
 	c.t.Helper()
 	var worker string
-	eventually(c.t, 10*time.Second, "fs location names the worker that has bytes of "+name, func() bool {
+	wait.Until(c.t, "fs location names the worker that has bytes of "+name, func() bool {
 		found := regexp.MustCompile(`(?m)^(hbase-worker-\d)$`).FindStringSubmatch(c.goosefs("fs", "location", "/hbase/"+name))
 		if found != nil {
 			worker = found[1]
@@ -149,14 +150,14 @@ func (c *cluster) server(name string) string {
 // that are left when one, then another, hangs.
 func TestMasterInfo(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 1<<20, "file")
 	c := newCluster(t, "file://"+root, ownTiers(publicDir(t))...)
 	c.startCold()
 	same := func(without string) (leader string) {
 		t.Helper()
-		eventually(t, 10*time.Second, "all masters name the same leader", func() bool {
+		wait.Until(t, "all masters name the same leader", func() bool {
 			printed := map[string]bool{}
 			for _, m := range masters() {
 				if m != without {

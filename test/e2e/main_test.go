@@ -1,13 +1,12 @@
 package e2e_test
 
 import (
-	"errors"
 	"flag"
 	"os"
-	"os/exec"
 	"testing"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/need"
+	"goosefs/test/program"
 )
 
 func TestMain(m *testing.M) {
@@ -15,34 +14,14 @@ func TestMain(m *testing.M) {
 		os.Exit(useMount(what))
 	}
 	flag.Parse()
-	os.Exit(goosefs.Main(m))
+	os.Exit(program.Main(m))
 }
 
-// program is the path of the program under test. Every test that runs it begins here.
-func program(t testing.TB) string {
+// executable returns the path of the program under test. Every test that runs it begins here.
+func executable(t testing.TB) string {
 	t.Helper()
-	return goosefs.Path(t, "whole clusters")
-}
-
-func need(t testing.TB, err error) { t.Helper(); goosefs.Need(t, err) }
-
-// needMount wants what a FUSE mount takes.
-func needMount(t testing.TB) {
-	t.Helper()
-	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-	need(t, err)
-	f.Close()
-	if os.Geteuid() != 0 {
-		_, err = exec.LookPath("fusermount3")
-		need(t, err)
-	}
-}
-
-func needRoot(t testing.TB) {
-	t.Helper()
-	if os.Geteuid() != 0 {
-		need(t, errors.New("only root can do this"))
-	}
+	need.Long(t, "runs whole clusters")
+	return program.Path(t, "whole clusters")
 }
 
 // full says whether datasets have their full size.

@@ -39,7 +39,7 @@ func (m mistake) try(t *testing.T, c *cluster) {
 
 // TestManifestMistakes writes mistakes into the seed's manifests. Each is refused before anything starts, with its place.
 func TestManifestMistakes(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	for _, m := range []struct {
 		name, file, old, new string
@@ -73,7 +73,7 @@ func TestManifestMistakes(t *testing.T) {
 
 // TestMistakesAtStart are those that `up` can only find when it does what it was told. It ends, and nothing is left.
 func TestMistakesAtStart(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	file := filepath.Join(root, "file")
 	must(t, os.WriteFile(file, []byte("x"), 0o644))
@@ -116,7 +116,7 @@ func TestMistakesAtStart(t *testing.T) {
 
 // TestMistakesWithCluster are those of a user of a cluster: while it runs, and when it has stopped.
 func TestMistakesWithCluster(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 1<<20, "file", "folder/other")
 	nobody := strconv.Itoa(freePort(t)) // others may run a cluster at the port that is the default

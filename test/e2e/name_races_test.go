@@ -15,6 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -24,8 +28,8 @@ var raceRounds = flag.Int("race-rounds", 40, "how often TestCallsRaceWithChanges
 // test's threads apart.
 func sharedFolder(t *testing.T) (mounts [2]string) {
 	t.Helper()
-	needMount(t)
-	needRoot(t)
+	need.Mount(t)
+	need.Root(t)
 	const host = "127.78.0.3"
 	home := publicDir(t)
 	at := func(name string) string { return filepath.Join(home, name) }
@@ -36,18 +40,18 @@ func sharedFolder(t *testing.T) (mounts [2]string) {
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", freePort(t)),
 	})
 	command := func(before []string, role string, args ...string) *exec.Cmd {
-		words := slices.Concat(before, []string{program(t), role}, properties, args)
+		words := slices.Concat(before, []string{executable(t), role}, properties, args)
 		cmd := exec.Command(words[0], words[1:]...)
 		cmd.Env = environment("GOOSEFS_CONF_DIR=" + home)
 		return cmd
 	}
-	start(t, "local", 30*time.Second, command(nil, "local", "--dir", at("cluster"), at("data"))).await("goosefs serves", 30*time.Second)
+	program.Start(t, "local", command(nil, "local", "--dir", at("cluster"), at("data"))).Await(t, "goosefs serves")
 	for i, before := range [][]string{nil, {"unshare", "--pid", "--kill-child"}} {
 		mounts[i] = at(fmt.Sprint("mount", i))
 		port := fmt.Sprintf("-Dgoosefs.fuse.web.port=%d", freePort(t))
-		p := start(t, "fuse", 30*time.Second, command(before, "fuse", port, "-o", "rw,xattr", mounts[i]))
-		t.Cleanup(func() { unmount(mounts[i]); p.ends(30 * time.Second) })
-		eventually(t, 30*time.Second, "it is mounted", func() bool { return mountedAt(mounts[i]) != "" })
+		p := program.Start(t, "fuse", command(before, "fuse", port, "-o", "rw,xattr", mounts[i]))
+		t.Cleanup(func() { unmount(mounts[i]); p.Wait(t) })
+		wait.Until(t, "it is mounted", func() bool { return mountedAt(mounts[i]) != "" })
 	}
 	return mounts
 }

@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
 )
 
 // lan is a few hosts on a switch of their own: network namespaces on a bridge, which is in a namespace too, so that
@@ -19,20 +22,20 @@ type lan struct {
 
 func newLAN(t testing.TB, hosts ...string) *lan {
 	t.Helper()
-	needRoot(t)
+	need.Root(t)
 	for _, tool := range []string{"ip", "nsenter"} {
 		_, err := exec.LookPath(tool)
-		need(t, err)
+		program.Need(t, err)
 	}
 	l := &lan{t: t, prefix: "goosefs-e2e-" + rand.Text()[:8] + "-", addresses: map[string]string{}}
 	l.add("switch")
 	for _, command := range []string{"link add switch type bridge", "link set switch up"} {
-		need(t, l.ip("switch", command))
+		program.Need(t, l.ip("switch", command))
 	}
 	for i, host := range hosts {
 		l.add(host)
 		l.addresses[host] = fmt.Sprintf("10.213.7.%d", i+11)
-		need(t, l.ip("switch", fmt.Sprintf("link add %s type veth peer name eth0 netns %s", host, l.prefix+host)))
+		program.Need(t, l.ip("switch", fmt.Sprintf("link add %s type veth peer name eth0 netns %s", host, l.prefix+host)))
 		for _, command := range []string{"link set " + host + " master switch", "link set " + host + " up"} {
 			must(t, l.ip("switch", command))
 		}
@@ -48,7 +51,7 @@ func (l *lan) add(host string) {
 	l.t.Helper()
 	out, err := exec.Command("ip", "netns", "add", l.prefix+host).CombinedOutput()
 	if err != nil {
-		need(l.t, fmt.Errorf("ip netns add: %w: %s", err, out))
+		program.Need(l.t, fmt.Errorf("ip netns add: %w: %s", err, out))
 	}
 	l.t.Cleanup(func() { exec.Command("ip", "netns", "del", l.prefix+host).Run() })
 }

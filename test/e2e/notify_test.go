@@ -9,6 +9,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
 )
 
 // serviceManager listens to what a process tells systemd.
@@ -63,21 +66,21 @@ func (m serviceManager) soFar() string {
 // that they live, that they read their configuration again, and that they stop.
 func TestProcessesTellSystemd(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	program(t)
+	executable(t)
 	home := publicDir(t)
 	client, journal := freePort(t), freePort(t)
 	host := func(i int) string { return fmt.Sprintf("127.77.0.%d", i) }
 	addresses := func(port int) string {
 		return fmt.Sprintf("%s:%d,%s:%d,%s:%d", host(1), port, host(2), port, host(3), port)
 	}
-	run := func(name string, m serviceManager, properties ...string) *process {
+	run := func(name string, m serviceManager, properties ...string) *program.Process {
 		properties = append(properties, "goosefs.work.dir="+filepath.Join(home, name), "goosefs.master.rpc.addresses="+addresses(client),
 			fmt.Sprintf("goosefs.master.rpc.port=%d", client))
-		cmd := exec.Command(program(t), append([]string{strings.TrimRight(name, "123")}, defines(properties)...)...)
+		cmd := exec.Command(executable(t), append([]string{strings.TrimRight(name, "123")}, defines(properties)...)...)
 		cmd.Env = environment(append(m.variables(), "GOOSEFS_CONF_DIR="+home)...)
-		return start(t, name, 30*time.Second, cmd)
+		return program.Start(t, name, cmd)
 	}
-	master := func(i int, m serviceManager) *process {
+	master := func(i int, m serviceManager) *program.Process {
 		return run(fmt.Sprint("master", i), m, "goosefs.master.hostname="+host(i), "goosefs.master.embedded.journal.addresses="+addresses(journal),
 			fmt.Sprintf("goosefs.master.embedded.journal.port=%d", journal))
 	}
@@ -87,7 +90,7 @@ func TestProcessesTellSystemd(t *testing.T) {
 		"goosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(home, "tier"), "goosefs.worker.tieredstore.level0.dirs.quota=10MB")
 	first.await("STATUS=waiting for a leading master")
 	third.await("STATUS=waiting for a master")
-	w.await("worker is up", 30*time.Second)
+	w.Await(t, "worker is up")
 	if told := first.soFar() + third.soFar(); strings.Contains(told, "READY") {
 		t.Errorf("without a majority of masters: %q", told)
 	}
@@ -96,12 +99,12 @@ func TestProcessesTellSystemd(t *testing.T) {
 		m.await("READY=1")
 		m.await("WATCHDOG=1")
 	}
-	m1.signal(syscall.SIGHUP)
+	m1.Signal(syscall.SIGHUP)
 	first.await("RELOADING=1")
 	first.await("READY=1")
-	w.signal(syscall.SIGTERM)
+	w.Signal(syscall.SIGTERM)
 	third.await("STOPPING=1")
-	if code := w.code(30 * time.Second); code != 0 {
+	if code := w.Wait(t); code != 0 {
 		t.Errorf("the worker ends with code %d", code)
 	}
 }
@@ -109,17 +112,17 @@ func TestProcessesTellSystemd(t *testing.T) {
 // A mount that waits for masters is told to read its configuration again, and waits on.
 func TestReloadWhileAMountWaits(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	needMount(t)
+	need.Mount(t)
 	home := publicDir(t)
-	cmd := exec.Command(program(t), append([]string{"fuse"}, append(defines([]string{
+	cmd := exec.Command(executable(t), append([]string{"fuse"}, append(defines([]string{
 		"goosefs.work.dir=" + home, fmt.Sprintf("goosefs.master.rpc.addresses=127.0.0.1:%d", freePort(t)),
 	}), filepath.Join(home, "mnt"))...)...)
 	cmd.Env = environment("GOOSEFS_CONF_DIR=" + home)
-	p := start(t, "fuse", 30*time.Second, cmd)
-	p.await("waiting for a master", 30*time.Second)
-	p.signal(syscall.SIGHUP)
-	p.signal(syscall.SIGTERM)
-	if code := p.code(30 * time.Second); code != 1 || !strings.Contains(p.out.String(), "stopped before a master") {
-		t.Errorf("it ends with code %d:\n%s", code, p.out)
+	p := program.Start(t, "fuse", cmd)
+	p.Await(t, "waiting for a master")
+	p.Signal(syscall.SIGHUP)
+	p.Signal(syscall.SIGTERM)
+	if code := p.Wait(t); code != 1 || !strings.Contains(p.Out.String(), "stopped before a master") {
+		t.Errorf("it ends with code %d:\n%s", code, p.Out)
 	}
 }

@@ -16,8 +16,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -33,8 +35,8 @@ type oneLine struct {
 }
 
 func newOneLine(t *testing.T) *oneLine {
-	o := &oneLine{t: t, program: program(t)}
-	needMount(t)
+	o := &oneLine{t: t, program: executable(t)}
+	need.Mount(t)
 	o.store, o.home = s3test.Start(t, false), publicDir(t)
 	o.bucket = o.store.Bucket(t)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
@@ -199,7 +201,7 @@ func TestOneLineReads(t *testing.T) {
 	must(t, os.WriteFile(o.path("a", "file"), []byte("new"), 0o644))
 	must(t, os.Rename(o.path("a", "large"), o.path("a", "moved")))
 	o.expect(o.command("umount", "a"), 0, "")
-	eventually(t, 20*time.Second, "the other mount shows the changes", func() bool {
+	wait.Until(t, "the other mount shows the changes", func() bool {
 		_, err := os.Stat(o.path("b", "large"))
 		return os.IsNotExist(err) && o.shows("b/file", "new") && o.shows("b/moved", large)
 	})
@@ -231,26 +233,26 @@ func TestOneLineRefuses(t *testing.T) {
 func TestOneLineLosesNoWrite(t *testing.T) {
 	o := newOneLine(t)
 	const progress = "waiting for the under file system: "
-	waits := func(p *process) {
+	waits := func(p *program.Process) {
 		t.Helper()
-		p.await(progress, time.Minute)
+		p.Await(t, progress)
 		o.release()
-		if code := p.code(time.Minute); code != 0 {
-			t.Fatalf("%s: exit code %d", p.name, code)
+		if code := p.Wait(t); code != 0 {
+			t.Fatalf("%s: exit code %d", p.Name, code)
 		}
 	}
 
 	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
 	o.hold()
 	arrived := o.write("a", 1)
-	waits(start(t, "umount", time.Second, o.command("umount", "a")))
+	waits(program.Start(t, "umount", o.command("umount", "a")))
 	arrived()
 
-	p := start(t, "foreground", time.Minute, o.mounting("a", "-o", "rw", "--foreground"))
-	p.await("is mounted", time.Minute)
+	p := program.Start(t, "foreground", o.mounting("a", "-o", "rw", "--foreground"))
+	p.Await(t, "is mounted")
 	o.hold()
 	arrived = o.write("a", 2)
-	p.signal(syscall.SIGTERM)
+	p.Signal(syscall.SIGTERM)
 	waits(p)
 	arrived()
 
@@ -259,18 +261,18 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 	arrived = o.write("a", 3)
 	must(t, unmount(o.path("a")))
 	dir, _ := o.server()
-	eventually(t, time.Minute, "the process notices the unmount", func() bool {
+	wait.Until(t, "the process notices the unmount", func() bool {
 		record, _ := os.ReadFile(filepath.Join(dir, "mount.json"))
 		return bytes.Contains(record, []byte(progress))
 	})
-	waits(start(t, "the next mount", time.Second, o.mounting("a", "-o", "rw")))
+	waits(program.Start(t, "the next mount", o.mounting("a", "-o", "rw")))
 	arrived()
 
 	o.hold()
 	arrived = o.write("a", 4)
 	_, pid := o.server()
 	must(t, syscall.Kill(pid, syscall.SIGKILL))
-	eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
 	o.drop()
 	o.expect(o.mounting("a"), 0, "is mounted") // read-only
 	o.expect(o.command("umount", "a"), 0, "")
@@ -285,7 +287,7 @@ func TestOneLineUnmountsADeadMount(t *testing.T) {
 		o.expect(o.mounting("a", "-o", options), 0, "is mounted")
 		_, pid := o.server()
 		must(t, syscall.Kill(pid, syscall.SIGKILL))
-		eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+		wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
 		o.expect(o.command("umount", "link/"), code, strings.Repeat("changes may not have reached", code))
 	}
 }
@@ -369,10 +371,10 @@ ann ./goosefs umount ann/data
 
 func TestOneLineAsUserAndByFstab(t *testing.T) {
 	o := newOneLine(t)
-	needRoot(t)
+	need.Root(t)
 	for _, tool := range []string{"unshare", "setpriv", "fusermount3"} {
 		_, err := exec.LookPath(tool)
-		need(t, err)
+		program.Need(t, err)
 	}
 	script := exec.Command("unshare", "--mount", "sh", "-exc", asUser)
 	script.Dir, script.Env = o.home, append(o.command().Env, "PROGRAM="+o.program, "SOURCE="+o.source)

@@ -7,15 +7,18 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
 
 // Root's mount lets in all users of the host. They get no more of a local folder through it than they have on the host.
 func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
-	needMount(t)
-	needRoot(t)
+	need.Mount(t)
+	need.Root(t)
 	const other, host = 4321, "127.78.0.2"
 	home := publicDir(t)
 	at := func(name string) string { return filepath.Join(home, name) }
@@ -43,7 +46,7 @@ func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", freePort(t)),
 	})
 	command := func(name string, args ...string) *exec.Cmd {
-		cmd := exec.Command(program(t), append(append([]string{name}, properties...), args...)...)
+		cmd := exec.Command(executable(t), append(append([]string{name}, properties...), args...)...)
 		cmd.Env = environment("GOOSEFS_CONF_DIR=" + home)
 		return cmd
 	}
@@ -53,11 +56,11 @@ func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
-	start(t, "local", 30*time.Second, command("local", "--dir", at("cluster"), at("data"))).await("goosefs serves", 30*time.Second)
+	program.Start(t, "local", command("local", "--dir", at("cluster"), at("data"))).Await(t, "goosefs serves")
 	fs("mount", "/behind", at("closed/data"))
 	t.Cleanup(func() { unmount(at("mnt")) })
-	start(t, "fuse", 30*time.Second, command("fuse", "-o", "rw", at("mnt")))
-	eventually(t, 30*time.Second, "it is mounted", func() bool { return mountedAt(at("mnt")) != "" })
+	program.Start(t, "fuse", command("fuse", "-o", "rw", at("mnt")))
+	wait.Until(t, "it is mounted", func() bool { return mountedAt(at("mnt")) != "" })
 
 	may := func(program, name string) bool {
 		cmd := exec.Command(program, at(name))
@@ -78,6 +81,6 @@ func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
 	for _, mode := range []os.FileMode{0o700, 0o755} {
 		must(t, os.Chmod(at("data/later"), mode))
 		fs("ls", "-f", "/")
-		eventually(t, 30*time.Second, "the mount follows a chmod on the host", func() bool { return may("cat", "mnt/later/f") == (mode == 0o755) })
+		wait.Until(t, "the mount follows a chmod on the host", func() bool { return may("cat", "mnt/later/f") == (mode == 0o755) })
 	}
 }

@@ -6,14 +6,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
 )
 
 // TestREADME does what the README's section "Run it on your hosts" shows, as it stands but for paths and
 // the web directory.
 func TestREADME(t *testing.T) {
-	bin := program(t)
-	needMount(t)
+	bin := executable(t)
+	need.Mount(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 20, 4, 8<<20)
 	web := newNginx(t, root)
@@ -34,7 +36,7 @@ func TestREADME(t *testing.T) {
 		return cmd
 	}
 	must(t, os.Symlink(bin, filepath.Join(home, "goosefs"))) // as make build leaves it
-	var up *process
+	var up *program.Process
 	did := map[string]bool{}
 	for _, block := range readmeBlocks(t, "## Run it on your hosts", "On several hosts") {
 		block = replace.Replace(block)
@@ -45,8 +47,8 @@ func TestREADME(t *testing.T) {
 			must(t, os.WriteFile(filepath.Join(home, name), []byte(block), 0o644))
 			did["write"] = true
 		case strings.HasPrefix(first, "./goosefs up"):
-			up = start(t, first, 60*time.Second, shell("exec "+strings.TrimSpace(block)))
-			up.await("It runs until Ctrl-C", 2*time.Minute)
+			up = program.Start(t, first, shell("exec "+strings.TrimSpace(block)))
+			up.Await(t, "It runs until Ctrl-C")
 			tr.verify(t, filepath.Join(mount, "hbase"))
 			did["up"] = true
 		default:
@@ -63,8 +65,8 @@ func TestREADME(t *testing.T) {
 			t.Errorf("the README has no step to %s", step)
 		}
 	}
-	if up != nil && up.code(10*time.Second) != 0 {
-		t.Errorf("after down, up ends with code %d", up.code(0))
+	if up != nil && up.Wait(t) != 0 {
+		t.Errorf("after down, up ends with code %d", up.Wait(t))
 	}
 	if kind := mountedAt(mount); kind != "" {
 		t.Errorf("still mounted: %s", kind)

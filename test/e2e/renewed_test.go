@@ -7,13 +7,15 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"goosefs/test/need"
 )
 
 // TestRenewedKeys has a store refuse the keys of a mount that is being read. The new ones are told to the cluster by a command, by
 // the manifest while it runs, and by the manifest when it starts again. The mount stays all the time.
 func TestRenewedKeys(t *testing.T) {
-	program(t)
-	needMount(t)
+	executable(t)
+	need.Mount(t)
 	tr := newTree(t, publicDir(t), 24<<20, "open", "untouched", "later", "last")
 	b := newCOS(t)
 	b.upload(t, tr)
@@ -56,8 +58,8 @@ func TestRenewedKeys(t *testing.T) {
 	b.renew("fourth-secret")
 	write("fourth-secret")
 	c.startCold()
-	if !strings.Contains(c.up.out.String(), "mounted already") {
-		t.Errorf("up mounts anew for other keys:\n%s", c.up.out.String())
+	if !strings.Contains(c.up.Out.String(), "mounted already") {
+		t.Errorf("up mounts anew for other keys:\n%s", c.up.Out.String())
 	}
 	tr.check(t, c.path(), "last")
 	c.stop()

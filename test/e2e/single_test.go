@@ -9,7 +9,7 @@ import (
 // TestSingle is the smallest cluster: one master, one worker. It keeps its state through a restart of the master, of the
 // worker, and of everything.
 func TestSingle(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 40, 5, 16<<20)
 	web := newNginx(t, root)

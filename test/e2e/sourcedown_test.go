@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // hangLimit is how long a read may wait for a source that does not answer.
@@ -20,7 +22,7 @@ const hangLimit = 30 * time.Second
 // not fails with EIO and names the URL; when the server is back, everything is read without a restart.
 func TestSourceStops(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 3<<20, "cached/one", "cached/two", "dead/one", "dead/two", "silent/one", "silent/two")
 	tr.add(t, "half", sized(96<<20, 512<<20))
@@ -59,11 +61,10 @@ func TestSourceStops(t *testing.T) {
 
 	web.start()
 	t.Log("it is back")
-	back := eventually(t, hangLimit, "an uncached file is read again", func() bool {
+	wait.Until(t, "an uncached file is read again", func() bool {
 		_, err := within(t, hangLimit, "reading", func() ([]byte, error) { return os.ReadFile(c.path("dead/one")) })
 		return err == nil
 	})
-	t.Logf("read again after %.1fs", back.Seconds())
 	check("dead/one", "dead/two")
 	end, err := within(t, patience, "reading an open file", readEnd)
 	whole, readErr := os.ReadFile(filepath.Join(root, "half"))

@@ -8,53 +8,56 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // A mount ends in time though a program waits in fsync for a cluster that is gone, and the program gets an error. The process that serves
 // is not taken for hung meanwhile.
 func TestMountStopsWithoutItsCluster(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	needMount(t)
+	need.Mount(t)
 	root, home := publicDir(t), publicDir(t)
 	const host = "127.78.0.2" // where nobody else takes a port
 	port, point := freePort(t), filepath.Join(home, "mnt")
-	cluster := exec.Command(program(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, defines([]string{
+	cluster := exec.Command(executable(t), append(append([]string{"local", "--dir", filepath.Join(home, "cluster")}, defines([]string{
 		"goosefs.master.hostname=" + host, "goosefs.worker.hostname=" + host,
 		fmt.Sprintf("goosefs.master.rpc.port=%d", port), fmt.Sprintf("goosefs.master.embedded.journal.port=%d", freePort(t)),
 		fmt.Sprintf("goosefs.worker.rpc.port=%d", freePort(t)),
 	})...), root)...)
 	cluster.Env = environment("GOOSEFS_CONF_DIR=" + home)
-	local := start(t, "local", 30*time.Second, cluster)
-	local.await("goosefs serves", 30*time.Second)
+	local := program.Start(t, "local", cluster)
+	local.Await(t, "goosefs serves")
 
-	cmd := exec.Command(program(t), "fuse", "-o", "rw", fmt.Sprintf("-Dgoosefs.master.rpc.addresses=%s:%d", host, port), "-Dgoosefs.work.dir="+home,
+	cmd := exec.Command(executable(t), "fuse", "-o", "rw", fmt.Sprintf("-Dgoosefs.master.rpc.addresses=%s:%d", host, port), "-Dgoosefs.work.dir="+home,
 		"-Dgoosefs.fuse.umount.timeout=1s", "-Dgoosefs.fuse.drafts.folder="+home, point)
 	cmd.Env = environment("NOTIFY_SOCKET="+filepath.Join(home, "nobody"), "WATCHDOG_USEC=16000000")
-	mount := start(t, "fuse", 30*time.Second, cmd)
+	mount := program.Start(t, "fuse", cmd)
 	t.Cleanup(func() { unmount(point) })
-	mount.await("mount is up", 30*time.Second)
+	mount.Await(t, "mount is up")
 	must(t, os.WriteFile(point+"/f", []byte("old"), 0o644))
 
 	// Another process writes: one that this one starts meanwhile would close the file too, and wait.
 	writer := exec.Command("sh", "-c", `exec 3<>"$0"; echo open; read go; exec dd if=/dev/zero count=1 conv=fsync >&3`, point+"/f")
 	goOn, err := writer.StdinPipe()
 	must(t, err)
-	dd := start(t, "dd", time.Second, writer)
-	dd.await("open", 30*time.Second)
-	local.signal(syscall.SIGKILL)
-	local.ends(30 * time.Second)
+	dd := program.Start(t, "dd", writer)
+	dd.Await(t, "open")
+	local.Signal(syscall.SIGKILL)
+	local.Wait(t)
 	must(t, goOn.Close())
-	eventually(t, 30*time.Second, "the program waits for the mount", func() bool {
+	wait.Until(t, "the program waits for the mount", func() bool {
 		call, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", writer.Process.Pid))
 		return strings.HasPrefix(string(call), fmt.Sprint(syscall.SYS_FSYNC, " "))
 	})
 
-	mount.signal(syscall.SIGTERM)
-	if code := mount.code(time.Minute); code != 0 || dd.code(30*time.Second) == 0 {
+	mount.Signal(syscall.SIGTERM)
+	if code := mount.Wait(t); code != 0 || dd.Wait(t) == 0 {
 		t.Errorf("the mount ends with code %d, or the program has not failed", code)
 	}
-	if said := mount.out.String(); strings.Contains(said, "hangs") {
+	if said := mount.Out.String(); strings.Contains(said, "hangs") {
 		t.Errorf("the mount said\n%s", said)
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // TestStop ends a cluster by Ctrl-C, by `goosefs down`, by kill -9 of `goosefs up`, and by kill -9 of everything. Each
 // time nothing is left, and the next `up` in the folder is warm: no byte of a file comes from the source again.
 func TestStop(t *testing.T) {
-	program(t)
+	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 60, 6, sized(24<<20, 256<<20))
 	web := newNginx(t, root)
@@ -33,13 +35,13 @@ func TestStop(t *testing.T) {
 			if said := c.goosefs("down", "--dir", c.dir); !strings.HasSuffix(said, "\nstopped\n") {
 				t.Errorf("down says %q", said)
 			}
-			if code := c.up.code(10 * time.Second); code != 0 {
+			if code := c.up.Wait(t); code != 0 {
 				t.Errorf("up ends with code %d", code)
 			}
 		}},
 		{"kill -9 of up", func(map[string]int) {
-			c.up.signal(syscall.SIGKILL)
-			c.up.code(10 * time.Second)
+			c.up.Signal(syscall.SIGKILL)
+			c.up.Wait(t)
 		}},
 	} {
 		pods := c.processes()
@@ -47,25 +49,24 @@ func TestStop(t *testing.T) {
 			t.Fatalf("not 7 pods run: %v", pods)
 		}
 		end.do(pods)
-		took := eventually(t, 20*time.Second, "all pods end after "+end.name, func() bool { return len(c.processes()) == 0 })
-		eventually(t, 10*time.Second, "the mount is gone after "+end.name, func() bool { return mountedAt(c.mount) == "" })
-		t.Logf("%s: gone after %.1fs", end.name, took.Seconds())
+		wait.Until(t, "all pods end after "+end.name, func() bool { return len(c.processes()) == 0 })
+		wait.Until(t, "the mount is gone after "+end.name, func() bool { return mountedAt(c.mount) == "" })
 		c.restartWarm(tr, web)
 	}
 
 	t.Log("kill -9 of up, and at once up again")
-	c.up.signal(syscall.SIGKILL)
-	c.up.code(10 * time.Second)
+	c.up.Signal(syscall.SIGKILL)
+	c.up.Wait(t)
 	c.restartWarm(tr, web)
 
 	t.Log("kill -9 of all pods and of up")
-	c.up.signal(syscall.SIGSTOP) // else it would start them again
+	c.up.Signal(syscall.SIGSTOP) // else it would start them again
 	for pod := range c.processes() {
 		c.signal(pod, syscall.SIGKILL)
 	}
-	c.up.signal(syscall.SIGKILL)
-	c.up.code(10 * time.Second)
-	eventually(t, 10*time.Second, "the mount is dead", func() bool {
+	c.up.Signal(syscall.SIGKILL)
+	c.up.Wait(t)
+	wait.Until(t, "the mount is dead", func() bool {
 		_, err := os.ReadDir(c.path())
 		return errnoOf(err) == syscall.ENOTCONN
 	})
@@ -77,7 +78,7 @@ func (c *cluster) restartWarm(tr *tree, web *webServer) {
 	c.t.Helper()
 	before := fetched(web)
 	c.startCold()
-	if !strings.Contains(c.up.out.String(), "warm start") {
+	if !strings.Contains(c.up.Out.String(), "warm start") {
 		c.t.Error("up does not say that it starts warm")
 	}
 	tr.verify(c.t, c.path())

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"goosefs/test/program"
 )
 
 // A worker that is told to stop stays until the under file system has what only it has, and asks systemd for the time.
@@ -27,7 +28,7 @@ func TestWorkerPersistsBeforeItStops(t *testing.T) {
 		"goosefs.worker.tieredstore.level0.alias=SSD", "goosefs.worker.tieredstore.level0.dirs.path=" + filepath.Join(home, "tier"),
 	}, "\n")), 0o644))
 	command := func(args ...string) *exec.Cmd {
-		cmd := exec.Command(program(t), args...)
+		cmd := exec.Command(executable(t), args...)
 		cmd.Env = environment("GOOSEFS_CONF_DIR=" + home)
 		return cmd
 	}
@@ -37,17 +38,17 @@ func TestWorkerPersistsBeforeItStops(t *testing.T) {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
-	start(t, "master", 30*time.Second, command("master"))
+	program.Start(t, "master", command("master"))
 	cmd := command("worker")
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+manager.path)
-	w := start(t, "worker", 30*time.Second, cmd)
+	w := program.Start(t, "worker", cmd)
 	manager.await("READY=1")
 
 	// Another program has the name, so the file is parked.
 	do("fs", "copyFromLocal", local, "/f")
 	must(t, os.WriteFile(filepath.Join(root, "f"), []byte("theirs"), 0o644))
 	command("fs", "persist", "/f").Run() // it tells of the conflict
-	w.signal(syscall.SIGTERM)
+	w.Signal(syscall.SIGTERM)
 	if told := manager.await("STATUS=stopping: only this worker has"); !strings.Contains(told, "EXTEND_TIMEOUT_USEC=") {
 		t.Errorf("it asks for no time: %s", told)
 	}
@@ -59,10 +60,10 @@ func TestWorkerPersistsBeforeItStops(t *testing.T) {
 		}
 	}()
 	do("fs", "resolve", "--keep", "goosefs", "/f")
-	if code := w.code(time.Minute); code != 0 {
+	if code := w.Wait(t); code != 0 {
 		t.Errorf("the worker ends with code %d", code)
 	}
 	if stored, err := os.ReadFile(filepath.Join(root, "f")); err != nil || !bytes.Equal(stored, data) {
-		t.Errorf("%d of %d bytes are stored: %v\n%s", len(stored), len(data), err, w.out)
+		t.Errorf("%d of %d bytes are stored: %v\n%s", len(stored), len(data), err, w.Out)
 	}
 }

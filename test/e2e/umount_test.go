@@ -6,21 +6,22 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/fuse"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
 
 // detachInUse unmounts lazily while a program is in the mount. leave ends that program.
 func detachInUse(t *testing.T, point string) (leave func()) {
-	user := start(t, "user", time.Second, exec.Command("sh", "-c", `cd "$0" && echo inside && exec sleep 600`, point))
-	user.await("inside", time.Minute)
+	user := program.Start(t, "user", exec.Command("sh", "-c", `cd "$0" && echo inside && exec sleep 600`, point))
+	user.Await(t, "inside")
 	must(t, unmount(point))
 	return func() {
-		user.signal(syscall.SIGKILL)
-		user.ends(time.Minute)
+		user.Signal(syscall.SIGKILL)
+		user.Wait(t)
 	}
 }
 
@@ -33,9 +34,9 @@ func TestUmountWaitsForAnEarlierMount(t *testing.T) {
 	leave := detachInUse(t, o.path("a"))
 	o.expect(o.mounting("a"), 0, "is mounted")
 	leave()
-	p := start(t, "umount", time.Second, o.command("umount", "a"))
-	p.await("waiting for the under file system: ", time.Minute)
-	if o.release(); p.code(time.Minute) != 0 {
+	p := program.Start(t, "umount", o.command("umount", "a"))
+	p.Await(t, "waiting for the under file system: ")
+	if o.release(); p.Wait(t) != 0 {
 		t.Error("umount fails")
 	}
 	arrived()
@@ -63,16 +64,16 @@ func TestFuseScriptReportsItsOwnMount(t *testing.T) {
 			must(t, err)
 			must(t, c.Close())
 		}
-		var all []*process
+		var all []*program.Process
 		for range 4 {
-			all = append(all, start(t, "goosefs-fuse", time.Second, mount()))
+			all = append(all, program.Start(t, "goosefs-fuse", mount()))
 		}
 		mounted := 0
 		for _, p := range all {
-			if p.code(time.Minute) == 0 {
+			if p.Wait(t) == 0 {
 				mounted++
-			} else if !strings.Contains(p.out.String(), "already mounted there") {
-				t.Errorf("the refusal: %s", p.out)
+			} else if !strings.Contains(p.Out.String(), "already mounted there") {
+				t.Errorf("the refusal: %s", p.Out)
 			}
 		}
 		if mounted != 1 || !o.shows("b/file", "old") {
@@ -92,8 +93,8 @@ func TestFuseScriptEndsTheMountInView(t *testing.T) {
 	o := newOneLine(t)
 	command := o.clusterCommands()
 	must(t, os.Symlink("b", o.path("link")))
-	earlier := start(t, "fuse", time.Minute, command("fuse", "b"))
-	earlier.await("mount is up", time.Minute)
+	earlier := program.Start(t, "fuse", command("fuse", "b"))
+	earlier.Await(t, "mount is up")
 	defer detachInUse(t, o.path("b"))()
 	o.expect(command("goosefs-fuse", "mount", "-Dgoosefs.logs.dir="+o.home, "link"), 0, "mounted at")
 
@@ -106,8 +107,8 @@ func TestFuseScriptEndsTheMountInView(t *testing.T) {
 		}
 	}
 	o.expect(command("goosefs-fuse", "umount", "link"), 0, "")
-	if kind := mountedAt(o.path("b")); kind != "" || strings.Contains(earlier.out.String(), "stopping") {
-		t.Errorf("%q is still mounted, or the earlier mount was stopped:\n%s", kind, earlier.out)
+	if kind := mountedAt(o.path("b")); kind != "" || strings.Contains(earlier.Out.String(), "stopping") {
+		t.Errorf("%q is still mounted, or the earlier mount was stopped:\n%s", kind, earlier.Out)
 	}
 }
 
@@ -126,7 +127,7 @@ func TestFirstLockAfterARemount(t *testing.T) {
 	if locksWait() {
 		t.Error("the first leader waits")
 	}
-	eventually(t, time.Minute, "locks do not wait", func() bool { // on a busy host, a mount may end before the master has heard of it
+	wait.Until(t, "locks do not wait", func() bool { // on a busy host, a mount may end before the master has heard of it
 		lock()
 		o.expect(o.command("umount", "a"), 0, "")
 		return !locksWait()
@@ -134,7 +135,7 @@ func TestFirstLockAfterARemount(t *testing.T) {
 	lock()
 	_, pid := o.server()
 	must(t, syscall.Kill(pid, syscall.SIGKILL))
-	eventually(t, time.Minute, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
+	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
 	if !locksWait() {
 		t.Error("locks do not wait for a mount whose session has not ended")
 	}

@@ -11,7 +11,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // webServer is an nginx or an apache2 on a port of its own. It keeps the port when it is stopped.
@@ -23,7 +25,7 @@ type webServer struct {
 	address string // to listen on
 	argv    []string
 	reach   func() bool // whether it listens
-	running *process
+	running *program.Process
 }
 
 // publicDir is a temporary folder that a server's own user can read.
@@ -50,10 +52,10 @@ func (s *webServer) url() string { return fmt.Sprintf("http://%s:%d/", s.address
 // start serves until stop, or the end of the test.
 func (s *webServer) start() {
 	s.t.Helper()
-	s.running = start(s.t, s.argv[0], 5*time.Second, exec.Command(s.argv[0], s.argv[1:]...))
-	eventually(s.t, 15*time.Second, s.argv[0]+" listens", func() bool {
-		if s.running.ends(0) {
-			s.t.Fatalf("%s ended by itself:\n%s", s.argv[0], s.running.out)
+	s.running = program.Start(s.t, s.argv[0], exec.Command(s.argv[0], s.argv[1:]...))
+	wait.Until(s.t, s.argv[0]+" listens", func() bool {
+		if s.running.Exited() {
+			s.t.Fatalf("%s ended by itself:\n%s", s.argv[0], s.running.Out)
 		}
 		return s.reach()
 	})
@@ -69,14 +71,11 @@ func (s *webServer) answers() bool {
 }
 
 // stop kills it at once.
-func (s *webServer) stop() {
-	syscall.Kill(-s.running.cmd.Process.Pid, syscall.SIGKILL)
-	<-s.running.done
-}
+func (s *webServer) stop() { s.running.Kill() }
 
 // freeze makes it silent: it accepts and never answers. thaw ends that.
-func (s *webServer) freeze() { syscall.Kill(-s.running.cmd.Process.Pid, syscall.SIGSTOP) }
-func (s *webServer) thaw()   { syscall.Kill(-s.running.cmd.Process.Pid, syscall.SIGCONT) }
+func (s *webServer) freeze() { s.running.SignalGroup(syscall.SIGSTOP) }
+func (s *webServer) thaw()   { s.running.SignalGroup(syscall.SIGCONT) }
 
 // requests are the lines of the access log so far: method, status, bytes of the body, path.
 func (s *webServer) requests() []string {
@@ -115,7 +114,7 @@ func newApache(t testing.TB, root string) *webServer {
 	s.reach = s.answers
 	const modules = "/usr/lib/apache2/modules"
 	_, err := os.Stat(modules)
-	need(t, err)
+	program.Need(t, err)
 	owner := ""
 	if os.Geteuid() == 0 { // it refuses to serve as root
 		nobody, err := user.Lookup("www-data")
@@ -164,6 +163,6 @@ func findServer(t testing.TB, name string) string {
 			return found
 		}
 	}
-	need(t, fmt.Errorf("%s is not installed", name))
+	program.Need(t, fmt.Errorf("%s is not installed", name))
 	return ""
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // addresses are those that testdata/boot writes to /etc/hosts.
@@ -31,7 +31,7 @@ func newSite(t testing.TB, files string) *site {
 	t.Helper()
 	s := &site{t: t, network: fmt.Sprintf("goosefs-hosts-%d", os.Getpid()), files: files, inits: map[string]int{}}
 	for _, args := range []string{"netns add " + s.network, "-n " + s.network + " link add switch type bridge", "-n " + s.network + " link set switch up"} {
-		goosefs.Need(t, command("ip", strings.Fields(args)...))
+		program.Need(t, command("ip", strings.Fields(args)...))
 	}
 	t.Cleanup(func() { command("ip", "netns", "del", s.network) })
 	for name := range addresses {
@@ -60,7 +60,7 @@ func (s *site) controlGroup(name string) string {
 	for _, top := range []string{"/sys/fs/cgroup/unified", "/sys/fs/cgroup"} {
 		if _, err := os.Stat(filepath.Join(top, "cgroup.controllers")); err == nil {
 			group := filepath.Join(top, s.network+"-"+name)
-			goosefs.Need(s.t, os.Mkdir(group, 0o755))
+			program.Need(s.t, os.Mkdir(group, 0o755))
 			s.t.Cleanup(func() {
 				var below []string
 				filepath.WalkDir(group, func(path string, d os.DirEntry, err error) error {
@@ -70,13 +70,13 @@ func (s *site) controlGroup(name string) string {
 					return nil
 				})
 				for i := len(below) - 1; i >= 0; i-- {
-					s.eventually("the control group of "+name+" is empty", func() bool { return os.Remove(below[i]) == nil })
+					wait.Until(s.t, "the control group of "+name+" is empty", func() bool { return os.Remove(below[i]) == nil })
 				}
 			})
 			return group
 		}
 	}
-	goosefs.Need(s.t, errors.New("there are no control groups of version 2"))
+	program.Need(s.t, errors.New("there are no control groups of version 2"))
 	return ""
 }
 
@@ -98,7 +98,7 @@ func (s *site) boot(name string) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork", "--kill-child", script, name, dir)
-	var out goosefs.Output
+	var out program.Output
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, UseCgroupFD: true, CgroupFD: int(group.Fd())}
 	if err := cmd.Start(); err != nil {
@@ -108,7 +108,7 @@ func (s *site) boot(name string) {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	s.eventually(name+" boots", func() bool {
+	wait.Until(s.t, name+" boots", func() bool {
 		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", cmd.Process.Pid, cmd.Process.Pid))
 		s.inits[name], _ = strconv.Atoi(strings.TrimSpace(string(children)))
 		program, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.inits[name]))
@@ -143,13 +143,4 @@ func (s *site) run(host, line string) string {
 		s.t.Fatalf("%s: %s: %v\n%s\n%s", host, line, err, out, s.try(host, "journalctl -u 'goosefs-*' --no-pager -n 40"))
 	}
 	return strings.TrimSpace(string(out))
-}
-
-func (s *site) eventually(what string, condition func() bool) {
-	s.t.Helper()
-	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.t.Fatalf("not within a minute: %s", what)
-		}
-	}
 }

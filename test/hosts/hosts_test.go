@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 var packages = flag.String("packages", "", "the folder with the packages, as make packages writes it")
@@ -74,7 +75,7 @@ func TestHosts(t *testing.T) {
 		}
 	}
 	_, err = os.Stat("/lib/systemd/systemd")
-	goosefs.Need(t, err)
+	program.Need(t, err)
 	s := newSite(t, files)
 
 	s.run("h1", "mkdir /srv/web; head -c 20000000 /dev/urandom > /srv/web/file; systemd-run --working-directory=/srv/web python3 -m http.server 8000")
@@ -94,9 +95,9 @@ func TestHosts(t *testing.T) {
 		s.run(host, "/in/cluster/"+host+"/install")
 	}
 	same := func() bool { return s.try("h1", "cmp /srv/web/file /mnt/goosefs/data/file && echo same") == "same" }
-	s.eventually("the dataset is in the mount", same)
+	wait.Until(s.t, "the dataset is in the mount", same)
 	for _, host := range []string{"m1", "m2", "m3"} {
-		s.eventually("all units of "+host+" are active", func() bool {
+		wait.Until(s.t, "all units of "+host+" are active", func() bool {
 			return s.try(host, "systemctl is-active goosefs-master goosefs-worker") == "active\nactive"
 		})
 	}
@@ -119,7 +120,7 @@ func TestHosts(t *testing.T) {
 	for _, host := range []string{"m1", "m2", "m3"} {
 		before = s.run(host, processes)
 		s.run(host, "dpkg -i /in/goosefs.deb") // as an upgrade does
-		s.eventually(host+" runs the upgraded program", func() bool {
+		wait.Until(s.t, host+" runs the upgraded program", func() bool {
 			now := s.try(host, processes)
 			return now != before && s.try(host, "systemctl is-active goosefs-master goosefs-worker") == "active\nactive"
 		})
@@ -167,16 +168,16 @@ func (s *site) comesBack() {
 	t.Helper()
 	s.run("h1", "kill -KILL $(systemctl show -p MainPID --value "+mount+")")
 	s.run("m2", "kill -KILL $(systemctl show -p MainPID --value goosefs-master)")
-	s.eventually("what was killed is active", func() bool {
+	wait.Until(s.t, "what was killed is active", func() bool {
 		return s.try("h1", "systemctl is-active "+mount)+s.try("m2", "systemctl is-active goosefs-master") == "activeactive"
 	})
 	s.run("m2", "mkdir -p /run/systemd/system/goosefs-worker.service.d; printf '[Service]\nWatchdogSec=1\n' > /run/systemd/system/goosefs-worker.service.d/w.conf; "+
 		"systemctl daemon-reload; systemctl restart goosefs-worker; kill -STOP $(systemctl show -p MainPID --value goosefs-worker)")
-	s.eventually("the watchdog notices", func() bool {
+	wait.Until(s.t, "the watchdog notices", func() bool {
 		return strings.Contains(s.try("m2", "journalctl -u goosefs-worker --no-pager"), "Watchdog timeout")
 	})
 	s.run("m2", "kill -CONT $(systemctl show -p MainPID --value goosefs-worker)") // the signal that ends it waits
-	s.eventually("the worker is active again", func() bool {
+	wait.Until(s.t, "the worker is active again", func() bool {
 		return s.try("m2", "systemctl show -p NRestarts --value goosefs-worker; systemctl is-active goosefs-worker") == "1\nactive"
 	})
 }

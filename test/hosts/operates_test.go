@@ -3,6 +3,8 @@ package hosts
 import (
 	"strings"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 // operates does what docs/operations.md says, on hosts that run a cluster: m1, m2 and m3 have masters and workers.
@@ -17,11 +19,11 @@ func (s *site) operates(t *testing.T) {
 	}
 	logs := func(host, unit, want string) {
 		t.Helper()
-		s.eventually(unit+" of "+host+" logs "+want, func() bool { return strings.Contains(s.try(host, "journalctl --no-pager -u "+unit), want) })
+		wait.Until(s.t, unit+" of "+host+" logs "+want, func() bool { return strings.Contains(s.try(host, "journalctl --no-pager -u "+unit), want) })
 	}
 	well := func(what string) {
 		t.Helper()
-		s.eventually("all is well after "+what, func() bool { _, err := s.on("m1", "goosefs fsadmin doctor").Output(); return err == nil })
+		wait.Until(s.t, "all is well after "+what, func() bool { _, err := s.on("m1", "goosefs fsadmin doctor").Output(); return err == nil })
 	}
 	well("the start")
 
@@ -32,7 +34,7 @@ func (s *site) operates(t *testing.T) {
 	s.run("m1", "systemctl reload goosefs-master goosefs-worker")
 	logs("m1", "goosefs-master", "level=DEBUG was=INFO")
 	logs("m1", "goosefs-worker", "restart=[goosefs.worker.rpc.port]")
-	s.eventually("the quota is another", func() bool { return strings.Contains(s.try("m1", "goosefs fsadmin report capacity"), "300.00MB") })
+	wait.Until(s.t, "the quota is another", func() bool { return strings.Contains(s.try("m1", "goosefs fsadmin report capacity"), "300.00MB") })
 	s.run("m1", "echo goosefs.logs.level=loud >> "+site+"; systemctl reload goosefs-worker")
 	logs("m1", "goosefs-worker", "cannot reload the configuration")
 	s.run("m1", "cp /root/before "+site+"; systemctl reload goosefs-master goosefs-worker; goosefs logLevel --target workers --level info; systemctl reload goosefs-dataset")
@@ -42,7 +44,7 @@ func (s *site) operates(t *testing.T) {
 	s.run("m1", "goosefs fsadmin journal quorum elect -address m1:9202")
 	s.run("m1", "goosefs fsadmin journal quorum remove -domain MASTER -address m3:9202")
 	s.run("m3", "systemctl stop goosefs-master; goosefs fsadmin journal rejoin; systemctl start --no-block goosefs-master")
-	s.eventually("m3 is a member", func() bool { // it may have joined by itself
+	wait.Until(s.t, "m3 is a member", func() bool { // it may have joined by itself
 		out := s.try("m1", "goosefs fsadmin journal quorum add -domain MASTER -address m3:9202")
 		return strings.Contains(out, "Added") || strings.Contains(out, "is already a member")
 	})
@@ -50,7 +52,7 @@ func (s *site) operates(t *testing.T) {
 	s.run("m2", "systemctl stop goosefs-master; rm -r /var/lib/goosefs/journal /var/lib/goosefs/metastore; systemctl start goosefs-master")
 	well("m2 lost its disk")
 	for _, host := range all {
-		s.eventually("the master of "+host+" is active", func() bool { return s.try(host, "systemctl is-active goosefs-master") == "active" })
+		wait.Until(s.t, "the master of "+host+" is active", func() bool { return s.try(host, "systemctl is-active goosefs-master") == "active" })
 	}
 
 	// Back up, troubleshoot

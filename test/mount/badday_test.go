@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // cacheFile is the file in which a worker keeps what path is now.
@@ -131,7 +132,7 @@ func TestTwoMounts(t *testing.T) {
 	same(t, "in one", a, data)
 	a.Close()
 	// The kernel tells of a close later. Until then the next open would share its descriptor, and have nothing cached again.
-	eventually(t, "the mount hears of the close", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "the mount hears of the close", func() bool { return m.Stats().Open == 0 })
 	if err := f.Free(t.Context(), "/f", false); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +144,7 @@ func TestTwoMounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{one, two} {
-		eventually(t, "the new version is seen in "+dir, func() bool {
+		wait.Until(t, "the new version is seen in "+dir, func() bool {
 			st, err := os.Stat(dir + "/f")
 			return err == nil && st.Size() == int64(len(next))
 		})

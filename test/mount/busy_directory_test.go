@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/ufs/scheme"
@@ -114,10 +115,10 @@ func TestDirectoryMovesDuringARename(t *testing.T) {
 	for _, name := range []string{"/unused", "/open"} {
 		check(t, os.Rename(h.dirs[0]+"/from"+name, h.dirs[0]+"/to"+name))
 	}
-	eventually(t, "the unused directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/unused", unix.F_OK) == nil })
+	wait.Until(t, "the unused directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/unused", unix.F_OK) == nil })
 	failsWith(t, unix.ESTALE, unix.Access(h.dirs[1]+"/to/open", unix.F_OK)) // so the rename has not ended by itself
 	free()
-	eventually(t, "the open directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/open", unix.F_OK) == nil })
+	wait.Until(t, "the open directory is found", func() bool { return unix.Access(h.dirs[1]+"/to/open", unix.F_OK) == nil })
 	check(t, unix.Mkdirat(int(held.Fd()), "new", 0o755), unix.Access(h.dirs[0]+"/to/open/new", unix.F_OK))
 }
 

@@ -16,6 +16,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire"
 
 	"golang.org/x/sys/unix"
@@ -81,7 +82,7 @@ func showCounted(t *testing.T, c *rolestest.Cluster, o fuse.Options) (dir string
 	}
 	t.Cleanup(func() { f.Close() })
 	dir, m = showAs(t, f, o)
-	eventually(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
+	wait.Until(t, "invalidations are pushed", func() bool { return m.Stats().Watched })
 	return dir, m, masters
 }
 
@@ -201,7 +202,7 @@ func TestNewNameLeavesItsNeighbours(t *testing.T) {
 		create(t, f, fmt.Sprint("/d/new", i), client.MustCache, nil)
 		pushes += 4 // the file and its directory, when it is created and completed
 	}
-	eventually(t, "the directory has its new time", func() bool {
+	wait.Until(t, "the directory has its new time", func() bool {
 		pushed := m.Stats().Forgotten >= pushes
 		info, err := os.Stat(dir + "/d")
 		return pushed && err == nil && info.ModTime().Equal(stat(t, f, "/d").Modified)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,7 +26,7 @@ func TestChangeTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := c.Client()
-	eventually(t, "it is persisted", func() bool { return stat(t, f, name).Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, name).Persistence == "PERSISTED" })
 	if changed(other) != stat(t, f, name).Modified.UnixNano() {
 		t.Error("a file that was only written has another time of change")
 	}
@@ -40,6 +41,6 @@ func TestChangeTime(t *testing.T) {
 		if err := change(); err != nil || changed(dir) <= before {
 			t.Errorf("%s leaves the time as it was; %v", what, err)
 		}
-		eventually(t, "another mount shows the time of "+what, func() bool { return changed(other) > before })
+		wait.Until(t, "another mount shows the time of "+what, func() bool { return changed(other) > before })
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // crowd is clients on many hosts that read one file at once. between is called when each has read a third of it. An error that is
@@ -70,7 +71,7 @@ func TestManyHostsReadOneFile(t *testing.T) {
 	write(t, c, "f", data)
 	crowd(t, c, "/f", data, nil, func() {})
 	f := c.Client()
-	eventually(t, "the workers tell what they fetched", func() bool { return fetched(t, f) >= int64(len(data)) })
+	wait.Until(t, "the workers tell what they fetched", func() bool { return fetched(t, f) >= int64(len(data)) })
 	if n := fetched(t, f); n != int64(len(data)) {
 		t.Errorf("%d bytes came from the source, of a file of %d", n, len(data))
 	}
@@ -139,7 +140,7 @@ func TestDamagedCopyIsNotPassedOn(t *testing.T) {
 	if err := readAsMany(t.Context(), c.ClientOn(first), "/f", data, func() {}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the copy is whole", func() bool {
+	wait.Until(t, "the copy is whole", func() bool {
 		info := stat(t, f, "/f")
 		return nearBytes(info)[rolestest.WorkerName(first)] == info.Length
 	})

@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // show mounts the cluster.
@@ -91,19 +91,10 @@ func readOnce(t *testing.T, path string, want []byte) {
 	f.Close()
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(rolestest.Patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // direct opens a file until it is read directly, and returns that.
 func direct(t *testing.T, m *fuse.Mounted, path string) (f *os.File) {
 	t.Helper()
-	eventually(t, path+" is read directly", func() bool {
+	wait.Until(t, path+" is read directly", func() bool {
 		before := m.Stats().Direct
 		f = open(t, path)
 		if m.Stats().Direct > before {
@@ -144,7 +135,7 @@ func TestDirect(t *testing.T) {
 	}
 	same(t, "freed", g, data)
 	write(t, c, "f", next)
-	eventually(t, "the new version is seen", func() bool {
+	wait.Until(t, "the new version is seen", func() bool {
 		if _, err := f.Stat(t.Context(), "/f", client.StatOptions{Sync: true}); err != nil {
 			return false
 		}
@@ -228,5 +219,5 @@ func TestLocalReadsAreReported(t *testing.T) {
 	before := reported()
 	same(t, "directly", g, data)
 	g.Close()
-	eventually(t, "the bytes are counted", func() bool { return reported() == before+int64(len(data)) })
+	wait.Until(t, "the bytes are counted", func() bool { return reported() == before+int64(len(data)) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // The kernel's path of an open directory, which is also what getcwd gives, follows another host's rename.
@@ -18,7 +19,7 @@ func TestPathOfAMovedDirectory(t *testing.T) {
 	for _, to := range []string{"/b", "/far/away/c"} {
 		check(t, os.Rename(h.dirs[0]+at, h.dirs[0]+to), os.MkdirAll(h.dirs[0]+at+"/sub", 0o755))
 		at = to
-		eventually(t, "the directory is in "+to, func() bool {
+		wait.Until(t, "the directory is in "+to, func() bool {
 			now, _ := os.Readlink(link)
 			return now == h.dirs[1]+to+"/sub"
 		})
@@ -47,7 +48,7 @@ func TestDirectoryTimeIsTheSameOnAllHosts(t *testing.T) {
 		agree("a new file", os.WriteFile(fmt.Sprint(dir, "/", i), []byte("x"), 0o644))
 	}
 	f := openAs(t, dir+"/slow", os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
-	eventually(t, "the masters know the open file", func() bool {
+	wait.Until(t, "the masters know the open file", func() bool {
 		_, err := h.admin.Stat(t.Context(), "/d/slow", client.StatOptions{})
 		return err == nil
 	})

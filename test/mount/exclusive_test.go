@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // extract makes a file as tar does.
@@ -30,7 +31,7 @@ func TestCallsOfAnExtractedFile(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1})
 	modified, trees := time.Unix(1e9, 0), 0
-	eventually(t, "three files in a row take a call each", func() bool {
+	wait.Until(t, "three files in a row take a call each", func() bool {
 		trees++
 		tree := fmt.Sprint(dir, "/", trees)
 		err := os.Mkdir(tree, 0o755)

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A program that reads a cold file in order and stops early leaves it so that the next reads it directly.
@@ -59,7 +60,7 @@ func TestWhyNotDirectly(t *testing.T) {
 	told := func(name, want string) {
 		t.Helper()
 		var got string
-		eventually(t, name+" is told "+want, func() bool {
+		wait.Until(t, name+" is told "+want, func() bool {
 			info, err := f.Stat(t.Context(), "/"+name, client.StatOptions{})
 			if err != nil {
 				t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -43,7 +44,7 @@ func TestFollowerWaitsForALeader(t *testing.T) {
 	check(t, os.WriteFile(h.dirs[0]+"/log", nil, 0o644))
 	here, tail := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), open(t, h.dirs[0]+"/log")
 	h.StopMaster(0)
-	eventually(t, "the mount has lost its session", func() bool { return !h.mounts[0].Stats().Watched })
+	wait.Until(t, "the mount has lost its session", func() bool { return !h.mounts[0].Stats().Watched })
 	_, err := here.WriteString("here\n")
 	check(t, err)
 	var reader errgroup.Group
@@ -55,7 +56,7 @@ func TestFollowerWaitsForALeader(t *testing.T) {
 		}
 		return nil
 	})
-	eventually(t, "the follower reads", func() bool { return h.mounts[0].Stats().Reads > reads })
+	wait.Until(t, "the follower reads", func() bool { return h.mounts[0].Stats().Reads > reads })
 	h.StartMaster(0)
 	check(t, reader.Wait())
 }
@@ -67,7 +68,7 @@ func TestFollowerDoesWithoutALeader(t *testing.T) {
 	here, tail := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND), open(t, h.dirs[0]+"/log")
 	h.StopMaster(0)
 	defer h.StartMaster(0)
-	eventually(t, "the mount has lost its session", func() bool { return !h.mounts[0].Stats().Watched })
+	wait.Until(t, "the mount has lost its session", func() bool { return !h.mounts[0].Stats().Watched })
 	_, err := here.WriteString("here\n")
 	check(t, err)
 	seen := make([]byte, 5)
@@ -97,7 +98,7 @@ func TestBusyLogIsPublished(t *testing.T) {
 	log := openAs(t, h.dirs[0]+"/log", os.O_WRONLY|os.O_APPEND|os.O_CREATE)
 	_, err := log.Write(make([]byte, 5<<20))
 	check(t, err)
-	eventually(t, "the masters have records", func() bool {
+	wait.Until(t, "the masters have records", func() bool {
 		_, err := log.WriteString("more")
 		check(t, err)
 		return stat(t, h.admin, "/log").Length > 5<<20

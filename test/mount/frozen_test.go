@@ -22,6 +22,7 @@ import (
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -164,7 +165,7 @@ func TestFrozenDirectly(t *testing.T) {
 	open := open(t, dir+"/file-3")
 	goosefs(t, c, "fs", "load", frozen.Dir+"/all/"+frozen.Data)
 	show(t, f) // any new mount has the mount look whether it can do better
-	eventually(t, "a new image, and only that", func() bool {
+	wait.Until(t, "a new image, and only that", func() bool {
 		now, err := mountinfo.Read()
 		here := slices.DeleteFunc(now, func(m mountinfo.Mount) bool { return m.Point != dir })
 		return err == nil && len(here) == 1 && !slices.Contains(first, here[0])

@@ -12,6 +12,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -100,7 +101,7 @@ func TestOpenFilesArePublished(t *testing.T) {
 		_, err := f.WriteString("ha")
 		check(t, err)
 	}
-	eventually(t, "the other host sees the log", func() bool { return string(all(t, tail)) == "ha" })
+	wait.Until(t, "the other host sees the log", func() bool { return string(all(t, tail)) == "ha" })
 	readOnce(t, h.dirs[0]+"/table", []byte("1234"))
 	check(t, m.Unmount(context.Background()))
 	stored(t, h, "/table", []byte("ha34"))
@@ -136,7 +137,7 @@ func TestOpenFileOutlivesItsObject(t *testing.T) {
 	check(t, err, os.Remove(h.dirs[0]+"/huge"))
 	same(t, "the huge file", f, huge)
 	check(t, f.Close())
-	eventually(t, "store and cache drop it", func() bool {
+	wait.Until(t, "store and cache drop it", func() bool {
 		_, err := os.Stat(h.Root + "/huge")
 		return err != nil && cachedBlocks(t, h.admin) == 0
 	})
@@ -247,7 +248,7 @@ func (h hosts) addLateHost(t *testing.T, by time.Duration) {
 	session := h.Client().NewSession(1, lateHost(by))
 	running.Go(func() { _ = session.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	eventually(t, "the late host has a session", session.Leased)
+	wait.Until(t, "the late host has a session", session.Leased)
 }
 
 // Before a small file is changed, its bytes go into the cache. A flush must not take them to the store again and again before the change comes.

@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -179,7 +180,7 @@ func TestCacheWithoutRoom(t *testing.T) {
 	}
 	readOnce(t, h.dirs[1]+"/f", []byte("good"))
 	stored(t, h, "/f", []byte("good"))
-	eventually(t, "the writer's host shows the old version", func() bool {
+	wait.Until(t, "the writer's host shows the old version", func() bool {
 		got, _ := os.ReadFile(h.dirs[0] + "/f")
 		return string(got) == "good"
 	})

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A link that a client makes is a link in every mount, read through by the kernel, and gone when it is removed.
@@ -21,7 +22,7 @@ func TestLinks(t *testing.T) {
 	write(t, c, "d/file", data)
 	ctx, f := t.Context(), c.Client()
 	dir, m := show(t, c.Client())
-	eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 	if _, err := os.Lstat(filepath.Join(dir, "d/link")); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
@@ -29,7 +30,7 @@ func TestLinks(t *testing.T) {
 		if err := f.Symlink(ctx, target, link, client.SymlinkOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, link+" is seen", func() bool {
+		wait.Until(t, link+" is seen", func() bool {
 			got, err := os.Readlink(dir + link)
 			return err == nil && got == target
 		})
@@ -42,7 +43,7 @@ func TestLinks(t *testing.T) {
 	if err := f.Remove(ctx, "/d/link", client.RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the link is gone, and what it led to is not", func() bool {
+	wait.Until(t, "the link is gone, and what it led to is not", func() bool {
 		_, gone := os.Lstat(filepath.Join(dir, "d/link"))
 		_, left := os.Stat(filepath.Join(dir, "d/file"))
 		_, through := os.Stat(filepath.Join(dir, "up"))

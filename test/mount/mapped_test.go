@@ -10,6 +10,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // Of a file that is mapped, all comes to the host where it is read, also what another one owns: what the kernel asks for at
@@ -22,7 +23,7 @@ func TestMappedFileIsFetchedWhole(t *testing.T) {
 	if err := jump(t.Context(), f, "/model", data, func() {}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all of it is cached, and near", func() bool {
+	wait.Until(t, "all of it is cached, and near", func() bool {
 		info := stat(t, f, "/model")
 		var here int64
 		for _, b := range info.Blocks {

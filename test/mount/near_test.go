@@ -10,6 +10,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // threeHosts is a cluster of three workers, each on a host of its own, where files are spread in stripes of a MiB.
@@ -74,11 +75,11 @@ func TestSecondReadIsDirectOnAnyHost(t *testing.T) {
 		}
 	}
 	all := int64(len(data) + len(small))
-	eventually(t, "the workers tell what they fetched", func() bool { return fetched(t, f) >= all })
+	wait.Until(t, "the workers tell what they fetched", func() bool { return fetched(t, f) >= all })
 	if n := fetched(t, f); n != all {
 		t.Errorf("%d bytes came from the source, of files with %d", n, all)
 	}
-	eventually(t, "the masters know the near copies", func() bool {
+	wait.Until(t, "the masters know the near copies", func() bool {
 		info := stat(t, f, "/f")
 		near := nearBytes(info)
 		return info.Percent == 100 && near["worker-0"]+near["worker-1"]+near["worker-2"] >= 2*info.Length
@@ -98,7 +99,7 @@ func TestNearCopyWithoutRoom(t *testing.T) {
 		if err := f.Load(t.Context(), stat(t, f, "/"+name), nil); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the masters know that it is cached", func() bool { return stat(t, f, "/"+name).Percent == 100 })
+		wait.Until(t, "the masters know that it is cached", func() bool { return stat(t, f, "/"+name).Percent == 100 })
 	}
 	for range 2 {
 		for i := range 3 {
@@ -155,12 +156,12 @@ func TestNearCopyInTrouble(t *testing.T) {
 	held := direct(t, m, dir+"/f")
 	write(t, c, "f", next)
 	old := stat(t, f, "/f").ID
-	eventually(t, "the new version is seen", func() bool {
+	wait.Until(t, "the new version is seen", func() bool {
 		info, err := f.Stat(t.Context(), "/f", client.StatOptions{Sync: true})
 		return err == nil && info.ID != old
 	})
 	same(t, "the old version", held, data)
-	eventually(t, "the new version is opened", func() bool {
+	wait.Until(t, "the new version is opened", func() bool {
 		p, err := os.ReadFile(dir + "/f")
 		return err == nil && string(p) == string(next)
 	})
@@ -171,7 +172,7 @@ func TestNearCopyInTrouble(t *testing.T) {
 	if err := f.Free(t.Context(), "/f", false); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the near copy is freed", func() bool { return len(nearBytes(stat(t, f, "/f"))) == 0 })
+	wait.Until(t, "the near copy is freed", func() bool { return len(nearBytes(stat(t, f, "/f"))) == 0 })
 	same(t, "freed", open, next)
 }
 

@@ -9,13 +9,14 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // farHost adds a mount. silence cuts it off from the masters, until the host "far" joins again.
 func (h hosts) farHost(t *testing.T) (dir string, silence func()) {
 	t.Helper()
 	dir, m := showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }), fuse.Options{Writable: true, UID: -1, GID: -1})
-	eventually(t, "the mount has a session", func() bool { return m.Stats().Watched })
+	wait.Until(t, "the mount has a session", func() bool { return m.Stats().Watched })
 	return dir, func() {
 		for i := range h.Masters {
 			h.Net.Silence(rolestest.MasterName(i), "far")
@@ -65,7 +66,7 @@ func TestLateTruncationKeepsAcknowledgedWrites(t *testing.T) {
 	check(t, files["/repeated"].Truncate(0), files["/repeated"].Close(), files["/rewritten"].Close(), files["/alone"].Close())
 	for i, want := range []string{"older", "odd", "", "late", "late"} {
 		stored(t, h, names[i], []byte(want))
-		eventually(t, "the late host reads "+names[i], func() bool {
+		wait.Until(t, "the late host reads "+names[i], func() bool {
 			got, err := os.ReadFile(far + names[i])
 			return err == nil && string(got) == want
 		})
@@ -99,7 +100,7 @@ func TestLateCreationKeepsAcknowledgedFile(t *testing.T) {
 		check(t, err)
 		failsWith(t, syscall.EEXIST, f.Close())
 		stored(t, h, dir+"/f", []byte("kept"))
-		eventually(t, "the late host reads the other file", func() bool {
+		wait.Until(t, "the late host reads the other file", func() bool {
 			got, _ := os.ReadFile(f.Name())
 			return string(got) == "kept"
 		})

@@ -11,6 +11,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A file that is written anew stays what it was for others until it is closed: a checkpoint is not lost with the host that replaces it.
@@ -53,9 +54,9 @@ func TestFailedOverwriteLeavesNoPages(t *testing.T) {
 	if err := os.WriteFile(dir+"/f", next, 0o644); err == nil {
 		t.Fatal("a file is written without a worker")
 	}
-	eventually(t, "the file is released", func() bool { return m.Stats().Open == 0 })
+	wait.Until(t, "the file is released", func() bool { return m.Stats().Open == 0 })
 	c.StartWorker(0)
-	eventually(t, "the mount shows the version before", func() bool {
+	wait.Until(t, "the mount shows the version before", func() bool {
 		got, err := os.ReadFile(dir + "/f")
 		if err == nil && !bytes.Equal(got, old) {
 			t.Fatalf("the mount shows %d bytes of neither version, or of the lost one", len(got))

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/metrics"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -121,5 +122,5 @@ func TestPackedFilesAreRepairedAndFreed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the cache is empty", func() bool { return len(inCache("*")) == 0 && c.Workers[0].Used() == 0 })
+	wait.Until(t, "the cache is empty", func() bool { return len(inCache("*")) == 0 && c.Workers[0].Used() == 0 })
 }

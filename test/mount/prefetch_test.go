@@ -17,6 +17,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )
@@ -101,7 +102,7 @@ func TestTreeIsPrefetched(t *testing.T) {
 				t.Errorf("%d files were fetched for %d", got, files/20)
 			}
 			readImages(t, dir, order[files/20:files/2])
-			eventually(t, "all files are fetched", func() bool { return s.gets.Load() >= files })
+			wait.Until(t, "all files are fetched", func() bool { return s.gets.Load() >= files })
 			readImages(t, dir, order[files/2:])
 			if got, stats := s.gets.Load(), m.Stats(); got != files || stats.Used < files/2 {
 				t.Errorf("%d requests for %d files, of which %d were prefetched", got, files, stats.Used)
@@ -150,7 +151,7 @@ func TestReadsGoBeforePrefetch(t *testing.T) {
 	worker, ids := imageIDs(t, f, files)
 	done := make(chan error, 1)
 	go func() { done <- f.Prefetch(t.Context(), worker, ids) }()
-	eventually(t, "many files are fetched at once", func() bool { return s.gets.Load() >= atOnce })
+	wait.Until(t, "many files are fetched at once", func() bool { return s.gets.Load() >= atOnce })
 	readImages(t, dir, []int{files - 1})
 	if got := s.gets.Load(); got != atOnce+1 {
 		t.Errorf("%d requests, want %d", got, atOnce+1)
@@ -182,7 +183,7 @@ func TestPrefetchInTrouble(t *testing.T) {
 	if err := f.Prefetch(ctx, worker, append(ids[:50:50], 0, -1, 1<<60)); err != nil {
 		t.Errorf("files that are refused, changed or unknown are not skipped: %v", err)
 	}
-	eventually(t, "the others are cached", func() bool { return stat(t, f, "/"+imageName(49)).Percent == 100 })
+	wait.Until(t, "the others are cached", func() bool { return stat(t, f, "/"+imageName(49)).Percent == 100 })
 	if err := f.Prefetch(ctx, worker, ids[50:]); err == nil {
 		t.Error("no error from a source that refuses all")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,7 +24,7 @@ func TestQuotaInDf(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]struct{ size, free uint64 }{"/home/small/f": {3, 2}, "/home/large": {10, 9}, "/": {64, 64}} {
-		eventually(t, "df shows the room in "+path, func() bool {
+		wait.Until(t, "df shows the room in "+path, func() bool {
 			var st unix.Statfs_t
 			return unix.Statfs(dir+path, &st) == nil && st.Blocks*uint64(st.Bsize)>>20 == want.size && st.Bavail*uint64(st.Bsize)>>20 == want.free
 		})

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -81,6 +82,6 @@ func TestRemovedFileOutlivesItsWriter(t *testing.T) {
 	if err := errors.Join(err, os.Remove(dir+"/f"), w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the writer is released", func() bool { return m.Stats().Open == 1 })
+	wait.Until(t, "the writer is released", func() bool { return m.Stats().Open == 1 })
 	same(t, "the removed file", r, []byte("kept"))
 }

@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // lateRelease has a mapping delay the release of a file until it is open again, and then waits for the end of its input. It runs in a process
@@ -54,19 +55,19 @@ func TestLateRelease(t *testing.T) {
 		}
 	}
 	for how, want := range map[string]struct{ released, closed string }{"replaced": {"whole", "half"}, "mapped": {"pages", "pages"}} {
-		program := exec.CommandContext(t.Context(), "python3", "-c", lateRelease, dir+"/"+how, how)
-		program.Stderr = os.Stderr
-		in, inErr := program.StdinPipe()
-		out, outErr := program.StdoutPipe()
-		if err := errors.Join(inErr, outErr, program.Start()); err != nil {
+		child := exec.CommandContext(t.Context(), "python3", "-c", lateRelease, dir+"/"+how, how)
+		child.Stderr = os.Stderr
+		in, inErr := child.StdinPipe()
+		out, outErr := child.StdoutPipe()
+		if err := errors.Join(inErr, outErr, child.Start()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := out.Read(make([]byte, 1)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the first opening is released", func() bool { return m.Stats().Open == 1 })
+		wait.Until(t, "the first opening is released", func() bool { return m.Stats().Open == 1 })
 		othersSee("/"+how, want.released)
-		if err := errors.Join(in.Close(), program.Wait()); err != nil {
+		if err := errors.Join(in.Close(), child.Wait()); err != nil {
 			t.Fatal(err)
 		}
 		othersSee("/"+how, want.closed)

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,7 +22,7 @@ func TestMountKnowsAFileThatItHasRenamed(t *testing.T) {
 	}
 	var file, parent unix.Stat_t
 	name, renames := "/d/0", 0
-	eventually(t, "a stat after a rename takes no call", func() bool {
+	wait.Until(t, "a stat after a rename takes no call", func() bool {
 		renames++
 		next := fmt.Sprint("/d/", renames)
 		err := unix.Rename(dir+name, dir+next)
@@ -41,7 +42,7 @@ func TestMountKnowsAFileThatItHasRenamed(t *testing.T) {
 	if err := errors.Join(os.WriteFile(other+"/d/new", []byte("of another host"), 0o644), os.Rename(other+"/d/new", other+name)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the first mount shows what has replaced its file", func() bool {
+	wait.Until(t, "the first mount shows what has replaced its file", func() bool {
 		got, _ := os.ReadFile(dir + name)
 		return string(got) == "of another host"
 	})

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A rename that waits for the store has the open file cached that it replaces. The worker must not wait for the rename in turn.
@@ -71,6 +72,6 @@ func TestClosedFileLeavesItsRoom(t *testing.T) {
 		check(t, h.admin.Remove(t.Context(), name, client.RemoveOptions{}))
 		same(t, name, f, want)
 		check(t, f.Close())
-		eventually(t, "the mount has heard of the close", func() bool { return h.mounts[1].Stats().Open == 0 })
+		wait.Until(t, "the mount has heard of the close", func() bool { return h.mounts[1].Stats().Open == 0 })
 	}
 }

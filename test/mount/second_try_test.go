@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -81,7 +82,7 @@ func TestOpenMeetsAWriteOfItsHost(t *testing.T) {
 	running.Go(func() { _ = session.Run(ctx) })
 	tree := overtakenTree{c.Client(), new(atomic.Pointer[func()])}
 	dir, m := showTree(t, tree, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
-	eventually(t, "both have a session", func() bool { return session.Leased() && m.Stats().Watched })
+	wait.Until(t, "both have a session", func() bool { return session.Leased() && m.Stats().Watched })
 	written := make(chan error, 1)
 	tree.meanwhile.Store(new(func() {
 		running.Go(func() {
@@ -148,7 +149,7 @@ func TestOpenDirectoryIsRemoved(t *testing.T) {
 func TestAttributesOfAReplacedFile(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, m := showAs(t, h.Client(), fuse.Options{Writable: true, XAttrs: true, UID: -1, GID: -1})
-	eventually(t, "the mount has a session", func() bool { return m.Stats().Watched })
+	wait.Until(t, "the mount has a session", func() bool { return m.Stats().Watched })
 	check(t, os.WriteFile(dir+"/f", []byte("old"), 0o644))
 	old := open(t, dir+"/f")
 	check(t, os.WriteFile(h.dirs[0]+"/next", []byte("new"), 0o644), os.Rename(h.dirs[0]+"/next", h.dirs[0]+"/f"))

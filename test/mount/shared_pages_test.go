@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -147,7 +148,7 @@ func newPageScene(t *testing.T) *pageScene {
 	ctx, stop := context.WithCancel(t.Context())
 	running.Go(func() { _ = session.Run(ctx) })
 	t.Cleanup(func() { stop(); running.Wait() })
-	eventually(t, "the gate has a session", session.Leased)
+	wait.Until(t, "the gate has a session", session.Leased)
 	s.open = func() {
 		running.Go(func() {
 			for {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -138,7 +139,7 @@ func TestTimerLeavesAReplacementAlone(t *testing.T) {
 	for ticks := range int64(2) {
 		_, err := clock.WriteString("x")
 		check(t, err)
-		eventually(t, "the timer has run", func() bool { return stat(t, h.admin, "/clock").Length > ticks })
+		wait.Until(t, "the timer has run", func() bool { return stat(t, h.admin, "/clock").Length > ticks })
 	}
 	stored(t, h, "/f", []byte("good"))
 	_, err := model.WriteString("w")

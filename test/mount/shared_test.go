@@ -18,6 +18,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -48,7 +49,7 @@ func twoHosts(t *testing.T, o rolestest.Options) hosts {
 	h := hosts{Cluster: rolestest.Start(t, o)}
 	for i, f := range []*client.FS{h.ClientOn(0), h.Client()} {
 		h.dirs[i], h.mounts[i] = showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
-		eventually(t, "the mount has a session", func() bool { return h.mounts[i].Stats().Watched })
+		wait.Until(t, "the mount has a session", func() bool { return h.mounts[i].Stats().Watched })
 	}
 	h.admin, h.mapper = h.Client(), startMapper(t)
 	return h
@@ -118,7 +119,7 @@ func playSeeds(t *testing.T, programs ...sceneProgram) {
 	}
 	check(t, all.Wait(), h.flush(t.Context(), "/"))
 	if !t.Failed() {
-		eventually(t, "the workers have dropped all that was removed", func() bool { return cachedBlocks(t, h.admin) == 0 })
+		wait.Until(t, "the workers have dropped all that was removed", func() bool { return cachedBlocks(t, h.admin) == 0 })
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,7 +28,7 @@ func TestCallsOfASmallFile(t *testing.T) {
 	}
 	made := 0
 	for flag, calls := range map[int]int64{os.O_TRUNC: 1, os.O_EXCL: 2} {
-		eventually(t, fmt.Sprint("three files in a row take ", calls, " calls each"), func() bool {
+		wait.Until(t, fmt.Sprint("three files in a row take ", calls, " calls each"), func() bool {
 			before := masters.calls.Load()
 			for range 3 {
 				made++

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // changes are what one client does to a name, and how another's mount shows that.
@@ -54,7 +55,7 @@ func TestChangesAreSeenOnAllMounts(t *testing.T) {
 	var dirs []string
 	for range 2 {
 		dir, m := show(t, c.Client())
-		eventually(t, "changes are heard", func() bool { return m.Stats().Watched })
+		wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
 		dirs = append(dirs, dir)
 	}
 	for i := range 5 {
@@ -69,7 +70,7 @@ func TestChangesAreSeenOnAllMounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, dir := range dirs {
-				eventually(t, one.name+" is seen", func() bool { return one.seen(dir, name) })
+				wait.Until(t, one.name+" is seen", func() bool { return one.seen(dir, name) })
 			}
 		}
 	}

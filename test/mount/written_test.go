@@ -6,6 +6,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // create writes a file as a client does.
@@ -36,13 +37,13 @@ func TestWrittenFiles(t *testing.T) {
 			t.Fatalf("%s is there: %v", name, err)
 		}
 		create(t, f, name, kind, one)
-		eventually(t, name+" is seen", func() bool {
+		wait.Until(t, name+" is seen", func() bool {
 			st, err := os.Stat(dir + name)
 			return err == nil && st.Size() == int64(len(one))
 		})
 		same(t, name, direct(t, m, dir+name), one)
 		create(t, f, name+"s", kind, several)
-		eventually(t, name+"s is seen", func() bool {
+		wait.Until(t, name+"s is seen", func() bool {
 			st, err := os.Stat(dir + name + "s")
 			return err == nil && st.Size() == int64(len(several))
 		})
@@ -53,7 +54,7 @@ func TestWrittenFiles(t *testing.T) {
 		if err := f.Persist(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, name+" is persisted", func() bool {
+		wait.Until(t, name+" is persisted", func() bool {
 			info, err := f.Stat(t.Context(), name, client.StatOptions{})
 			return err == nil && info.Persistence == "PERSISTED"
 		})
@@ -82,7 +83,7 @@ func TestOnlyCopyInTheMount(t *testing.T) {
 	dir, m := show(t, c.Client())
 	only := randomBytes(1, 3<<20)
 	create(t, f, "/only", client.MustCache, only)
-	eventually(t, "it is seen", func() bool { _, err := os.Stat(dir + "/only"); return err == nil })
+	wait.Until(t, "it is seen", func() bool { _, err := os.Stat(dir + "/only"); return err == nil })
 	for i := range 6 {
 		name, data := string(rune('a'+i)), randomBytes(uint64(10+i), 5<<20)
 		write(t, c, name, data)

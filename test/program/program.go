@@ -15,7 +15,7 @@ const variable = "GOOSEFS_TEST_BINARY"
 // Main builds the program, static, and runs a package's tests. It returns what the process ends with; call it in TestMain,
 // when flags are parsed.
 func Main(m *testing.M) int {
-	if testing.Short() || os.Getenv(variable) != "" {
+	if os.Getenv(variable) != "" {
 		return m.Run()
 	}
 	dir, err := os.MkdirTemp("", "goosefs-program-")
@@ -35,12 +35,9 @@ func Main(m *testing.M) int {
 	return m.Run()
 }
 
-// Path is the program under test. Short tests do without: they are skipped, for it runs what is said.
-func Path(t testing.TB, runs string) string {
+// Path returns the path of the program under test. The second argument is ignored.
+func Path(t testing.TB, _ string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("it runs " + runs)
-	}
 	path, err := filepath.Abs(os.Getenv(variable))
 	Need(t, err)
 	return path

@@ -17,7 +17,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -50,7 +51,7 @@ func TestPendingState(t *testing.T) {
 		p.compare(p.inCluster, inJournal) // no cache and no bucket has these bytes
 		stop()
 		r.startWorker()
-		p.eventually("the master knows the worker's blocks", func() error {
+		wait.NoError(p.t, "the master knows the worker's blocks", func() error {
 			info, err := p.fs.Stat(t.Context(), "/bkt/w/large", client.StatOptions{})
 			if err == nil && info.Percent < 100 {
 				err = fmt.Errorf("%d %% of %s", info.Percent, info.Path)
@@ -139,19 +140,6 @@ func (p pending) compare(read func(string) ([]byte, error), kinds ...string) {
 	}
 }
 
-func (p pending) eventually(what string, so func() error) {
-	p.t.Helper()
-	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		err := so()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			p.t.Fatalf("never happened: %s: %v\n%s", what, err, p.run("fsadmin", "report", "ufs"))
-		}
-	}
-}
-
 // compareFacts compares what is stored besides bytes.
 func (p pending) compareFacts() {
 	p.t.Helper()
@@ -204,13 +192,13 @@ func stable(said string) string {
 func (p pending) catchUp() {
 	p.t.Helper()
 	if err := unpack(filepath.Join(p.dir, "store.tar.gz"), p.home); errors.Is(err, syscall.ENOTSUP) {
-		goosefs.Need(p.t, fmt.Errorf("the S3 server needs extended attributes in %s: %w", p.home, err))
+		program.Need(p.t, fmt.Errorf("the S3 server needs extended attributes in %s: %w", p.home, err))
 	} else if err != nil {
 		p.t.Fatal(err)
 	}
 	s3test.StartOn(p.t, filepath.Join(p.home, "store"), s3Address, s3Key, s3Secret)
 	p.run("fs", "updateMount", "--option", "goosefs.underfs.requests.max=1000", "/slow")
-	p.eventually("the buckets follow", func() error {
+	wait.NoError(p.t, "the buckets follow", func() error {
 		if _, err := os.Stat(filepath.Join(p.home, "store/slow/old")); err == nil {
 			return errors.New("the bucket has /slow/old")
 		}

@@ -19,12 +19,12 @@ import (
 	"testing"
 	"time"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
 )
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	os.Exit(goosefs.Main(m))
+	os.Exit(program.Main(m))
 }
 
 // releases runs a test for each release whose folder has such a file.
@@ -36,7 +36,7 @@ func releases(t *testing.T, having string, test func(t *testing.T, r *release)) 
 	for _, f := range folders {
 		dir := filepath.Dir(f)
 		t.Run(filepath.Base(dir), func(t *testing.T) {
-			test(t, &release{t: t, program: goosefs.Path(t, "a master and a worker"), dir: dir, home: t.TempDir()})
+			test(t, &release{t: t, program: program.Path(t, "a master and a worker"), dir: dir, home: t.TempDir()})
 		})
 	}
 }
@@ -197,7 +197,7 @@ func (r *release) startWorkerIn(folder string) (stop func()) {
 // start starts a role in its own folder below home. It ends by stop, or with the test.
 func (r *release) start(role string, args ...string) (stop func()) {
 	r.t.Helper()
-	out := &goosefs.Output{}
+	out := &program.Output{}
 	cmd := r.command(append([]string{role, "-Dgoosefs.work.dir=" + filepath.Join(r.home, role)}, args...)...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

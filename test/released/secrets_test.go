@@ -7,6 +7,7 @@ import (
 
 	"goosefs/secrets"
 	"goosefs/test/marker"
+	"goosefs/test/wait"
 )
 
 // TestSecretsAreSealed gives a key to a master whose release stored the secret of its buckets in clear. The secret leaves its
@@ -21,7 +22,7 @@ func TestSecretsAreSealed(t *testing.T) {
 		}
 		stop := r.start("master", "-Dgoosefs.master.secrets.key.file="+key)
 		p := r.pending(r.files())
-		p.eventually("the secret leaves the master's folders", func() error {
+		wait.NoError(p.t, "the secret leaves the master's folders", func() error {
 			if found := marker.Find(t, s3Secret, folder); len(found) > 0 {
 				return fmt.Errorf("it is in %v", found)
 			}

@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
@@ -29,20 +30,13 @@ type cluster struct {
 	hosts     []string
 	addresses map[string]string
 	fs        *client.FS
-	running   map[string]*process // by role and host
-	writable  bool                // the mount is
-}
-
-// process is a program that runs in the background.
-type process struct {
-	cmd  *exec.Cmd
-	out  *goosefs.Output
-	done chan struct{} // closed when it has ended
+	running   map[string]*program.Process // by role and host
+	writable  bool                        // the mount is
 }
 
 // newCluster configures the cluster and starts nothing.
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), hosts: []string{"h1", "h2", "h3"}, addresses: map[string]string{}, running: map[string]*process{}}
+	c := &cluster{t: t, dir: t.TempDir(), hosts: []string{"h1", "h2", "h3"}, addresses: map[string]string{}, running: map[string]*program.Process{}}
 	c.mount = c.mountOf("h1")
 	var masters, journals []string
 	for i, h := range c.hosts {
@@ -70,8 +64,8 @@ func newCluster(t *testing.T) *cluster {
 func (c *cluster) mountOf(host string) string { return filepath.Join(c.dir, "mnt-"+host) }
 
 // command is a program with the configuration of the cluster.
-func (c *cluster) command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, program, args...)
+func (c *cluster) command(ctx context.Context, binary string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GOOSEFS_") }), "GOOSEFS_CONF_DIR="+filepath.Join(c.dir, "conf"),
 		"AWS_EC2_METADATA_DISABLED=true")
 	cmd.Dir, cmd.WaitDelay = c.dir, time.Second
@@ -79,11 +73,11 @@ func (c *cluster) command(ctx context.Context, program string, args ...string) *
 }
 
 // run runs a user's command and returns what it prints.
-func (c *cluster) run(program string, args ...string) (string, error) {
+func (c *cluster) run(binary string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	var out, failure bytes.Buffer
-	cmd := c.command(ctx, program, args...)
+	cmd := c.command(ctx, binary, args...)
 	cmd.Stdout, cmd.Stderr = &out, &failure
 	if err := cmd.Run(); err != nil {
 		return out.String(), fmt.Errorf("goosefs %s: %w: %s", strings.Join(args, " "), err, &failure)
@@ -92,18 +86,12 @@ func (c *cluster) run(program string, args ...string) (string, error) {
 }
 
 // start starts a role on a host, and returns when it says that it is up.
-func (c *cluster) start(program, role, host string) {
+func (c *cluster) start(binary, role, host string) {
 	c.t.Helper()
-	p := c.launch(program, role, host)
-	c.eventually("the "+role+" of "+host+" is up", func() bool {
-		if p.ends(0) {
-			c.t.Fatalf("the %s of %s ended:\n%s", role, host, p.out)
-		}
-		return strings.Contains(p.out.String(), " is up")
-	})
+	c.launch(binary, role, host).Await(c.t, " is up")
 }
 
-func (c *cluster) launch(program, role, host string) *process {
+func (c *cluster) launch(binary, role, host string) *program.Process {
 	c.t.Helper()
 	state := filepath.Join(c.dir, host, role)
 	args := []string{role, "-Dgoosefs.work.dir=" + state}
@@ -118,24 +106,18 @@ func (c *cluster) launch(program, role, host string) *process {
 			"-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(state, "cache"))
 	}
 	must(c.t, os.MkdirAll(state, 0o755))
-	p := &process{cmd: c.command(context.Background(), program, args...), out: &goosefs.Output{}, done: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = p.out, p.out
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(c.t, p.cmd.Start())
-	go func() {
-		p.cmd.Wait()
-		close(p.done)
-	}()
+	p, err := program.Launch("the "+role+" of "+host, c.command(context.Background(), binary, args...))
+	must(c.t, err)
 	c.running[role+" "+host] = p
 	return p
 }
 
 // launchAll starts all masters and workers.
-func (c *cluster) launchAll(program string) {
+func (c *cluster) launchAll(binary string) {
 	c.t.Helper()
 	for _, h := range c.hosts {
-		c.launch(program, "master", h)
-		c.launch(program, "worker", h)
+		c.launch(binary, "master", h)
+		c.launch(binary, "worker", h)
 	}
 	c.healthy()
 }
@@ -144,18 +126,18 @@ func (c *cluster) launchAll(program string) {
 func (c *cluster) stop(role, host string) {
 	c.t.Helper()
 	p := c.running[role+" "+host]
-	must(c.t, p.cmd.Process.Signal(syscall.SIGTERM))
-	if !p.ends(time.Minute) || p.cmd.ProcessState.ExitCode() != 0 {
-		c.t.Errorf("the %s of %s, asked to stop, ended with %v:\n%s", role, host, p.cmd.ProcessState, p.out.Tail(30))
+	must(c.t, p.Signal(syscall.SIGTERM))
+	if !p.ExitsWithin(time.Minute) || p.Cmd.ProcessState.ExitCode() != 0 {
+		c.t.Errorf("the %s of %s, asked to stop, ended with %v:\n%s", role, host, p.Cmd.ProcessState, p.Out.Tail(30))
 	}
 }
 
 // replace has a host run another program: first its worker, then its master.
-func (c *cluster) replace(program, host string) {
+func (c *cluster) replace(binary, host string) {
 	c.t.Helper()
 	for _, role := range []string{"worker", "master"} {
 		c.stop(role, host)
-		c.start(program, role, host)
+		c.start(binary, role, host)
 		c.healthy()
 	}
 }
@@ -163,7 +145,7 @@ func (c *cluster) replace(program, host string) {
 // healthy returns when all masters follow one leader and all workers are known.
 func (c *cluster) healthy() {
 	c.t.Helper()
-	c.eventually("all masters and workers are there", func() bool {
+	wait.Until(c.t, "all masters and workers are there", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
 		defer cancel()
 		leader := ""
@@ -180,50 +162,21 @@ func (c *cluster) healthy() {
 	})
 }
 
-func (c *cluster) eventually(what string, condition func() bool) {
-	c.t.Helper()
-	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 // end stops what still runs, the mount first.
 func (c *cluster) end() {
 	c.fs.Close()
 	for _, role := range []string{"fuse", "worker", "master"} {
 		for name, p := range c.running {
-			if strings.HasPrefix(name, role) && !p.ends(0) {
-				p.cmd.Process.Signal(syscall.SIGTERM)
-				if !p.ends(20 * time.Second) {
-					c.t.Errorf("%s does not end", name)
-					p.cmd.Process.Kill()
-					p.ends(time.Minute)
-				}
+			if strings.HasPrefix(name, role) && !p.Exited() {
+				p.Stop(c.t)
 			}
 			if c.t.Failed() && strings.HasPrefix(name, role) {
-				c.t.Logf("%s said\n%s", name, p.out.Tail(60))
+				c.t.Logf("%s said\n%s", name, p.Out.Tail(60))
 			}
 		}
 	}
 	for _, h := range c.hosts {
 		unix.Unmount(c.mountOf(h), unix.MNT_DETACH) // one that was killed leaves it
-	}
-}
-
-// ends says whether the process ends within the limit.
-func (p *process) ends(limit time.Duration) bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-	}
-	select {
-	case <-p.done:
-		return true
-	case <-time.After(limit):
-		return false
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/wait"
 )
 
 // load is programs that read and write without a break. Each call has to succeed.
@@ -185,7 +186,7 @@ func (l *load) goOn() {
 		before[name] = n
 	}
 	l.mu.Unlock()
-	l.cluster.eventually("all programs go on", func() bool {
+	wait.Until(l.cluster.t, "all programs go on", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.mu.err != nil {

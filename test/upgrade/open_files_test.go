@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"goosefs/test/wait"
 )
 
 // openFile is a file that a program has open while its mount is upgraded.
@@ -95,7 +97,7 @@ func (c *cluster) openCases() []openCase {
 		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, syscall.ESTALE, "0123456789T"},
 		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
 			f.change(f.there, os.O_APPEND, "T")
-			c.eventually("the older mount shows the append", func() bool { return sizeOf(f.here) == 11 })
+			wait.Until(c.t, "the older mount shows the append", func() bool { return sizeOf(f.here) == 11 })
 			f.reader().reads("0123456789T")
 		}, func(f openFile) {
 			f.change(f.here, os.O_APPEND, "a")
@@ -106,7 +108,7 @@ func (c *cluster) openCases() []openCase {
 			f.write("a")
 			tails[f.here].reads("0123456789a")
 		}, func(f openFile) {
-			c.eventually("the timer publishes the log", func() bool { return sizeOf(f.there) == 11 })
+			wait.Until(c.t, "the timer publishes the log", func() bool { return sizeOf(f.there) == 11 })
 			f.write("b")
 			tails[f.here].reads("0123456789ab")
 			f.change(f.there, os.O_APPEND, "T")
@@ -148,7 +150,7 @@ func TestUpgradeWithOpenFiles(t *testing.T) {
 			one.before(files[name])
 		}
 		c.replaceServer()
-		c.eventually("the new process has taken over", func() bool { return says(c.running["fuse h1"], "took over the mount") })
+		wait.Until(c.t, "the new process has taken over", func() bool { return says(c.running["fuse h1"], "took over the mount") })
 		for name, one := range cases {
 			one.after(files[name])
 			if err := files[name].Close(); !errors.Is(err, one.closes) {

@@ -18,7 +18,8 @@ import (
 	"time"
 
 	"goosefs/client"
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/test/workload"
 	"goosefs/ufs/s3/s3test"
 )
@@ -139,7 +140,7 @@ func (c *cluster) leavePending(closed *atomic.Bool, store string) workload.Tree 
 	for _, name := range []string{"overwritten", "overwritten-large", "old/f"} {
 		write(name, 100)
 	}
-	c.eventually("the first files are stored", func() bool { return tree.Compare(filepath.Join(store, "w")) == nil })
+	wait.Until(c.t, "the first files are stored", func() bool { return tree.Compare(filepath.Join(store, "w")) == nil })
 	closed.Store(true)
 	for name, length := range map[string]int{"empty": 0, "small": 10, "medium": 100 << 10, "large": 20 << 20, "overwritten": 200, "overwritten-large": 2 << 20} {
 		write(name, length)
@@ -156,7 +157,7 @@ func (c *cluster) writersGoOn(programs map[string]*workload.Program, when string
 	c.t.Helper()
 	for name, p := range programs {
 		before, _ := p.Report()
-		c.eventually("the program in the "+name+" goes on", func() bool {
+		wait.Until(c.t, "the program in the "+name+" goes on", func() bool {
 			now, err := p.Report()
 			must(c.t, err)
 			if now.Failed > 0 {
@@ -169,7 +170,7 @@ func (c *cluster) writersGoOn(programs map[string]*workload.Program, when string
 
 // elect makes the master of a host lead.
 func (c *cluster) elect(program, host string) {
-	c.eventually(host+" leads", func() bool {
+	wait.Until(c.t, host+" leads", func() bool {
 		_, err := c.run(program, "fsadmin", "journal", "quorum", "elect", "-address", host+":9202")
 		return err == nil
 	})
@@ -185,7 +186,7 @@ func install(t *testing.T, program, at string) {
 // replaceServer has the program that is installed now go on with the mount.
 func (c *cluster) replaceServer() {
 	servers := func() (pids []string) {
-		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.running["fuse h1"].cmd.Process.Pid))
+		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.running["fuse h1"].Pid()))
 		for _, list := range lists {
 			text, _ := os.ReadFile(list)
 			pids = append(pids, strings.Fields(string(text))...)
@@ -194,9 +195,9 @@ func (c *cluster) replaceServer() {
 	}
 	before := servers()
 	if len(before) != 1 {
-		goosefs.Need(c.t, fmt.Errorf("the mount is served by %v, not by one process of its own", before))
+		program.Need(c.t, fmt.Errorf("the mount is served by %v, not by one process of its own", before))
 	}
 	pid, err := strconv.Atoi(before[0])
 	must(c.t, errors.Join(err, syscall.Kill(pid, syscall.SIGTERM)))
-	c.eventually("another process serves the mount", func() bool { now := servers(); return len(now) == 1 && now[0] != before[0] })
+	wait.Until(c.t, "another process serves the mount", func() bool { now := servers(); return len(now) == 1 && now[0] != before[0] })
 }

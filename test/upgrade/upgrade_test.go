@@ -12,7 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	goosefs "goosefs/test/program"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 	"goosefs/test/workload"
 )
 
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 	if *released == "" {
 		os.Exit(m.Run())
 	}
-	os.Exit(goosefs.Main(m))
+	os.Exit(program.Main(m))
 }
 
 // firstRelease has no jobs. Its mounts only read, and end with files open.
@@ -36,7 +37,7 @@ func releases(t *testing.T, test func(t *testing.T, old, now string, first bool)
 		t.Skip("it takes minutes: make upgrade")
 	}
 	for commit := range strings.FieldsSeq(*released) {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), goosefs.Path(t, "a cluster"), commit == firstRelease) })
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), program.Path(t, "a cluster"), commit == firstRelease) })
 	}
 }
 
@@ -89,8 +90,8 @@ func upgrade(t *testing.T, old, now string, first bool) {
 	}
 	c.stop("master", "h2")
 	p := c.launch(old, "master", "h2")
-	if !p.ends(patience) || p.cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
-		t.Errorf("the old master is not refused: %v\n%s", p.cmd.ProcessState, p.out)
+	if !p.ExitsWithin(patience) || p.Cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
+		t.Errorf("the old master is not refused: %v\n%s", p.Cmd.ProcessState, p.Out)
 	}
 	c.start(now, "master", "h2")
 	c.healthy()
@@ -107,8 +108,8 @@ func (l *load) replaceMount(program string, lingers bool) {
 	f, err := os.Open(filepath.Join(l.cluster.mount, "web", name))
 	must(t, err)
 	before := l.cluster.running["fuse h1"]
-	must(t, before.cmd.Process.Signal(os.Interrupt))
-	l.cluster.eventually("the mount point is free", func() bool {
+	must(t, before.Signal(os.Interrupt))
+	wait.Until(l.cluster.t, "the mount point is free", func() bool {
 		_, err := os.Stat(filepath.Join(l.cluster.mount, "web"))
 		return os.IsNotExist(err)
 	})
@@ -119,8 +120,8 @@ func (l *load) replaceMount(program string, lingers bool) {
 		t.Errorf("a file that is open while the mount is replaced: %v", err)
 	}
 	must(t, f.Close())
-	if !before.ends(patience) || before.cmd.ProcessState.ExitCode() != 0 {
-		t.Errorf("the old mount ended with %v:\n%s", before.cmd.ProcessState, before.out.Tail(30))
+	if !before.ExitsWithin(patience) || before.Cmd.ProcessState.ExitCode() != 0 {
+		t.Errorf("the old mount ended with %v:\n%s", before.Cmd.ProcessState, before.Out.Tail(30))
 	}
 }
 
@@ -141,4 +142,4 @@ func build(t *testing.T, commit string) string {
 	return filepath.Join(dir, "goosefs")
 }
 
-func says(p *process, text string) bool { return strings.Contains(p.out.String(), text) }
+func says(p *program.Process, text string) bool { return strings.Contains(p.Out.String(), text) }

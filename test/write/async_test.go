@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 	"goosefs/wire/pb"
@@ -62,7 +63,7 @@ func TestAsyncIsDoneInTheEnd(t *testing.T) {
 	}
 	failed := func(n int) {
 		t.Helper()
-		eventually(t, fmt.Sprint(n, " files are seen to fail"), func() bool {
+		wait.Until(t, fmt.Sprint(n, " files are seen to fail"), func() bool {
 			got, err := f.FailedPersistence(t.Context())
 			return err == nil && len(got) == n
 		})
@@ -106,7 +107,7 @@ func TestAsyncIsDoneInTheEnd(t *testing.T) {
 	if r, err := master().RetryFailedPersistence(t.Context(), &pb.RetryFailedPersistencePRequest{}); err != nil {
 		t.Errorf("%v, %v", r, err)
 	}
-	eventually(t, "all is persisted", func() bool {
+	wait.Until(t, "all is persisted", func() bool {
 		d, err := master().CheckPersistenceDone(t.Context(), &pb.CheckPersistenceDonePRequest{})
 		return err == nil && d.GetDone()
 	})
@@ -138,16 +139,16 @@ func TestPersistAfterAWhile(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
 	f := c.Client()
 	data := randomBytes(1, 1000)
-	const wait = 1500 * time.Millisecond
+	const delay = 1500 * time.Millisecond
 	began := time.Now()
-	for path, wait := range map[string]time.Duration{"/soon": wait, "/late": time.Hour, "/never": 1 << 62} {
+	for path, delay := range map[string]time.Duration{"/soon": delay, "/late": time.Hour, "/never": 1 << 62} {
 		put(t, f, path, data, client.CreateOptions{Type: client.MustCache})
-		if err := f.PersistAfter(t.Context(), path, wait); err != nil {
+		if err := f.PersistAfter(t.Context(), path, delay); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/soon").Persistence == "PERSISTED" })
-	if took := time.Since(began); took < wait {
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/soon").Persistence == "PERSISTED" })
+	if took := time.Since(began); took < delay {
 		t.Errorf("persisted after %v", took)
 	}
 	for _, path := range []string{"/late", "/never"} {
@@ -157,7 +158,7 @@ func TestPersistAfterAWhile(t *testing.T) {
 		if err := f.Persist(t.Context(), path); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is persisted, too", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
+		wait.Until(t, "it is persisted, too", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
 		inFolder(t, c, path, data)
 	}
 }
@@ -178,7 +179,7 @@ func TestAsyncMovedAndRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	sick.Store(false)
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/d/moved").Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/d/moved").Persistence == "PERSISTED" })
 	inFolder(t, c, "/d/moved", data)
 	gone(t, f, "/removed")
 	succeeds(t, f.Flush(t.Context(), "/", nil)) // the removal follows the earlier changes

@@ -6,6 +6,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // durable is a client that wants what is written in the background to be on so many workers first.
@@ -61,7 +62,7 @@ func TestDurableCopies(t *testing.T) {
 		}
 	}
 	sick.Store(false)
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
 	inFolder(t, c, "/f", data)
 	if err := f.Free(t.Context(), "/f", false); err != nil {
 		t.Errorf("somebody keeps it: %v", err)
@@ -97,9 +98,9 @@ func TestTooFewCopies(t *testing.T) {
 	fails(f, "/f needs copies on 2 workers on different hosts (goosefs.user.file.replication.durable), and only 1 can be reached", func() {})
 	c.StartWorker(1)
 	c.WaitForWorkers(2)
-	eventually(t, "nothing is left", func() bool { return held(c) == 0 })
+	wait.Until(t, "nothing is left", func() bool { return held(c) == 0 })
 	put(t, f, "/f", data, client.CreateOptions{Type: client.AsyncThrough})
 	same(t, c.Client(), "/f", data)
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
 	inFolder(t, c, "/f", data)
 }

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire/auth"
 )
 
@@ -124,10 +125,10 @@ func TestMoveJobSurvives(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := startCopy(t, f, "/data", "/other/data", client.CopyOptions{Files: 50, Batch: 5, Move: true})
-	eventually(t, "half of the job", func() bool { return gate.count() > 100 })
+	wait.Until(t, "half of the job", func() bool { return gate.count() > 100 })
 	first := c.Leader()
 	c.StopMaster(first)
-	eventually(t, "a new leader", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Status == "RUNNING" })
+	wait.Until(t, "a new leader", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Status == "RUNNING" })
 	for info, err := range f.List(t.Context(), "/other/data/d00", client.StatOptions{}) {
 		if err != nil {
 			t.Fatal(err)
@@ -139,7 +140,7 @@ func TestMoveJobSurvives(t *testing.T) {
 	c.StartMaster(first)
 	c.StopWorker(0)
 	close(gate.raised)
-	eventually(t, "a part of the removal", func() bool {
+	wait.Until(t, "a part of the removal", func() bool {
 		left, err := filepath.Glob(filepath.Join(root, "data", "*", "f*"))
 		return err == nil && len(left) < 200
 	})
@@ -152,7 +153,7 @@ func TestMoveJobSurvives(t *testing.T) {
 	}
 	sameTree(t, f, filepath.Join(kept, "data"), "/other/data")
 	gone(t, f, "/data")
-	eventually(t, "the folder has the files, and no upload of the dead leader", func() bool {
+	wait.Until(t, "the folder has the files, and no upload of the dead leader", func() bool {
 		names, err := filepath.Glob(filepath.Join(other, "data", "*", "*"))
 		return err == nil && len(names) == 200
 	})
@@ -216,7 +217,7 @@ func TestMoveJobKeepsWhatChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := startCopy(t, f, "/data", "/other/data", client.CopyOptions{Move: true, Type: client.CacheThrough})
-	eventually(t, "some files", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Files == 10 })
+	wait.Until(t, "some files", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Files == 10 })
 	copied, err := filepath.Glob(filepath.Join(other, "data", "d00", "f*"))
 	if err != nil || len(copied) == 0 {
 		t.Fatalf("nothing is copied, %v", err)

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // Leaders stop while files are written: whatever was acknowledged is there, whole, and so is what was under way.
@@ -48,7 +49,7 @@ func TestLeadersStopWhileWriting(t *testing.T) {
 		case client.CacheThrough, client.Through:
 			inFolder(t, c, path(i), data(i))
 		case client.AsyncThrough:
-			eventually(t, "it is persisted", func() bool { return stat(t, f, path(i)).Persistence == "PERSISTED" })
+			wait.Until(t, "it is persisted", func() bool { return stat(t, f, path(i)).Persistence == "PERSISTED" })
 			inFolder(t, c, path(i), data(i))
 		}
 	}
@@ -82,8 +83,8 @@ func TestWorkerDiesWhileWriting(t *testing.T) {
 		}
 		c.StartWorker(0)
 		c.WaitForWorkers(2)
-		eventually(t, "nothing is held", func() bool { return held(c) == 0 })
-		eventually(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
+		wait.Until(t, "nothing is held", func() bool { return held(c) == 0 })
+		wait.Until(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
 	}
 }
 
@@ -163,6 +164,6 @@ func TestLongFileWaitsForItsWorkers(t *testing.T) {
 		if err := f.Remove(t.Context(), "/f", client.RemoveOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "nothing is held", func() bool { return held(c) == 0 })
+		wait.Until(t, "nothing is held", func() bool { return held(c) == 0 })
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // content is all that a file has now.
@@ -108,7 +109,7 @@ func TestDraftIsLikeAFile(t *testing.T) {
 		}
 		f.Close()
 	}
-	eventually(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
+	wait.Until(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
 }
 
 // Of two writers of a file on different hosts the last one wins where both wrote. What only one of them wrote stays.
@@ -206,7 +207,7 @@ func TestWriteOutlivesWorker(t *testing.T) {
 		}
 		c.StartWorker(stopped)
 		c.WaitForWorkers(2)
-		eventually(t, "nothing is held", func() bool { return held(c) == 0 })
+		wait.Until(t, "nothing is held", func() bool { return held(c) == 0 })
 	}
 }
 
@@ -214,7 +215,7 @@ func TestWriteOutlivesWorker(t *testing.T) {
 func stopHolder(t *testing.T, c *rolestest.Cluster) (stopped int) {
 	t.Helper()
 	f := c.Client()
-	eventually(t, "a worker has a block", func() bool {
+	wait.Until(t, "a worker has a block", func() bool {
 		workers, err := f.Workers(t.Context())
 		i := slices.IndexFunc(workers, func(w client.Worker) bool { return w.Blocks > 0 })
 		if err != nil || i < 0 {
@@ -263,7 +264,7 @@ func TestSourceChangedMeanwhile(t *testing.T) {
 	if err := d.Publish(t.Context(), "/f"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is said why", func() bool {
+	wait.Until(t, "it is said why", func() bool {
 		tries, err := f.PersistTries(t.Context(), "/f")
 		return err == nil && tries.Stuck
 	})
@@ -404,7 +405,7 @@ func TestWriteBehindALargeHole(t *testing.T) {
 			f.WriteAt(make([]byte, mib), at*mib)
 		}
 	}()
-	eventually(t, "all is written", func() bool { return f.Info().Length == 502*mib })
+	wait.Until(t, "all is written", func() bool { return f.Info().Length == 502*mib })
 }
 
 // Of too many files the oldest are to be forgotten, but none that is open.

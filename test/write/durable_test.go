@@ -14,6 +14,7 @@ import (
 	"goosefs/diskspace"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // emptyTier starts a worker again without what its tier held.
@@ -74,10 +75,10 @@ func TestARebootLosesNoUnpersistedFile(t *testing.T) {
 	emptyTier(t, c, 0)
 	sick.Store(false)
 	for _, path := range []string{"/streamed", "/lent"} {
-		eventually(t, path+" is persisted", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
+		wait.Until(t, path+" is persisted", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
 		inFolder(t, c, path, data)
 	}
-	eventually(t, "they move from the spool into memory", func() bool {
+	wait.Until(t, "they move from the spool into memory", func() bool {
 		return len(dataFiles(c, rolestest.WorkerName(0)+".spool")) == 0 && len(dataFiles(c, rolestest.WorkerName(0))) >= 6
 	})
 }
@@ -91,7 +92,7 @@ func TestLostCopiesAreMadeAgain(t *testing.T) {
 	put(t, f, "/f", data, client.CreateOptions{Type: client.AsyncThrough})
 	for i := range c.Workers {
 		emptyTier(t, c, i)
-		eventually(t, "each block has two copies", func() bool { return slices.Min(holders(t, f, "/f")) >= 2 })
+		wait.Until(t, "each block has two copies", func() bool { return slices.Min(holders(t, f, "/f")) >= 2 })
 	}
 	same(t, c.Client(), "/f", data)
 }
@@ -107,14 +108,14 @@ func TestRotOfAnUnpersistedFile(t *testing.T) {
 	put(t, f, "/f", data, client.CreateOptions{Type: client.AsyncThrough})
 	block := dataFiles(c, rolestest.WorkerName(0))[0]
 	flipBit(t, block, blockSize-1)
-	eventually(t, "the copy is replaced", func() bool {
+	wait.Until(t, "the copy is replaced", func() bool {
 		now, _ := os.ReadFile(block)
 		return slices.Equal(now, data)
 	})
 	c.StopWorker(1)
 	same(t, c.Client(), "/f", data)
 	flipBit(t, block, blockSize-1)
-	eventually(t, "it is lost", func() bool { return stat(t, f, "/f").Persistence == "LOST" })
+	wait.Until(t, "it is lost", func() bool { return stat(t, f, "/f").Persistence == "LOST" })
 }
 
 // What the disk of a mount changes in a temporary file is not published, whether it is lent, streamed or sent to the masters.

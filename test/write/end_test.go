@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
@@ -59,8 +60,8 @@ func TestCancel(t *testing.T) {
 			t.Fatal(err)
 		}
 		gone(t, f, "/f")
-		eventually(t, "nothing is held", func() bool { return held(c) == 0 })
-		eventually(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
+		wait.Until(t, "nothing is held", func() bool { return held(c) == 0 })
+		wait.Until(t, "nothing is left in the under file system", func() bool { return len(folder(t, c)) == 0 })
 		if _, err := w.Write(data); !errors.Is(err, syscall.EBADF) {
 			t.Errorf("written after it was cancelled: %v", err)
 		}
@@ -95,7 +96,7 @@ func TestAbandoned(t *testing.T) {
 	dying.Close()
 	began := time.Now()
 	for _, path := range []string{"/cached", "/d/through", "/named-only"} {
-		eventually(t, path+" is gone", func() bool {
+		wait.Until(t, path+" is gone", func() bool {
 			_, err := f.Stat(t.Context(), path, client.StatOptions{})
 			return errors.Is(err, os.ErrNotExist)
 		})
@@ -110,7 +111,7 @@ func TestAbandoned(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, f, "/slow", slices.Concat(data, data))
-	eventually(t, "nothing else is in the under file system", func() bool { return slices.Equal(folder(t, c), []string{"/slow"}) })
+	wait.Until(t, "nothing else is in the under file system", func() bool { return slices.Equal(folder(t, c), []string{"/slow"}) })
 }
 
 // The length that a file is given must be that of what was written.
@@ -207,7 +208,7 @@ func TestUnpersistedStays(t *testing.T) {
 	if err := f.Remove(t.Context(), "/precious", client.RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is gone", func() bool { return held(c) == 0 })
+	wait.Until(t, "it is gone", func() bool { return held(c) == 0 })
 }
 
 // A cache full of what is nowhere else takes no more, and says so; what goes through is written all the same.
@@ -280,7 +281,7 @@ func TestSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "what is old is gone", func() bool {
+	wait.Until(t, "what is old is gone", func() bool {
 		return slices.Equal(folder(t, c), []string{"/d/.goosefs-soon.tmp", "/d/kept"})
 	})
 }

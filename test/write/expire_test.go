@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // expiring is a cluster that looks often for files whose time is over, with a namespace n and the folder that it shows.
@@ -79,11 +80,11 @@ func TestExpireFree(t *testing.T) {
 		t.Fatalf("freed before its time: %d%%", info.Percent)
 	}
 	live(t, f, time.Millisecond, client.TTLFree)
-	eventually(t, "it is freed", func() bool { return stat(t, f, "/n/d/persisted").Percent == 0 })
+	wait.Until(t, "it is freed", func() bool { return stat(t, f, "/n/d/persisted").Percent == 0 })
 	<-freed.came // and the next leader will know that
 	cacheAgain := func() {
 		t.Helper()
-		eventually(t, "it is cached again", func() bool {
+		wait.Until(t, "it is cached again", func() bool {
 			same(t, f, "/n/d/persisted", data)
 			return stat(t, f, "/n/d/persisted").Percent == 100
 		})
@@ -97,12 +98,12 @@ func TestExpireFree(t *testing.T) {
 	c.StartMaster(0)
 	cacheAgain()
 	for _, path := range []string{"/n/d/cached", "/outside"} {
-		eventually(t, "the new leader knows who has "+path, func() bool { return stat(t, f, path).Percent == 100 })
+		wait.Until(t, "the new leader knows who has "+path, func() bool { return stat(t, f, path).Percent == 100 })
 		same(t, f, path, data)
 	}
 	// Another time is another promise.
 	live(t, f, 2*time.Millisecond, client.TTLFree)
-	eventually(t, "it is freed anew", func() bool { return stat(t, f, "/n/d/persisted").Percent == 0 })
+	wait.Until(t, "it is freed anew", func() bool { return stat(t, f, "/n/d/persisted").Percent == 0 })
 }
 
 // Files are deleted here and in the under file system; directories stay, and deeper mounts, and what somebody changed behind.
@@ -129,11 +130,11 @@ func TestExpireDelete(t *testing.T) {
 		t.Fatal(err)
 	}
 	live(t, f, time.Millisecond, client.TTLDelete)
-	eventually(t, "both are deleted", func() bool { return isGone(f, t, "/n/d/through") && isGone(f, t, "/n/d/cached") })
+	wait.Until(t, "both are deleted", func() bool { return isGone(f, t, "/n/d/through") && isGone(f, t, "/n/d/cached") })
 	if inBelow(below, "d/through") {
 		t.Error("it is in the under file system")
 	}
-	eventually(t, "the change is known", func() bool { return stat(t, f, "/n/changed").Length == int64(len(data)+1) })
+	wait.Until(t, "the change is known", func() bool { return stat(t, f, "/n/changed").Length == int64(len(data)+1) })
 	time.Sleep(5 * looks)
 	same(t, f, "/n/changed", append(data, 1))
 	same(t, f, "/n/deep/file", data)
@@ -144,7 +145,7 @@ func TestExpireDelete(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it goes once it is written", func() bool { return isGone(f, t, "/n/writing") && !inBelow(below, "writing") })
+	wait.Until(t, "it goes once it is written", func() bool { return isGone(f, t, "/n/writing") && !inBelow(below, "writing") })
 	// Nothing ends any more.
 	live(t, f, 0, client.TTLDelete)
 	put(t, f, "/n/kept", data, client.CreateOptions{})
@@ -160,8 +161,8 @@ func TestExpireDeleteOnlyGoosefs(t *testing.T) {
 	put(t, f, "/n/cached", data, client.CreateOptions{Type: client.MustCache})
 	before := stat(t, f, "/n/through")
 	live(t, f, time.Millisecond, client.TTLDeleteOnlyGoosefs)
-	eventually(t, "it is another one", func() bool { return stat(t, f, "/n/through").ID != before.ID })
-	eventually(t, "what was only cached is gone", func() bool { return isGone(f, t, "/n/cached") })
+	wait.Until(t, "it is another one", func() bool { return stat(t, f, "/n/through").ID != before.ID })
+	wait.Until(t, "what was only cached is gone", func() bool { return isGone(f, t, "/n/cached") })
 	live(t, f, 0, client.TTLDelete)
 	if !inBelow(below, "through") {
 		t.Error("it is gone from the under file system")
@@ -179,7 +180,7 @@ func TestExpireAfterFailover(t *testing.T) {
 	put(t, f, "/n/file", []byte("x"), client.CreateOptions{})
 	live(t, f, 2*time.Second, client.TTLDelete)
 	c.StopMaster(c.Leader())
-	eventually(t, "it goes", func() bool { return isGone(f, t, "/n/file") })
+	wait.Until(t, "it goes", func() bool { return isGone(f, t, "/n/file") })
 	if inBelow(below, "file") {
 		t.Error("it is in the under file system")
 	}

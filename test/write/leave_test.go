@@ -6,6 +6,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // toldOf is what the masters say of a worker.
@@ -34,7 +35,7 @@ func TestLeavingWorkers(t *testing.T) {
 			t.Fatal(err)
 		}
 		put(t, c.Client(), "/"+rolestest.WorkerName(i), data, client.CreateOptions{Type: client.MustCache})
-		eventually(t, "it may be stopped", func() bool { return toldOf(t, f, i).Left })
+		wait.Until(t, "it may be stopped", func() bool { return toldOf(t, f, i).Left })
 		c.Workers[i].Drain()
 		if used := c.Workers[i].Used(); used > blockSize {
 			t.Errorf("worker %d still has %d bytes", i, used)
@@ -47,13 +48,13 @@ func TestLeavingWorkers(t *testing.T) {
 	if err := f.Decommission(t.Context(), rolestest.WorkerName(2), false); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it says why it cannot leave", func() bool { return strings.Contains(toldOf(t, f, 2).Stuck, "no other worker") })
+	wait.Until(t, "it says why it cannot leave", func() bool { return strings.Contains(toldOf(t, f, 2).Stuck, "no other worker") })
 	if w := toldOf(t, f, 2); w.Left || w.OnlyHere == 0 {
 		t.Errorf("it has left: %+v", w)
 	}
 	if err := f.Decommission(t.Context(), rolestest.WorkerName(2), true); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it stays", func() bool { return !toldOf(t, f, 2).Leaves })
+	wait.Until(t, "it stays", func() bool { return !toldOf(t, f, 2).Leaves })
 	put(t, c.Client(), "/again", data, client.CreateOptions{Type: client.MustCache})
 }

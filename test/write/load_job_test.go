@@ -18,6 +18,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )
@@ -129,7 +130,7 @@ func treeOf(t testing.TB, dirs, files int) (root string, bytes int64) {
 // ended waits for a job's end.
 func ended(t testing.TB, f *client.FS, id int64) (job client.Job) {
 	t.Helper()
-	eventually(t, "the job's end", func() bool {
+	wait.Until(t, "the job's end", func() bool {
 		var err error
 		if job, err = f.Job(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -209,9 +210,9 @@ func TestLoadJobSurvives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "half of the job", func() bool { return gate.count() > 100 })
+	wait.Until(t, "half of the job", func() bool { return gate.count() > 100 })
 	c.StopMaster(c.Leader())
-	eventually(t, "a new leader", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Status == "RUNNING" })
+	wait.Until(t, "a new leader", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Status == "RUNNING" })
 	c.StopWorker(0)
 	close(gate.raised)
 	job = ended(t, f, job.ID)
@@ -238,7 +239,7 @@ func TestCancelLoadJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "some files", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Files == 10 })
+	wait.Until(t, "some files", func() bool { now, err := f.Job(t.Context(), job.ID); return err == nil && now.Files == 10 })
 	if job, err = f.CancelJob(t.Context(), job.ID); err != nil || job.Status != "CANCELED" || job.Files != 10 {
 		t.Fatalf("%+v, %v", job, err)
 	}

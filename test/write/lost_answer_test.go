@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // The masters append a record, and their answer is lost. The record is there once, whether the same process tries again or the next one.
@@ -40,7 +41,7 @@ func TestAppendWithoutAnswer(t *testing.T) {
 		waiting, giveUp := context.WithCancel(t.Context())
 		failed := make(chan error)
 		go func() { failed <- f.Sync(waiting, path) }()
-		eventually(t, "the masters have the record", func() bool { return stat(t, other, path).Length == 8 })
+		wait.Until(t, "the masters have the record", func() bool { return stat(t, other, path).Length == 8 })
 		if giveUp(); <-failed == nil {
 			t.Fatal("a sync without an answer has succeeded")
 		}

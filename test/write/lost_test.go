@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A file that is only cached is LOST when the worker that holds a block of it is gone for longer than a restart takes: all see
@@ -46,10 +47,10 @@ func TestLostAndFound(t *testing.T) {
 		t.Fatal("they begin as something else")
 	}
 	c.StopWorker(holder)
-	eventually(t, "they are lost", states("LOST", "LOST"))
+	wait.Until(t, "they are lost", states("LOST", "LOST"))
 	lost := func(when string) {
 		t.Helper()
-		eventually(t, when+": who reads is told at once", func() bool { // not after looking for the block for two seconds
+		wait.Until(t, when+": who reads is told at once", func() bool { // not after looking for the block for two seconds
 			began := time.Now()
 			_, err := get(t, c.Client(), "/cached")
 			wants(t, err, syscall.EIO, "block 0 of /cached is lost: ")
@@ -72,18 +73,18 @@ func TestLostAndFound(t *testing.T) {
 		c.StartMaster(i)
 	}
 	c.WaitForWorkers(1)
-	eventually(t, "they are lost to new masters, too", states("LOST", "LOST"))
+	wait.Until(t, "they are lost to new masters, too", states("LOST", "LOST"))
 	lost("the masters never heard of its worker")
 
 	c.StartWorker(holder)
 	c.WaitForWorkers(2)
-	eventually(t, "they are found", states("NOT_PERSISTED", "TO_BE_PERSISTED"))
+	wait.Until(t, "they are found", states("NOT_PERSISTED", "TO_BE_PERSISTED"))
 	if files, count, err := f.LostFiles(t.Context(), 100); err != nil || count > 0 || len(files) > 0 {
 		t.Errorf("lost: %+v of %d, %v", files, count, err)
 	}
 	same(t, c.Client(), "/cached", data)
 	sick.Store(false)
-	eventually(t, "what was lost is persisted", func() bool { return stat(t, f, queued).Persistence == "PERSISTED" })
+	wait.Until(t, "what was lost is persisted", func() bool { return stat(t, f, queued).Persistence == "PERSISTED" })
 	inFolder(t, c, queued, data)
 	same(t, c.Client(), queued, data)
 }

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A file that is written without a type goes where its namespace says; one with a type goes there, whatever the namespace
@@ -26,7 +27,7 @@ func TestNamespaceWritePolicy(t *testing.T) {
 	}
 	check := func(path string, kind client.WriteType, percent int) {
 		t.Helper()
-		eventually(t, path+" is "+persisted[kind], func() bool { return stat(t, f, path).Persistence == persisted[kind] })
+		wait.Until(t, path+" is "+persisted[kind], func() bool { return stat(t, f, path).Persistence == persisted[kind] })
 		_, err := os.Stat(filepath.Join(below, path[len("/n"):]))
 		if there := err == nil; there != (persisted[kind] == "PERSISTED") {
 			t.Errorf("%s: in the under file system: %v", path, there)
@@ -104,7 +105,7 @@ func TestNamespaceReadPolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Bytes that were not to be kept may be on the way for a while.
-	eventually(t, "it is kept under another policy", func() bool {
+	wait.Until(t, "it is kept under another policy", func() bool {
 		same(t, f, "/n/source", data)
 		return stat(t, f, "/n/source").Percent == 100
 	})

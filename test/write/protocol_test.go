@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -229,7 +230,7 @@ func TestHostileWriters(t *testing.T) {
 		_, err := f.Create(t.Context(), "/.goosefs-1ffffff.staged", client.CreateOptions{})
 		wants(t, err, 22, "cannot be a path")
 	})
-	eventually(t, "nothing is held", func() bool { return held(c) == 0 })
+	wait.Until(t, "nothing is held", func() bool { return held(c) == 0 })
 	if names := folder(t, c); len(names) != 0 {
 		t.Errorf("in the under file system: %v", names)
 	}

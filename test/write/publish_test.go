@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // written writes bytes under a reserved id.
@@ -52,7 +53,7 @@ func TestPublish(t *testing.T) {
 		t.Fatalf("%+v, %v", second, err)
 	}
 	same(t, c.Client(), "/f", two)
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
 	inFolder(t, c, "/f", two)
 	if _, err := publish(client.Publication{Path: "/f", Written: written(t, f, three), Over: client.OverThisFile, Replaces: first.ID}); !errors.Is(err, syscall.ESTALE) {
 		t.Errorf("over a file that is gone: %v", err)
@@ -96,7 +97,7 @@ func TestReplace(t *testing.T) {
 			t.Errorf("%v: what was renamed is there still: %v", kinds, err)
 		}
 		if kinds[0] != client.MustCache {
-			eventually(t, "it is persisted", func() bool { return stat(t, f, "/to").Persistence == "PERSISTED" })
+			wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/to").Persistence == "PERSISTED" })
 			inFolder(t, c, "/to", from)
 		}
 		if _, err := f.Stat(t.Context(), "/to", client.StatOptions{Sync: true}); err != nil {

@@ -12,6 +12,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 func succeeds(t *testing.T, errs ...error) {
@@ -24,7 +25,7 @@ func succeeds(t *testing.T, errs ...error) {
 // ends waits until a master ends by itself, and returns why.
 func ends(t *testing.T, c *rolestest.Cluster, i int) error {
 	t.Helper()
-	eventually(t, rolestest.MasterName(i)+" ends", func() bool { return c.Masters[i].Err() != nil })
+	wait.Until(t, rolestest.MasterName(i)+" ends", func() bool { return c.Masters[i].Err() != nil })
 	err := c.Masters[i].Err()
 	c.StopMaster(i)
 	return err
@@ -45,7 +46,7 @@ func stopCurrent(t *testing.T, c *rolestest.Cluster, i int) {
 	f := c.Client()
 	leader, err := f.ClusterOf(t.Context(), c.Addresses()[c.Leader()])
 	succeeds(t, err)
-	eventually(t, "it has all changes", func() bool {
+	wait.Until(t, "it has all changes", func() bool {
 		s, err := f.ClusterOf(t.Context(), c.Addresses()[i])
 		return err == nil && s.Applied >= leader.Applied
 	})
@@ -65,7 +66,7 @@ func recovers(t *testing.T, c *rolestest.Cluster, force bool) int {
 	t.Helper()
 	f := c.Client()
 	var begun client.Recovery
-	eventually(t, "the recovery begins", func() bool {
+	wait.Until(t, "the recovery begins", func() bool {
 		plan, err := f.PlanRecovery(t.Context())
 		if err == nil {
 			begun, err = f.Recover(t.Context(), plan.Survivor, force)
@@ -100,7 +101,7 @@ func TestRecoverKeepsPendingFiles(t *testing.T) {
 
 	c.StartMaster(1)
 	startEmpty(t, c, 0)
-	eventually(t, "a silent master holds the recovery up", func() bool {
+	wait.Until(t, "a silent master holds the recovery up", func() bool {
 		_, err := f.Recover(ctx, c.Addresses()[1], false)
 		if err == nil {
 			t.Fatal("it recovers while a master is silent")
@@ -115,7 +116,7 @@ func TestRecoverKeepsPendingFiles(t *testing.T) {
 
 	c.StopMaster(1) // the new members have it all
 	sick.Store(false)
-	eventually(t, "the pending file is stored", func() bool { return stat(t, f, "/pending").Persistence == "PERSISTED" })
+	wait.Until(t, "the pending file is stored", func() bool { return stat(t, f, "/pending").Persistence == "PERSISTED" })
 	inFolder(t, c, "/pending", data)
 	same(t, c.Client(), "/cached", data)
 }
@@ -144,7 +145,7 @@ func TestRecoverAfterAClusterWasFoundedByMistake(t *testing.T) {
 	f := c.Client()
 	same(t, f, "/pending", data)
 	sick.Store(false)
-	eventually(t, "the pending file is stored", func() bool { return stat(t, f, "/pending").Persistence == "PERSISTED" })
+	wait.Until(t, "the pending file is stored", func() bool { return stat(t, f, "/pending").Persistence == "PERSISTED" })
 	inFolder(t, c, "/pending", data)
 }
 
@@ -174,7 +175,7 @@ func TestRecoverWithLostTail(t *testing.T) {
 	stopCurrent(t, c, 1)
 
 	sick.Store(false)
-	eventually(t, "the store follows", func() bool { return f.Drain(ctx, "/", rolestest.Patience, nil) == nil })
+	wait.Until(t, "the store follows", func() bool { return f.Drain(ctx, "/", rolestest.Patience, nil) == nil })
 	write("/staging/f", second)
 	write("/old", first)
 	write("/tail", second)
@@ -204,7 +205,7 @@ func TestRecoverWithLostTail(t *testing.T) {
 	same(t, other, "/held", []byte("held"))
 
 	var parked []string
-	eventually(t, "all that is pending is parked", func() bool {
+	wait.Until(t, "all that is pending is parked", func() bool {
 		b, err := other.Backlog(ctx, "/", 10)
 		parked = nil
 		for _, change := range b.Changes {
@@ -296,7 +297,7 @@ func TestRecoverFromNewestJournal(t *testing.T) {
 	c.StartMaster(0)
 	c.StartMaster(3)
 	startEmpty(t, c, 1, 2, 4)
-	eventually(t, "the older journal is refused", func() bool {
+	wait.Until(t, "the older journal is refused", func() bool {
 		_, err := f.Recover(t.Context(), c.Addresses()[0], false)
 		return errors.Is(err, syscall.ESTALE)
 	})

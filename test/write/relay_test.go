@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -155,7 +156,7 @@ func TestNoWorkerCanHelp(t *testing.T) {
 	c.Net.Cut(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
 	refused(t.Context(), "the holder cannot be reached", "block 0 of /f cannot be read: worker "+name+" has it but cannot send it")
 	c.Net.Heal(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
-	eventually(t, "it can be reached again", func() bool {
+	wait.Until(t, "it can be reached again", func() bool {
 		got, err := readBlock(t.Context(), t, worker(t, c, asked), &pb.ReadRequest{BlockId: &block.ID, Length: &block.Length})
 		return err == nil && bytes.Equal(got, data)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // A writer whose file is removed under it, and made anew by somebody else, is told so when it ends, and leaves nothing in the under
@@ -28,7 +29,7 @@ func TestRemovedWhileWritten(t *testing.T) {
 			if _, err := w.Write(data); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the upload has begun", func() bool { return len(folder(t, c)) > 0 })
+			wait.Until(t, "the upload has begun", func() bool { return len(folder(t, c)) > 0 })
 			if err := f.Remove(t.Context(), path, client.RemoveOptions{}); err != nil {
 				t.Fatal(err)
 			}
@@ -68,7 +69,7 @@ func TestRemovedWhileItWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, f, "/d/f", randomBytes(1, 100), client.CreateOptions{Type: client.AsyncThrough})
-	eventually(t, "a try has failed", func() bool {
+	wait.Until(t, "a try has failed", func() bool {
 		failing, err := f.FailedPersistence(t.Context())
 		return err == nil && len(failing) == 1
 	})
@@ -76,5 +77,5 @@ func TestRemovedWhileItWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	inFolder(t, c, "/d/f", taken)
-	eventually(t, "nothing else is left", func() bool { return len(folder(t, c)) == 2 })
+	wait.Until(t, "nothing else is left", func() bool { return len(folder(t, c)) == 2 })
 }

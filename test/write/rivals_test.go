@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // rivals has two hosts empty /f. The first has written a few bytes. The second has written and closed a longer version.
@@ -48,7 +49,7 @@ func TestRivalCannotBeRead(t *testing.T) {
 	c.Join(rolestest.WorkerName(1))
 	c.WaitForWorkers(2)
 	same(t, c.Client(), "/f", longer)
-	eventually(t, "the rewrite is published", func() bool { return a.Publish(t.Context(), "/f") == nil })
+	wait.Until(t, "the rewrite is published", func() bool { return a.Publish(t.Context(), "/f") == nil })
 	same(t, c.Client(), "/f", []byte("short"))
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // What a dead process has sent ahead leaves the cache: the next one sends it anew, and may need the room.
@@ -24,11 +25,11 @@ func TestNextProcessGivesRoomBack(t *testing.T) {
 		_, err = f.WriteAt(data[at:at+mib], int64(at))
 		succeeds(t, err)
 	}
-	eventually(t, "all is sent ahead", func() bool { return blocks() >= 6*mib/blockSize-1 })
+	wait.Until(t, "all is sent ahead", func() bool { return blocks() >= 6*mib/blockSize-1 })
 
 	next := draft.New(c.Client(), draft.Options{})
 	succeeds(t, next.Resume(dir, map[int64]bool{f.Number(): true}))
-	eventually(t, "the worker has dropped it", func() bool { return blocks() <= 1 }) // the last block may be completed only now
+	wait.Until(t, "the worker has dropped it", func() bool { return blocks() <= 1 }) // the last block may be completed only now
 	succeeds(t, next.Number(f.Number()).Publish(t.Context(), "/f"))
 	same(t, admin, "/f", data)
 }

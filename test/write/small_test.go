@@ -10,6 +10,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/wire/pb"
 )
 
@@ -51,7 +52,7 @@ func TestSmallFileIsInTheLog(t *testing.T) {
 	c.StartWorker(1)
 	same(t, c.Client(), "/f", data)
 	sick.Store(false)
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/f").Persistence == "PERSISTED" })
 	inFolder(t, c, "/f", data)
 	if withMasters(t, f, "/f") {
 		t.Error("the masters keep what is persisted")
@@ -96,7 +97,7 @@ func TestSmallFileIsNotLost(t *testing.T) {
 	putDraft(t, f, client.AsyncThrough, "/small", []byte("small"))
 	putDraft(t, f, client.AsyncThrough, "/large", randomBytes(1, mib))
 	c.StopWorker(0)
-	eventually(t, "what only the worker had is lost", func() bool { return stat(t, f, "/large").Persistence == "LOST" })
+	wait.Until(t, "what only the worker had is lost", func() bool { return stat(t, f, "/large").Persistence == "LOST" })
 	if state := stat(t, f, "/small").Persistence; state != "TO_BE_PERSISTED" {
 		t.Errorf("the small file is %s", state)
 	}
@@ -117,5 +118,5 @@ func TestQueueGoesOnByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Tries that were under way, 32 at most, may have failed since.
-	eventually(t, "the queue is worked off", func() bool { return len(folder(t, c)) >= files-32 })
+	wait.Until(t, "the queue is worked off", func() bool { return len(folder(t, c)) >= files-32 })
 }

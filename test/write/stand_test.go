@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
@@ -124,16 +123,6 @@ func inFolder(t testing.TB, c *rolestest.Cluster, path string, want []byte) {
 	got, err := os.ReadFile(c.Root + path)
 	if err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("the under file system has %d bytes of %s, %d were written; %v", len(got), path, len(want), err)
-	}
-}
-
-// eventually waits until something is so.
-func eventually(t testing.TB, what string, so func() bool) {
-	t.Helper()
-	for end := time.Now().Add(rolestest.Patience); !so(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("never happened: " + what)
-		}
 	}
 }
 

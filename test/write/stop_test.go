@@ -10,6 +10,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // handOver is the beginning of a worker's stop. It returns a channel for the result, and one that is closed when the worker waits.
@@ -104,7 +105,7 @@ func TestStoppingWorkerGivesUp(t *testing.T) {
 		c.StopWorker(0)
 		c.StartWorker(0)
 		heal()
-		eventually(t, "it is stored after the next start", func() bool { return c.Client().Drain(t.Context(), "/", time.Second, nil) == nil })
+		wait.Until(t, "it is stored after the next start", func() bool { return c.Client().Drain(t.Context(), "/", time.Second, nil) == nil })
 		inFolder(t, c, "/f", data)
 	})
 	t.Run("no master", func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 )
@@ -164,8 +165,8 @@ func TestPlacedAndNotNoted(t *testing.T) {
 	data := randomBytes(3, 2*blockSize)
 	times.Store(1)
 	put(t, f, "/later", data, client.CreateOptions{Type: client.AsyncThrough})
-	eventually(t, "an answer is lost", func() bool { return times.CompareAndSwap(0, tells) })
-	eventually(t, "it is persisted", func() bool { return stat(t, f, "/later").Persistence == "PERSISTED" })
+	wait.Until(t, "an answer is lost", func() bool { return times.CompareAndSwap(0, tells) })
+	wait.Until(t, "it is persisted", func() bool { return stat(t, f, "/later").Persistence == "PERSISTED" })
 	inFolder(t, c, "/later", data)
 	if err := f.Free(t.Context(), "/later", false); err != nil {
 		t.Fatal(err)

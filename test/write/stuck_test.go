@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // What keeps a file out of the under file system is told to whoever asks, and once it is mended the file is persisted when
@@ -55,7 +56,7 @@ func TestStuckPersistence(t *testing.T) {
 				t.Fatal(err)
 			}
 			var tries client.PersistTries
-			eventually(t, "a try fails", func() bool {
+			wait.Until(t, "a try fails", func() bool {
 				var err error
 				tries, err = f.PersistTries(t.Context(), test.path)
 				return err == nil && tries.Failed > 0
@@ -71,7 +72,7 @@ func TestStuckPersistence(t *testing.T) {
 			if err := f.Persist(t.Context(), test.path); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "it is persisted", func() bool { return stat(t, f, test.path).Persistence == "PERSISTED" })
+			wait.Until(t, "it is persisted", func() bool { return stat(t, f, test.path).Persistence == "PERSISTED" })
 			inFolder(t, c, test.path, []byte(test.data))
 		})
 	}

@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // blockSize of the clusters here: files of some blocks are on several workers.
@@ -44,7 +45,7 @@ func TestTypesAndSizes(t *testing.T) {
 					}
 					inFolder(t, c, path, data)
 				case client.AsyncThrough:
-					eventually(t, "it is persisted", func() bool { return stat(t, reader, path).Persistence == "PERSISTED" })
+					wait.Until(t, "it is persisted", func() bool { return stat(t, reader, path).Persistence == "PERSISTED" })
 					inFolder(t, c, path, data)
 				default:
 					if info.Persistence != "NOT_PERSISTED" || slices.Contains(folder(t, c), path) {
@@ -68,7 +69,7 @@ func TestThroughOutlivesTheCache(t *testing.T) {
 	for _, kind := range []client.WriteType{client.CacheThrough, client.AsyncThrough} {
 		path := "/" + kind.String()
 		put(t, f, path, data, client.CreateOptions{Type: kind})
-		eventually(t, "it is persisted", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
+		wait.Until(t, "it is persisted", func() bool { return stat(t, f, path).Persistence == "PERSISTED" })
 		if err := f.Free(t.Context(), path, false); err != nil {
 			t.Fatal(err)
 		}

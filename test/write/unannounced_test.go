@@ -11,6 +11,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 )
 
 // unannounced fills a new directory until the masters have not heard of a new file. That one is open, and has the bytes "ours".
@@ -20,7 +21,7 @@ func unannounced(t *testing.T, f *client.FS, files *draft.Files, dir string) (d 
 		t.Fatal(err)
 	}
 	as, made := draft.NewFile{Directory: stat(t, f, dir).ID, Mode: 0o640, Owner: "ann", Replace: true}, 0
-	eventually(t, "a file is unannounced", func() bool {
+	wait.Until(t, "a file is unannounced", func() bool {
 		var err error
 		made++
 		if d, err = files.CreateAs(t.Context(), fmt.Sprint(dir, "/", made), as); err == nil {
@@ -55,7 +56,7 @@ func TestUnannouncedFile(t *testing.T) {
 			}
 		},
 		"kept open": func(t *testing.T, d *draft.File, _, path string) {
-			eventually(t, "it is announced", func() bool { return !d.Unannounced() })
+			wait.Until(t, "it is announced", func() bool { return !d.Unannounced() })
 			same(t, other, path, nil)
 			closeAs(t, d, path, []byte("ours"))
 		},

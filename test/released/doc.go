@@ -8,6 +8,9 @@
 // has, and a rename that a bucket has followed in part. That work must arrive when the server is back. facts.txt is what commands
 // printed of attributes, jobs, frozen states and namespaces.
 //
+// A release with state.tar.gz was written through mounts while its buckets were down: a cluster, and the folder of a goosefs mount.
+// cluster.txt and one.txt have the checksums of their files, and facts.txt has links, modes, inode numbers and attributes.
+//
 // To add a release, run its program with a goosefs-site.properties like the ones here, store files of every write type,
 // kill both processes, and pack their folders.
 package released

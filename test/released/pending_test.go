@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 	"goosefs/ufs/s3/s3test"
@@ -42,6 +43,7 @@ const (
 
 // TestPendingState opens the folders of a master and a worker that had work pending, and lets the buckets come back.
 func TestPendingState(t *testing.T) {
+	need.Long(t, "needs an S3 server")
 	releases(t, "store.tar.gz", func(t *testing.T, r *release) {
 		r.unpack("master.tar.gz")
 		r.unpack("worker.tar.gz")
@@ -66,6 +68,7 @@ func TestPendingState(t *testing.T) {
 
 // TestPendingBackup does the same from a backup, which has neither the worker's files nor the last two.
 func TestPendingBackup(t *testing.T) {
+	need.Long(t, "needs an S3 server")
 	releases(t, "store.tar.gz", func(t *testing.T, r *release) {
 		backup, err := filepath.Abs(filepath.Join(r.dir, "backup.gz"))
 		if err != nil {

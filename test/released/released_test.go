@@ -197,8 +197,13 @@ func (r *release) startWorkerIn(folder string) (stop func()) {
 // start starts a role in its own folder below home. It ends by stop, or with the test.
 func (r *release) start(role string, args ...string) (stop func()) {
 	r.t.Helper()
+	return r.background(role, r.command(append([]string{role, "-Dgoosefs.work.dir=" + filepath.Join(r.home, role)}, args...)...))
+}
+
+// background starts the process of a role. It ends by stop, or with the test.
+func (r *release) background(role string, cmd *exec.Cmd) (stop func()) {
+	r.t.Helper()
 	out := &program.Output{}
-	cmd := r.command(append([]string{role, "-Dgoosefs.work.dir=" + filepath.Join(r.home, role)}, args...)...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

@@ -7,12 +7,14 @@ import (
 
 	"goosefs/secrets"
 	"goosefs/test/marker"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // TestSecretsAreSealed gives a key to a master whose release stored the secret of its buckets in clear. The secret leaves its
 // folders, and what was pending still arrives with it.
 func TestSecretsAreSealed(t *testing.T) {
+	need.Long(t, "needs an S3 server")
 	releases(t, "store.tar.gz", func(t *testing.T, r *release) {
 		r.unpack("master.tar.gz")
 		r.unpack("worker.tar.gz")

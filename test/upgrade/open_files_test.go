@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -73,12 +75,17 @@ type openCase struct {
 	flags         int
 	before, after func(openFile)
 	closes        error
-	want          string
+	want          string // alternatives are separated by |
 }
 
-func (c *cluster) openCases() []openCase {
+func (c *cluster) openCases(commit string) []openCase {
 	idle, tails := func(openFile) {}, map[string]openFile{}
 	const log = os.O_WRONLY | os.O_APPEND
+	// An unpublished record moves behind another host's append, unless the mount's timer publishes it first.
+	logged, overtaken, overtakenCloses := "0123456789aTbc|0123456789abTc", "0123456789Ta|0123456789aT", error(nil)
+	if commit == "4efe300" { // its records have fixed offsets
+		logged, overtaken, overtakenCloses = "0123456789abTc", "0123456789T", syscall.ESTALE
+	}
 	return []openCase{
 		{"rewritten", os.O_RDONLY, idle, func(f openFile) { f.change(f.here, os.O_TRUNC, "new"); f.reads("new") }, nil, "new"},
 		{"followed", os.O_RDONLY, func(f openFile) { f.reads("0123456789") },
@@ -91,10 +98,10 @@ func (c *cluster) openCases() []openCase {
 			func(f openFile) { must(f.t, f.Truncate(0)); f.writeAt("new", 0) }, nil, "new"},
 		{"half-rewritten", os.O_RDWR | os.O_TRUNC, func(f openFile) { f.write("ne") }, func(f openFile) { f.write("w"); f.reads("new") }, nil, "new"},
 		{"log", log, func(f openFile) { f.write("a"); must(f.t, f.Sync()); f.write("b") },
-			func(f openFile) { f.change(f.there, os.O_APPEND, "T"); f.write("c") }, nil, "0123456789abTc"},
+			func(f openFile) { f.change(f.there, os.O_APPEND, "T"); f.write("c") }, nil, logged},
 		{"ranges", os.O_RDWR, func(f openFile) { f.write("a"); must(f.t, errors.Join(f.Sync(), f.Truncate(11))); f.writeAt("b", 10) },
 			func(f openFile) { f.change(f.there, 0, "T"); f.writeAt("c", 5); f.reads("T1234c6789b") }, nil, "T1234c6789b"},
-		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, syscall.ESTALE, "0123456789T"},
+		{"overtaken", log, func(f openFile) { f.write("a"); f.change(f.there, os.O_APPEND, "T") }, idle, overtakenCloses, overtaken},
 		{"twice-open", log, func(f openFile) { // the older program has two nodes for it then
 			f.change(f.there, os.O_APPEND, "T")
 			wait.Until(c.t, "the older mount shows the append", func() bool { return sizeOf(f.here) == 11 })
@@ -119,8 +126,8 @@ func (c *cluster) openCases() []openCase {
 
 // TestUpgradeWithOpenFiles upgrades a mount under a cluster that is new already. Its open files go on, and are shared with another host.
 func TestUpgradeWithOpenFiles(t *testing.T) {
-	releases(t, func(t *testing.T, old, now string, first bool) {
-		if first {
+	releases(t, func(t *testing.T, old, now, commit string) {
+		if commit == firstRelease {
 			t.Skip("its mounts only read")
 		}
 		c := newCluster(t)
@@ -130,7 +137,7 @@ func TestUpgradeWithOpenFiles(t *testing.T) {
 		c.writable = true
 		c.start(now, "fuse", "h2")
 		cases := map[string]openCase{}
-		for _, one := range c.openCases() {
+		for _, one := range c.openCases(commit) {
 			for _, versions := range []int{1, 3} { // the older program calls a file after the version that it finds
 				name := fmt.Sprint(one.name, versions)
 				for cases[name] = one; versions > 0; versions-- {
@@ -161,9 +168,13 @@ func TestUpgradeWithOpenFiles(t *testing.T) {
 		_, err := c.run(now, "fs", "flush")
 		must(t, err)
 		for name, one := range cases {
-			for _, path := range []string{files[name].there, filepath.Join(c.dir, "ufs", name), files[name].here} {
-				if got, err := os.ReadFile(path); err != nil || string(got) != one.want {
-					t.Errorf("%s has %q, want %q; %v", path, got, one.want, err)
+			stored, err := os.ReadFile(filepath.Join(c.dir, "ufs", name))
+			if err != nil || !slices.Contains(strings.Split(one.want, "|"), string(stored)) {
+				t.Errorf("the store has %q for %s, want %q; %v", stored, name, one.want, err)
+			}
+			for _, path := range []string{files[name].there, files[name].here} {
+				if got, err := os.ReadFile(path); err != nil || string(got) != string(stored) {
+					t.Errorf("%s has %q, and the store %q; %v", path, got, stored, err)
 				}
 			}
 		}

@@ -27,8 +27,8 @@ import (
 // TestUpgradeWithPendingWrites upgrades a cluster while programs write through a mount, to a folder and to a bucket. A second bucket
 // takes no writes until all is upgraded: what the old version has left pending for it must arrive.
 func TestUpgradeWithPendingWrites(t *testing.T) {
-	releases(t, func(t *testing.T, old, now string, first bool) {
-		if first {
+	releases(t, func(t *testing.T, old, now, commit string) {
+		if commit == firstRelease {
 			t.Skip("its mounts only read")
 		}
 		c := newCluster(t)

@@ -3,12 +3,14 @@ package upgrade
 import (
 	"flag"
 	"fmt"
+	"log"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,25 +21,37 @@ import (
 
 var released = flag.String("released", "", "the commits of the versions to upgrade from, with spaces between them")
 
+// builds is the folder of the released programs.
+var builds string
+
 func TestMain(m *testing.M) {
 	workload.Main()
 	flag.Parse()
 	if *released == "" {
 		os.Exit(m.Run())
 	}
-	os.Exit(program.Main(m))
+	var err error
+	if builds, err = os.MkdirTemp("", "goosefs-released-"); err != nil {
+		log.Fatal(err)
+	}
+	status := program.Main(m)
+	os.RemoveAll(builds)
+	os.Exit(status)
 }
 
 // firstRelease has no jobs. Its mounts only read, and end with files open.
 const firstRelease = "fa75545"
 
-// releases runs a test for each version to upgrade from.
-func releases(t *testing.T, test func(t *testing.T, old, now string, first bool)) {
+// olderFormat has the releases that cannot read the journal once TestUpgrade has run a job on the upgraded cluster.
+var olderFormat = []string{firstRelease, "4efe300"}
+
+// releases runs a test for each version to upgrade from. old and now are the paths of the programs.
+func releases(t *testing.T, test func(t *testing.T, old, now, commit string)) {
 	if *released == "" {
-		t.Skip("it takes minutes: make upgrade")
+		t.Skip("it takes minutes: make upgrade-newest, or make upgrade for all releases")
 	}
 	for commit := range strings.FieldsSeq(*released) {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), program.Path(t, "a cluster"), commit == firstRelease) })
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit), program.Path(t, "a cluster"), commit) })
 	}
 }
 
@@ -45,7 +59,8 @@ func releases(t *testing.T, test func(t *testing.T, old, now string, first bool)
 // new format a host can go back to the version that it had; afterwards that is refused, and loses nothing.
 func TestUpgrade(t *testing.T) { releases(t, upgrade) }
 
-func upgrade(t *testing.T, old, now string, first bool) {
+func upgrade(t *testing.T, old, now, commit string) {
+	first := commit == firstRelease
 	dataset := map[string][]byte{}
 	web := t.TempDir()
 	random := rand.NewChaCha8([32]byte{})
@@ -89,9 +104,16 @@ func upgrade(t *testing.T, old, now string, first bool) {
 		t.Error(err)
 	}
 	c.stop("master", "h2")
-	p := c.launch(old, "master", "h2")
-	if !p.ExitsWithin(patience) || p.Cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
-		t.Errorf("the old master is not refused: %v\n%s", p.Cmd.ProcessState, p.Out)
+	if slices.Contains(olderFormat, commit) {
+		p := c.launch(old, "master", "h2")
+		if !p.ExitsWithin(patience) || p.Cmd.ProcessState.ExitCode() == 0 || !says(p, "format") && !says(p, "newer") || says(p, "panic") {
+			t.Errorf("the old master is not refused: %v\n%s", p.Cmd.ProcessState, p.Out)
+		}
+	} else {
+		c.start(old, "master", "h2")
+		c.elect(old, "h2")
+		l.goOn()
+		c.stop("master", "h2")
 	}
 	c.start(now, "master", "h2")
 	c.healthy()
@@ -125,21 +147,23 @@ func (l *load) replaceMount(program string, lingers bool) {
 	}
 }
 
-// build builds the program of a commit, from git.
+// build builds the program of a commit, from git, unless an earlier test has.
 func build(t *testing.T, commit string) string {
 	t.Helper()
-	dir := t.TempDir()
-	source := filepath.Join(dir, "source")
-	must(t, os.Mkdir(source, 0o755))
+	built := filepath.Join(builds, commit, "goosefs")
+	if _, err := os.Stat(built); err == nil {
+		return built
+	}
+	source := t.TempDir()
 	for _, line := range []string{
 		"git -C ../.. archive " + commit + " | tar -x -C " + source,
-		"cd " + source + " && go build -trimpath -o ../goosefs .",
+		"cd " + source + " && go build -trimpath -ldflags '-s -w' -o " + built + " .",
 	} {
 		if out, err := exec.Command("bash", "-o", "pipefail", "-c", line).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
-	return filepath.Join(dir, "goosefs")
+	return built
 }
 
 func says(p *program.Process, text string) bool { return strings.Contains(p.Out.String(), text) }

@@ -120,9 +120,6 @@ func TestSoundDirectoryIsReadBackWhole(t *testing.T) {
 }
 
 func TestTruncatedAnywhere(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	path, present := cached(t)
 	for _, part := range []string{"1", "1.idx"} {
 		file := filepath.Join("blocks", shard(1), part)
@@ -198,9 +195,6 @@ func flip(t *testing.T, path string, bit int64) {
 }
 
 func TestEveryFlippedBitOfTheIndexIsNoticed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	path, present := cached(t)
 	bits := indexSize(victim()) * 8
 	r := rand.New(rand.NewPCG(3, 4))
@@ -220,9 +214,6 @@ func TestEveryFlippedBitOfTheIndexIsNoticed(t *testing.T) {
 }
 
 func TestAThousandFlippedBitsOfTheData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	path := t.TempDir()
 	info := FileInfo{ID: 1, Length: 4 * mib, BlockSize: mib}
 	fill(t, one(path, 16*mib), info)

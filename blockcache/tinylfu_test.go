@@ -29,9 +29,6 @@ func scanned(t *testing.T, policy string) (c *Cache, hot *File) {
 }
 
 func TestTheHotSetSurvivesAScan(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	for policy, want := range map[string]int64{TINYLFU: 6 * mib, LRU: 0, NONE: 6 * mib} {
 		t.Run(policy, func(t *testing.T) {
 			c, hot := scanned(t, policy)
@@ -97,9 +94,6 @@ func TestCondemnedBlocksInUseStayRanked(t *testing.T) {
 
 // Whatever happens to blocks, each is ranked once, and the queues' accounts are right.
 func TestOrdersRankEachBlockOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	for _, policy := range []string{TINYLFU, LRU} {
 		r := rand.New(rand.NewPCG(3, 4))
 		o := newPolicy(policy)

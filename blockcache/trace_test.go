@@ -202,9 +202,6 @@ func (p *paper) kept(ids []int64) float64 {
 // TestTraces runs each policy on each trace, and says what has to be true of the hit ratios. `make eviction` puts them
 // into docs/eviction.md.
 func TestTraces(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	ratios := map[string]map[string]float64{}
 	for _, trace := range traces {
 		ratios[trace.name] = map[string]float64{}

@@ -14,6 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 )
@@ -164,7 +165,7 @@ func TestWithoutMasters(t *testing.T) {
 		}
 		return n >= 12<<20
 	}
-	for end := time.Now().Add(10 * time.Second); !cached(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); !cached(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("not cached")
 		}
@@ -202,7 +203,7 @@ func TestChanges(t *testing.T) {
 	for version := int64(1); version <= 4; version++ {
 		data := certain(version, 10<<20+version)
 		var x *client.File
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		for end := time.Now().Add(wait.Limit); ; time.Sleep(5 * time.Millisecond) {
 			x = open(t, f, "/f")
 			if x.Info().Length == int64(len(data)) {
 				break

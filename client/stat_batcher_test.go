@@ -29,7 +29,7 @@ func (g *gate) answer(op string, _ any) error {
 	if op != "stat" {
 		return nil
 	}
-	for end := time.Now().Add(10 * time.Second); !g.open.Load(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); !g.open.Load(); time.Sleep(time.Millisecond) {
 		g.f.stats.mu.Lock()
 		waiting := len(g.f.stats.mu.waiting)
 		g.f.stats.mu.Unlock()

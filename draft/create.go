@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -146,7 +147,7 @@ func (x *Files) announceLaterLocked(f *File) {
 		return
 	}
 	x.mu.announcing = true
-	time.AfterFunc(announceAfter, func() {
+	time.AfterFunc(cmp.Or(x.opts.AnnounceAfter, announceAfter), func() {
 		x.mu.Lock()
 		x.mu.announcing = false
 		x.mu.Unlock()

@@ -31,6 +31,8 @@ import (
 type Options struct {
 	Dir  string           // holds what is not published yet; the system's folder for temporary files by default
 	Type client.WriteType // where bytes go if the namespace says nothing; [client.AsyncThrough] by default
+
+	AnnounceAfter time.Duration // how long a new file may stay unknown to the masters; 100 ms by default
 }
 
 // Files are the files that one mount writes, or has written.

@@ -303,6 +303,7 @@ func TestWorkingDirectorySurvivesInvalidation(t *testing.T) {
 }
 
 func TestChangedAttributesAreSeenWhenPushed(t *testing.T) {
+	needRoot(t) // to open a file of another owner
 	tree := newMemTree()
 	tree.put("/f", []byte("x"))
 	dir, _ := mounted(t, tree, Options{})

@@ -92,6 +92,7 @@ func openFile(t *testing.T, path string) *os.File {
 
 // A file that is on a worker's disk is read from there: no read reaches the mount, nor the tree.
 func TestPassthrough(t *testing.T) {
+	needRoot(t) // for passthrough
 	tree := newDiskTree()
 	data := randomBytes(3<<20 + 17)
 	tree.keep(t, tree.put("/f", data), data)
@@ -198,6 +199,7 @@ func TestMixedOpensRace(t *testing.T) {
 
 // A program that opens with O_DIRECT may read as it likes, though the disk would want it aligned.
 func TestPassthroughAndODirect(t *testing.T) {
+	needRoot(t) // for passthrough
 	tree := newDiskTree()
 	data := randomBytes(2 << 20)
 	tree.keep(t, tree.put("/f", data), data)
@@ -223,6 +225,7 @@ func TestPassthroughAndODirect(t *testing.T) {
 
 // An open file is one version; who opens it when it has changed gets the new one, directly as well.
 func TestPassthroughIsOneVersion(t *testing.T) {
+	needRoot(t) // for passthrough
 	tree := newDiskTree()
 	old, fresh := randomBytes(2<<20), randomBytes(3<<20)
 	tree.keep(t, tree.put("/f", old), old)
@@ -288,6 +291,7 @@ func TestPassthroughCanBeTurnedOff(t *testing.T) {
 
 // How a file is read, and why not directly, can be asked of the mount.
 func TestReadModeIsShown(t *testing.T) {
+	needRoot(t) // for passthrough
 	tree := newDiskTree()
 	data := randomBytes(1 << 20)
 	id := tree.put("/f", data)

@@ -14,7 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
+	"goosefs/test/isolate"
+	"goosefs/test/leaks"
+	"goosefs/test/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -39,7 +42,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(serveEnv); dir != "" {
 		os.Exit(serveMount(dir))
 	}
-	goleak.VerifyTestMain(m)
+	leaks.Exit(isolate.Run(m))
 }
 
 // child mounts, says "mounted" or why not, and stays until stdin ends.
@@ -145,7 +148,7 @@ func mounted(t testing.TB, tree Tree, o Options) (dir string, m *Mounted) {
 		}
 		select {
 		case <-m.Ended():
-		case <-time.After(10 * time.Second):
+		case <-time.After(wait.Limit):
 			t.Error("the mount did not end: a file is still open")
 		}
 	})

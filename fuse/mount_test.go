@@ -242,7 +242,7 @@ func TestUnmountWithAnOpenFile(t *testing.T) {
 	f.Close()
 	select {
 	case <-m.Ended():
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("the mount did not end with the last open file")
 	}
 	if err := m.Unmount(context.Background()); err != nil {

@@ -65,6 +65,8 @@ type Options struct {
 
 	// DraftDir is the folder that holds what is written until the file is closed; the system's for temporary files by default.
 	DraftDir string
+	// AnnounceAfter is how long a new file that is still open may stay unknown to the masters; 100 ms by default.
+	AnnounceAfter time.Duration
 
 	UnmountWait time.Duration // how long Unmount waits until open files are closed; 1 min by default, negative: not at all
 

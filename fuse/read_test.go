@@ -237,7 +237,7 @@ func TestKilledReaderIsFree(t *testing.T) {
 		go func() { done <- cat.Wait() }()
 		select {
 		case <-done:
-		case <-time.After(10 * time.Second):
+		case <-time.After(wait.Limit):
 			t.Error("cat hangs though it was killed")
 		}
 		release()
@@ -256,7 +256,7 @@ func TestInterruptedCalls(t *testing.T) {
 	}
 	select {
 	case <-ctx.Done():
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("the work goes on for ever")
 	}
 	if errno := errnoOf(&os.PathError{Op: "read", Path: "/f", Err: ctx.Err()}); errno != syscall.EINTR {

@@ -16,6 +16,7 @@ import (
 // Others write to a worker's file, or cut it off, while a program reads it directly. That one sees what is on the disk. But
 // who opens it from then on gets the right bytes, all of them, as long as the first is open and afterwards.
 func TestOthersChangeAFileThatIsOpen(t *testing.T) {
+	needRoot(t) // for passthrough
 	for what, spoil := range map[string]func(path string) error{
 		"overwritten": func(path string) error {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)

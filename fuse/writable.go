@@ -50,7 +50,7 @@ func newChanges(tree Tree, o Options, announced, published func(*draft.File)) (*
 	if !able {
 		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
 	}
-	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType})
+	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType, AnnounceAfter: o.AnnounceAfter})
 	files.OnAnnounced(announced)
 	files.OnPublished(published)
 	return &changes{fs: w.Writer(), files: files}, nil

@@ -32,9 +32,6 @@ type thing struct {
 // TestModel applies random commands to a store and to the model, with flushes and
 // restarts in between, and compares answers and trees.
 func TestModel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	rapid.Check(t, func(rt *rapid.T) {
 		dir := t.TempDir()
 		s := open(t, dir)

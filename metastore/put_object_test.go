@@ -98,9 +98,6 @@ func TestMultipartBecomesAList(t *testing.T) {
 
 // Objects come and go between all other commands. One that fails changes nothing, and the store stays sound.
 func TestRandomObjects(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	made := 0
 	for seed := range uint64(8) {
 		s := newObjectScene(t)

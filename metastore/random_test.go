@@ -248,9 +248,6 @@ func randomLog(t testing.TB, random *rand.Rand, n int) [][]byte {
 // TestRandomWriteBack applies random commands with the log open. One that fails changes nothing, the store stays sound and is the same
 // after a restart, and the log can always be worked off.
 func TestRandomWriteBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	for seed := range uint64(12) {
 		dir, index := t.TempDir(), uint64(0)
 		s := open(t, dir)

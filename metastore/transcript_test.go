@@ -23,9 +23,6 @@ import (
 //
 // After a change that is meant: go test -run TestTranscripts -rewrite
 func TestTranscripts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, file string) {
 		story := newStory(t)
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {

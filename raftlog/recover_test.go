@@ -180,9 +180,6 @@ func TestTornTail(t *testing.T) {
 
 // Whatever single bit changes in a journal, Open either refuses it by name or finds everything.
 func TestEveryBitFlip(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine has no races")
-	}
 	cmds := numbered("command-", 6)
 	path, _ := journalOf(t, cmds)
 	segment := filepath.Join(path, "0000000000000000-0000000000000000.wal")

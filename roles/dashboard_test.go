@@ -17,6 +17,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 	"goosefs/roles/web"
+	"goosefs/test/need"
 )
 
 // scrape serves a process's pages as [Env.run] does, and returns the metrics on them, by name with the values.
@@ -78,9 +79,7 @@ const fluidSeries = `Cluster_BytesReadLocal Cluster_BytesReadLocalThroughput Clu
 
 // Whatever the dashboards ask for, a cluster that is in use tells.
 func TestDashboard(t *testing.T) {
-	if _, err := os.Stat("/dev/fuse"); (err != nil || os.Geteuid() != 0) && os.Getenv("GOOSEFS_TEST_ALL") != "1" {
-		t.Skip("only root can mount, and where there is /dev/fuse")
-	}
+	need.Mount(t)
 	files := t.TempDir()
 	if err := os.WriteFile(filepath.Join(files, "f"), make([]byte, mib), 0o644); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // lines is a log.
@@ -41,7 +42,7 @@ func TestStatsOnSignal(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "mount.opens=7 mount.open=0 mount.direct=5 mount.passed=3"
-	for end := time.Now().Add(10 * time.Second); !strings.Contains(log.String(), want); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); !strings.Contains(log.String(), want); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("logged %q, want %q", log.String(), want)
 		}

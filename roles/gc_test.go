@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -32,7 +34,7 @@ func TestGCFollowsTheHeap(t *testing.T) {
 	held := make([]byte, 192<<20)
 	runtime.GC()
 	percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(wait.Limit); ; time.Sleep(time.Millisecond) {
 		if metrics.Read(percent); percent[0].Value.Uint64() < 60 {
 			break
 		}

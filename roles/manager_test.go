@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/test/wait"
 )
 
 // serviceManager listens as systemd does, and gives what it is told but for the watchdog.
@@ -69,7 +70,7 @@ func TestServiceManagerIsTold(t *testing.T) {
 	}
 	expect("STATUS=waiting for a master")
 	kill(t, syscall.SIGHUP)
-	for end := time.Now().Add(10 * time.Second); !strings.Contains(text.String(), "reloaded"); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); !strings.Contains(text.String(), "reloaded"); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("not reloaded")
 		}

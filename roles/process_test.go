@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/test/wait"
 )
 
 // runService runs a service with a configuration of its own, and returns the log.
@@ -95,7 +96,7 @@ func TestHangup(t *testing.T) {
 		before := len(text.String())
 		kill(t, syscall.SIGHUP)
 		var said string
-		for end := time.Now().Add(10 * time.Second); !strings.Contains(said, "the configuration"); time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(wait.Limit); !strings.Contains(said, "the configuration"); time.Sleep(time.Millisecond) {
 			if said = text.String()[before:]; time.Now().After(end) {
 				t.Errorf("logged %q", said)
 				return

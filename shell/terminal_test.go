@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/shell/shelltest"
+	"goosefs/test/wait"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -78,7 +79,7 @@ func (s *screen) text() string {
 // await waits until text is on the screen.
 func (s *screen) await(t *testing.T, text string) {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(wait.Limit)
 	for !strings.Contains(s.text(), text) {
 		select {
 		case <-s.grown:

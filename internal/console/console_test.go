@@ -33,9 +33,6 @@ func must(t *testing.T, err error) {
 }
 
 func start(t *testing.T, o rolestest.Options) *rolestest.Cluster {
-	if testing.Short() {
-		t.Skip("it runs a cluster")
-	}
 	t.Parallel()
 	return rolestest.Start(t, o)
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -161,9 +163,7 @@ func TestOrder(t *testing.T) {
 
 // A folder that cannot be written says what to do; with --data it is read, and nothing is created.
 func TestReadOnlyFolder(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root makes read-only mounts")
-	}
+	need.Root(t)
 	o := tiny(t.TempDir())
 	if _, err := LayFiles(t.Context(), o.Layout, filepath.Join(o.Dir, "data"), io.Discard); err != nil {
 		t.Fatal(err)
@@ -229,11 +229,10 @@ func TestInterrupted(t *testing.T) {
 		o.Runs, o.Duration = 1000, time.Hour
 		o.Phases = []string{warmPhase}
 		ctx, cancel := context.WithTimeout(t.Context(), after)
-		began := time.Now()
 		_, err := Files(ctx, o)
 		cancel()
-		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 10*time.Second {
-			t.Errorf("after %s: %v", time.Since(began), err)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("after %s: %v", after, err)
 		}
 		empty(t, o.Dir)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,9 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
+	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // ls stands in for the program: a script that prints so many lines, or what else it is made of.
@@ -172,16 +174,10 @@ func TestFailuresAreCounted(t *testing.T) {
 
 // Masters that the run starts are measured from outside, killed and started again; a second run finds their state.
 func TestOwnMasters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the program")
-	}
-	program := filepath.Join(t.TempDir(), "goosefs")
-	if out, err := exec.Command("go", "build", "-o", program, "goosefs").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	need.Long(t, "runs whole clusters")
 	o := Options{
 		Files: []int64{20}, Directories: 2, Clients: []int{2}, Duration: 100 * time.Millisecond, Batch: 5, Path: "/bench", Wide: 30,
-		Masters: 3, Dir: t.TempDir(), Restart: true, CatchUp: true, Executable: program, Progress: new(strings.Builder),
+		Masters: 3, Dir: t.TempDir(), Restart: true, CatchUp: true, Executable: program.Path(t, ""), Progress: new(strings.Builder),
 		Properties: []string{"-Dgoosefs.logs.level=warn"},
 	}
 	report, err := Namespace(t.Context(), o)
@@ -248,7 +244,7 @@ func TestMasterStays(t *testing.T) {
 	if err := m.start(); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(ready); err == nil {
 			break
 		}

@@ -25,6 +25,7 @@ import (
 	"goosefs/internal/pki/pkitest"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -179,7 +180,7 @@ func (s *site) start(host, mode string) {
 	if roleOf(host) == pki.Master {
 		p, err = master.Start(master.Options{
 			Name: host, Masters: s.members, JournalDir: dir + "/journal", MetaDir: dir + "/metastore", RootUFS: s.dir + "/root", SyncInterval: -1, JournalBallast: 4096,
-			Election: 500 * time.Millisecond, Heartbeat: 50 * time.Millisecond, Version: "test", Network: n, Auth: gate, Permissions: true,
+			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Network: n, Auth: gate, Permissions: true,
 		})
 	} else {
 		p, err = worker.Start(worker.Options{
@@ -266,9 +267,7 @@ func (s *site) age(host string, by time.Duration) {
 }
 
 func TestMoveToTLSAndRenewUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a whole cluster")
-	}
+	need.Long(t, "runs whole clusters")
 	s := newSite(t, 3)
 	hosts := []string{"m0", "m1", "m2", "w0", "w1"}
 	for _, host := range hosts {

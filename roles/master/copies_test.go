@@ -164,7 +164,7 @@ func TestDivergedState(t *testing.T) {
 	}
 	select {
 	case <-q.running[2].Failed():
-	case <-time.After(20 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("nobody noticed")
 	}
 	if err := q.running[2].Err(); !errors.Is(err, syscall.EBADMSG) || !strings.Contains(err.Error(), "rejoin") {

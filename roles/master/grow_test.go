@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -107,10 +108,8 @@ func TestMoveMaster(t *testing.T) {
 // Masters come and go all the time, and clients notice nothing.
 func TestManyChanges(t *testing.T) {
 	t.Parallel()
-	cycles := 20
-	if testing.Short() {
-		cycles = 3
-	}
+	need.Long(t, "uses much processor time")
+	const cycles = 20
 	q := newQuorum(t)
 	q.start(0, nil, 0)
 	f := q.client(0, 1, 2)

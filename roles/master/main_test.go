@@ -1,9 +1,13 @@
-package master
+package master_test
 
 import (
 	"testing"
 
+	"goosefs/roles/rolestest"
 	"goosefs/test/leaks"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	leaks.Main(m)
+}

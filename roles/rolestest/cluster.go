@@ -24,6 +24,9 @@ import (
 // Patience is how long a test waits for what has to happen.
 const Patience = slowness * 20 * time.Second
 
+// election is the election timeout. With a shorter one, leaders change on a busy machine.
+const election = min(slowness, 2) * time.Second
+
 // Options of a cluster. The zero value is three masters and three workers.
 type Options struct {
 	Masters, Workers int
@@ -147,7 +150,7 @@ func (c *Cluster) StartMaster(i int) {
 		Auth: c.options.Auth, Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
 		RootUFS: c.Root, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
-		Election: slowness * 300 * time.Millisecond, Heartbeat: slowness * 30 * time.Millisecond, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
+		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		Version: "test", Network: c.Net.Host(name), Log: c.options.Log,

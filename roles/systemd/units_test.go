@@ -7,13 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/test/program"
+	"goosefs/test/need"
 )
 
 // systemd accepts the units without a word, and rates their exposure as low.
 func TestUnitsSatisfySystemd(t *testing.T) {
-	_, err := exec.LookPath("systemd-analyze")
-	program.Need(t, err)
+	need.Installed(t, "systemd-analyze")
 	dir := t.TempDir()
 	for name, most := range map[string]string{masterUnit: "20", workerUnit: "20", proxyUnit: "20", datasetUnit: "20", fuseUnit: "40"} {
 		text, err := unit(name, "/bin/true", "-Da=b")

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 
@@ -31,15 +32,9 @@ type real struct {
 
 func newReal(t *testing.T) *real {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("it builds and runs the whole program")
-	}
+	need.Long(t, "runs whole clusters")
 	program.Need(t, mountable())
-	r := &real{t: t, program: filepath.Join(t.TempDir(), "goosefs"), dir: t.TempDir()}
-	if out, err := exec.Command("go", "build", "-o", r.program, "goosefs").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return r
+	return &real{t: t, program: program.Path(t, ""), dir: t.TempDir()}
 }
 
 // start runs `goosefs up` until it has said something.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -45,34 +46,36 @@ func TestReadBlock(t *testing.T) {
 }
 
 func TestReadBlockRefuses(t *testing.T) {
-	s := newStand(t, rolestest.Options{})
-	s.put("f", bytesOf(blockSize+10))
-	info := s.stat("/f")
-	for what, c := range map[string]struct {
-		index, off, n int64
-		code          codes.Code
-	}{
-		"a block too many":  {2, 0, 1, codes.OutOfRange},
-		"an offset below 0": {0, -1, 1, codes.InvalidArgument},
-		"a length below 0":  {0, 0, -1, codes.InvalidArgument},
-	} {
-		got, err := s.read(0, info, c.index, c.off, c.n, nil)
-		want(t, what, err, c.code, "")
-		if len(got) > 0 {
-			t.Errorf("%s: %d bytes came before", what, len(got))
+	synctest.Test(t, func(t *testing.T) {
+		s := newStand(t, rolestest.Options{Simulated: true})
+		s.put("f", bytesOf(blockSize+10))
+		info := s.stat("/f")
+		for what, c := range map[string]struct {
+			index, off, n int64
+			code          codes.Code
+		}{
+			"a block too many":  {2, 0, 1, codes.OutOfRange},
+			"an offset below 0": {0, -1, 1, codes.InvalidArgument},
+			"a length below 0":  {0, 0, -1, codes.InvalidArgument},
+		} {
+			got, err := s.read(0, info, c.index, c.off, c.n, nil)
+			want(t, what, err, c.code, "")
+			if len(got) > 0 {
+				t.Errorf("%s: %d bytes came before", what, len(got))
+			}
 		}
-	}
-	// A block that nobody ever heard of fails at once; that it does not exist is another class to clients.
-	began := time.Now()
-	_, err := s.readRequest(0, &pb.ReadRequest{BlockId: proto.Int64(9_999_999_999), Offset: proto.Int64(0), Length: proto.Int64(1), PositionShort: proto.Bool(true)})
-	want(t, "an unknown block", err, codes.FailedPrecondition, "does not exist")
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("it took %s", took)
-	}
-	for _, block := range []int64{0, -1, -1 << 63} {
-		_, err := s.readRequest(0, &pb.ReadRequest{BlockId: &block, Length: proto.Int64(1)})
-		want(t, "no block", err, codes.InvalidArgument, "")
-	}
+		// A block that nobody ever heard of fails at once; that it does not exist is another class to clients.
+		began := time.Now()
+		_, err := s.readRequest(0, &pb.ReadRequest{BlockId: proto.Int64(9_999_999_999), Offset: proto.Int64(0), Length: proto.Int64(1), PositionShort: proto.Bool(true)})
+		want(t, "an unknown block", err, codes.FailedPrecondition, "does not exist")
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("it took %s", took)
+		}
+		for _, block := range []int64{0, -1, -1 << 63} {
+			_, err := s.readRequest(0, &pb.ReadRequest{BlockId: &block, Length: proto.Int64(1)})
+			want(t, "no block", err, codes.InvalidArgument, "")
+		}
+	})
 }
 
 // A client that has what it wanted leaves in the middle. What was fetched for it stays, and the worker goes on.

@@ -18,6 +18,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/master"
 	"goosefs/roles/worker"
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/pb"
@@ -184,7 +185,7 @@ func newScene(t *testing.T, scheme auth.Scheme) *scene {
 	f, err := client.New(client.Config{Masters: []string{sceneMaster}, Network: s.net.Host("client"), Login: login})
 	must(t, err)
 	defer f.Close()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(10 * time.Millisecond) {
 		workers, err := f.Workers(t.Context())
 		if err == nil && len(workers) == 1 && workers[0].Live {
 			return s

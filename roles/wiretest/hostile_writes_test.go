@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -319,10 +320,8 @@ func TestHostileFileCalls(t *testing.T) {
 
 // Writers that begin and say nothing more, or have no end, hold little, are in nobody's way, and leave nothing when they go.
 func TestManyWriters(t *testing.T) {
-	streams := int64(1000)
-	if testing.Short() {
-		streams = 200
-	}
+	need.Long(t, "uses much processor time")
+	const streams = int64(1000)
 	s := besieged(t)
 	s.well("before")
 	before := heap()

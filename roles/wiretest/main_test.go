@@ -3,7 +3,11 @@ package wiretest
 import (
 	"testing"
 
+	"goosefs/roles/rolestest"
 	"goosefs/test/leaks"
 )
 
-func TestMain(m *testing.M) { leaks.Main(m) }
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	leaks.Main(m)
+}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/need"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -38,9 +39,7 @@ func (n asUser) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // oneHost is a pair on loopback, and a folder that is mounted at /m.
 func oneHost(t *testing.T, permissions bool) (p *pair, folder string, owner, neighbor *client.FS) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can act as another user")
-	}
+	need.Root(t)
 	p = &pair{masterNet: wire.TCP{}, workerNet: wire.TCP{}, host: "127.26.0.1", permissions: permissions}
 	var held []net.Listener
 	for i := range p.ports {

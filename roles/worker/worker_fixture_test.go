@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
@@ -243,7 +244,7 @@ func (l *fakeMaster) take(r *clusterpb.WorkerReport) {
 // until waits for reports until what the master knows is true.
 func (l *fakeMaster) until(what string, true func() bool) {
 	l.t.Helper()
-	timeout := time.After(10 * time.Second)
+	timeout := time.After(wait.Limit)
 	for {
 		l.mu.Lock()
 		ok, changed := true(), l.mu.changed

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"goosefs/test/program"
+	"goosefs/test/need"
 
 	"github.com/urfave/cli/v2"
 )
@@ -38,8 +38,7 @@ func output(t *testing.T, args ...string) string {
 }
 
 func TestManual(t *testing.T) {
-	_, err := exec.LookPath("man")
-	program.Need(t, err)
+	need.Installed(t, "man")
 	dir := t.TempDir()
 	output(t, "man", "--out", dir)
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 5 {
@@ -83,8 +82,7 @@ var completions = map[string]string{
 }
 
 func TestBash(t *testing.T) {
-	_, err := exec.LookPath("bash")
-	program.Need(t, err)
+	need.Installed(t, "bash")
 	script := output(t, "completion", "bash")
 	for line, want := range completions {
 		words := strings.Split("goosefs "+line, " ")
@@ -97,8 +95,7 @@ func TestBash(t *testing.T) {
 }
 
 func TestFish(t *testing.T) {
-	_, err := exec.LookPath("fish")
-	program.Need(t, err)
+	need.Installed(t, "fish")
 	script := output(t, "completion", "fish")
 	for line, want := range completions {
 		out, err := exec.Command("fish", "--no-config", "-c", script+"\ncomplete -C 'goosefs "+line+"'").CombinedOutput()
@@ -118,8 +115,7 @@ func TestFish(t *testing.T) {
 
 // zsh completes for a terminal only: here _describe and _files say what they are given.
 func TestZsh(t *testing.T) {
-	_, err := exec.LookPath("zsh")
-	program.Need(t, err)
+	need.Installed(t, "zsh")
 	script := output(t, "completion", "zsh")
 	stubs := `compdef() { : }
 _files() { : }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // seedTier is where the seed's runtime puts its tier, and ownFolder what belongs to its cluster there.
@@ -117,7 +119,7 @@ func checkTables(t *testing.T, c *cluster, tr *tree) {
 			}
 			continue
 		}
-		for end := time.Now().Add(15 * time.Second); !match(printed); time.Sleep(200 * time.Millisecond) {
+		for end := time.Now().Add(wait.Limit); !match(printed); time.Sleep(200 * time.Millisecond) {
 			if printed = c.goosefs("get", kind, "--dir", c.dir); time.Now().After(end) {
 				t.Fatalf("all of %s was read, and get dataset prints\n%s", size, printed)
 			}

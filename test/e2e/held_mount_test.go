@@ -166,7 +166,7 @@ func newMountKeeper(t *testing.T, builds []string, point string, args ...string)
 		k.mu.Unlock()
 		select {
 		case <-ended:
-		case <-time.After(30 * time.Second):
+		case <-time.After(wait.Limit):
 			t.Error("the mount does not end by SIGTERM")
 			unmount(point)
 			k.holder.Process.Kill()
@@ -266,7 +266,7 @@ func (k *mountKeeper) awaitReady(when string) {
 	k.t.Helper()
 	select {
 	case <-k.ready:
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Limit):
 		k.t.Fatalf("%s: the mount is not ready within 30 s", when)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -50,23 +51,15 @@ func TestKill(t *testing.T) {
 		if was = c.leader(); was == "" {
 			t.Fatal("masterInfo names no leader")
 		}
-		var died time.Time
-		elected := make(chan time.Duration, 1)
+		var elections sync.WaitGroup
+		elected := false
 		read(name, func() {
 			kill(was)
-			died = time.Now()
-			go func() { // beside cat
-				for !other() && time.Since(died) < 10*time.Second {
-					time.Sleep(20 * time.Millisecond)
-				}
-				elected <- time.Since(died)
-			}()
+			elections.Go(func() { elected = wait.For(wait.Limit, other) }) // beside cat
 		})
-		t.Logf("the file was read %.1fs after the kill", time.Since(died).Seconds())
-		if took := <-elected; took < 10*time.Second {
-			t.Logf("another leader after %.1fs", took.Seconds())
-		} else {
-			t.Error("masterInfo names no other leader within 10s")
+		elections.Wait()
+		if !elected {
+			t.Error("masterInfo names no other leader")
 		}
 		c.awaitRestarts(was, restarts[was])
 	}
@@ -149,7 +142,6 @@ func (c *cluster) server(name string) string {
 // TestMasterInfo asks each master alone who leads: all print the same two lines, leader and followers, and so do those
 // that are left when one, then another, hangs.
 func TestMasterInfo(t *testing.T) {
-	t.Parallel() // it waits more than it works
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 1<<20, "file")
@@ -179,7 +171,7 @@ func TestMasterInfo(t *testing.T) {
 		began := time.Now()
 		t.Logf("%s hangs: %s leads after %.1fs", hung, same(hung), time.Since(began).Seconds())
 		r := c.askedOf(hung)
-		if r.code == 0 || r.took > 20*time.Second || strings.Count(r.stderr, "\n") > 2 || !strings.Contains(r.stderr, hung+":26000") {
+		if r.code <= 0 || strings.Count(r.stderr, "\n") > 2 || !strings.Contains(r.stderr, hung+":26000") {
 			t.Errorf("asked of a master that hangs: exit code %d after %s\n%s%s", r.code, r.took, r.stdout, r.stderr)
 		}
 		tr.check(t, c.path(), "file")

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"goosefs/test/isolate"
 	"goosefs/test/need"
 	"goosefs/test/program"
 )
@@ -14,7 +15,7 @@ func TestMain(m *testing.M) {
 		os.Exit(useMount(what))
 	}
 	flag.Parse()
-	os.Exit(program.Main(m))
+	os.Exit(program.With(func() int { return isolate.Run(m) }))
 }
 
 // executable returns the path of the program under test. Every test that runs it begins here.

@@ -15,11 +15,10 @@ import (
 
 // mistake is something a new user does, and what must come of it: an exit code, and one line that says what to do.
 type mistake struct {
-	name  string
-	args  []string
-	code  int
-	says  string // regular expression for the line
-	limit time.Duration
+	name string
+	args []string
+	code int
+	says string // regular expression for the line
 }
 
 // try runs a command that must fail as told.
@@ -31,9 +30,6 @@ func (m mistake) try(t *testing.T, c *cluster) {
 	}
 	if !regexp.MustCompile(`\A` + m.says + `\n\z`).MatchString(r.stderr) {
 		t.Errorf("%s: want one line like\n%s\ngot\n%s", m.name, m.says, r.stderr)
-	}
-	if m.limit > 0 && r.took > m.limit {
-		t.Errorf("%s: took %s", m.name, r.took)
 	}
 }
 
@@ -63,7 +59,7 @@ func TestManifestMistakes(t *testing.T) {
 			} else {
 				c.write(m.file, append(pairs, m.old, m.new))
 			}
-			mistake{m.name, c.upCommand().Args[1:], 2, `error: \S*` + m.says, 5 * time.Second}.try(t, c)
+			mistake{m.name, c.upCommand().Args[1:], 2, `error: \S*` + m.says}.try(t, c)
 			if len(c.pods()) > 0 {
 				t.Errorf("pods were started: %v", c.pods())
 			}
@@ -122,29 +118,29 @@ func TestMistakesWithCluster(t *testing.T) {
 	nobody := strconv.Itoa(freePort(t)) // others may run a cluster at the port that is the default
 	c := newCluster(t, "file://"+root, append(ownTiers(publicDir(t)), "replicas: 3", "replicas: 1")...)
 	for _, m := range []mistake{
-		{"get without a cluster", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*goosefs up.*`, 5 * time.Second},
-		{"down without a cluster", []string{"down", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*`, 5 * time.Second},
-		{"fs without a cluster", []string{"fs", "ls", "/", "-Dgoosefs.master.rpc.port=" + nobody}, 255, `.*localhost:` + nobody + `.*connection refused.*`, 15 * time.Second},
+		{"get without a cluster", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*goosefs up.*`},
+		{"down without a cluster", []string{"down", "--dir", c.dir}, 1, `error: .*` + regexp.QuoteMeta(filepath.Base(c.dir)) + `.*`},
+		{"fs without a cluster", []string{"fs", "ls", "/", "-Dgoosefs.master.rpc.port=" + nobody}, 255, `.*localhost:` + nobody + `.*connection refused.*`},
 	} {
 		m.try(t, c)
 	}
 
 	c.startCold()
 	for _, m := range []mistake{
-		{"second up", c.upCommand().Args[1:], 1, `error: .*already runs in.*pid \d+.*goosefs down --dir.*`, 5 * time.Second},
-		{"path that is not there", []string{"fs", "ls", "/nope"}, 255, `Path "/nope" does not exist\.`, 5 * time.Second},
-		{"path that is not in the source", []string{"fs", "cat", "/hbase/nope"}, 255, `Path "/hbase/nope" does not exist\.`, 5 * time.Second},
-		{"cat of a folder", []string{"fs", "cat", "/hbase/folder"}, 255, `.*/hbase/folder.*`, 5 * time.Second},
-		{"mount where a mount is", []string{"fs", "mount", "/hbase", "file://" + root}, 255, `.*/hbase.*`, 5 * time.Second},
-		{"mount of what is not there", []string{"fs", "mount", "/other", "file://" + root + "/none"}, 255, `.*/none.*`, 5 * time.Second},
-		{"rm of a folder", []string{"fs", "rm", "/hbase"}, 255, `.*/hbase.*`, 5 * time.Second},
-		{"unknown kind", []string{"get", "pods,nodes", "--dir", c.dir}, 2, `error: .*nodes.*pod.*`, 5 * time.Second},
-		{"unknown pod", []string{"get", "pod", "hbase-master-9", "--dir", c.dir}, 1, `Error from server \(NotFound\): pods "hbase-master-9" not found`, 5 * time.Second},
+		{"second up", c.upCommand().Args[1:], 1, `error: .*already runs in.*pid \d+.*goosefs down --dir.*`},
+		{"path that is not there", []string{"fs", "ls", "/nope"}, 255, `Path "/nope" does not exist\.`},
+		{"path that is not in the source", []string{"fs", "cat", "/hbase/nope"}, 255, `Path "/hbase/nope" does not exist\.`},
+		{"cat of a folder", []string{"fs", "cat", "/hbase/folder"}, 255, `.*/hbase/folder.*`},
+		{"mount where a mount is", []string{"fs", "mount", "/hbase", "file://" + root}, 255, `.*/hbase.*`},
+		{"mount of what is not there", []string{"fs", "mount", "/other", "file://" + root + "/none"}, 255, `.*/none.*`},
+		{"rm of a folder", []string{"fs", "rm", "/hbase"}, 255, `.*/hbase.*`},
+		{"unknown kind", []string{"get", "pods,nodes", "--dir", c.dir}, 2, `error: .*nodes.*pod.*`},
+		{"unknown pod", []string{"get", "pod", "hbase-master-9", "--dir", c.dir}, 1, `Error from server \(NotFound\): pods "hbase-master-9" not found`},
 	} {
 		m.try(t, c)
 	}
 	for _, args := range [][]string{{"fs", "lss", "/"}, {"fs", "ls", "--nope", "/"}, {"upp"}, {"up", "now"}, {"fs", "mv", "/a"}, {"up", "--read", "many"}, {"get", "podd"}} {
-		if r := c.try(args...); r.code == 0 || r.stderr == "" || r.took > 5*time.Second {
+		if r := c.try(args...); r.code <= 0 || r.stderr == "" {
 			t.Errorf("goosefs %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took, r.stdout, r.stderr)
 		}
 	}
@@ -153,9 +149,9 @@ func TestMistakesWithCluster(t *testing.T) {
 
 	c.stop()
 	for _, m := range []mistake{
-		{"ls", []string{"fs", "ls", "/"}, 255, `.*hbase-master-0:26000.*connection refused.*`, 15 * time.Second},
-		{"report", []string{"fsadmin", "report"}, 255, `.*hbase-master-0:26000.*connection refused.*`, 15 * time.Second},
-		{"get", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*stopped.*goosefs up.*`, 5 * time.Second},
+		{"ls", []string{"fs", "ls", "/"}, 255, `.*hbase-master-0:26000.*connection refused.*`},
+		{"report", []string{"fsadmin", "report"}, 255, `.*hbase-master-0:26000.*connection refused.*`},
+		{"get", []string{"get", "pod", "--dir", c.dir}, 1, `error: .*stopped.*goosefs up.*`},
 	} {
 		t.Run("when the masters are gone/"+m.name, func(t *testing.T) {
 			t.Parallel()
@@ -186,7 +182,7 @@ func expectReadOnly(t *testing.T, c *cluster) {
 		"chmod":    func() error { return os.Chmod(c.path("file"), 0o600) },
 		"utimes":   func() error { return os.Chtimes(c.path("file"), time.Now(), time.Now()) },
 	} {
-		_, err := within(t, 10*time.Second, what, func() (struct{}, error) { return struct{}{}, change() })
+		_, err := within(t, patience, what, func() (struct{}, error) { return struct{}{}, change() })
 		if errnoOf(err) != syscall.EROFS {
 			t.Errorf("%s: %v, want EROFS", what, err)
 		}

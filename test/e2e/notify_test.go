@@ -65,7 +65,6 @@ func (m serviceManager) soFar() string {
 // A master is ready once there is a leader, for which two of three are needed, and a worker once a master knows it. They say
 // that they live, that they read their configuration again, and that they stop.
 func TestProcessesTellSystemd(t *testing.T) {
-	t.Parallel() // it waits more than it works
 	executable(t)
 	home := publicDir(t)
 	client, journal := freePort(t), freePort(t)
@@ -111,7 +110,6 @@ func TestProcessesTellSystemd(t *testing.T) {
 
 // A mount that waits for masters is told to read its configuration again, and waits on.
 func TestReloadWhileAMountWaits(t *testing.T) {
-	t.Parallel() // it waits more than it works
 	need.Mount(t)
 	home := publicDir(t)
 	cmd := exec.Command(executable(t), append([]string{"fuse"}, append(defines([]string{

@@ -19,7 +19,7 @@ import (
 func TestOtherUserGainsNothingThroughTheMount(t *testing.T) {
 	need.Mount(t)
 	need.Root(t)
-	const other, host = 4321, "127.78.0.2"
+	const other, host = 4321, "127.78.0.4"
 	home := publicDir(t)
 	at := func(name string) string { return filepath.Join(home, name) }
 	for name, mode := range map[string]uint32{"data/pub": 0o755, "data/priv": 0o700, "data/tmp": 0o1777, "data/later": 0o755, "closed/data": 0o755} {

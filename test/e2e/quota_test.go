@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 // TestLargerThanCache reads a dataset that is larger than the cache. Every byte is right, no tier is ever above its
@@ -122,7 +124,7 @@ func (w watermarks) await(t testing.TB, tiers []string, before map[string]int64,
 		}
 		return ""
 	}
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(50 * time.Millisecond) {
 		what := unsettled()
 		if what == "" {
 			break

@@ -13,7 +13,6 @@ import (
 
 // Two of three masters die. The command recovers the third in its running process, the mount goes on, and the old members are fenced.
 func TestRecover(t *testing.T) {
-	t.Parallel()
 	h := newHosts(t)
 	start := func(host string) *program.Process {
 		h.start(host, "master", nil, defines(h.properties()), defines(h.own(host)))

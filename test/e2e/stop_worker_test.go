@@ -15,7 +15,6 @@ import (
 
 // A worker that is told to stop stays until the under file system has what only it has, and asks systemd for the time.
 func TestWorkerPersistsBeforeItStops(t *testing.T) {
-	t.Parallel() // it waits more than it works
 	home, manager := publicDir(t), newServiceManager(t)
 	root, local := filepath.Join(home, "root"), filepath.Join(home, "local")
 	data := bytes.Repeat([]byte("checkpoint"), 200_000)

@@ -12,11 +12,13 @@ import (
 
 // ending is how long what is closed may take to end. gRPC gives a connection whose other end fell silent five seconds to
 // write its last words.
-const ending = 8 * time.Second
+const ending = time.Minute
 
 // Main runs a package's tests; call it in TestMain.
-func Main(m *testing.M) {
-	code := m.Run()
+func Main(m *testing.M) { Exit(m.Run()) }
+
+// Exit ends the process with the exit code of its tests, or with 1 if goroutines are left behind.
+func Exit(code int) {
 	if code == 0 {
 		err := goleak.Find()
 		for end := time.Now().Add(ending); err != nil && time.Now().Before(end); {

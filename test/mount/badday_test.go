@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -121,6 +122,7 @@ func TestDamageWhileClosed(t *testing.T) {
 
 // Two mounts have a file open; what one of them, the cache, or the source does is no matter to the other.
 func TestTwoMounts(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	f := c.Client()
 	one, m := show(t, f)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +14,7 @@ import (
 
 // Incremental backups go by st_ctime: it follows changes that leave the bytes alone, on all mounts, and not the way to the source.
 func TestChangeTime(t *testing.T) {
+	need.Root(t) // for chown
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, other, name := writable(t, c), writable(t, c), "/f"
 	changed := func(mount string) int64 {

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -30,12 +31,7 @@ func showAs(t testing.TB, f *client.FS, o fuse.Options) (dir string, m *fuse.Mou
 
 func showTree(t testing.TB, tree fuse.Tree, o fuse.Options) (dir string, m *fuse.Mounted) {
 	t.Helper()
-	if _, err := os.Stat("/dev/fuse"); err != nil || os.Geteuid() != 0 {
-		if os.Getenv("GOOSEFS_TEST_ALL") == "1" {
-			t.Fatal("only root can mount, and where there is /dev/fuse")
-		}
-		t.Skip("only root can mount, and where there is /dev/fuse")
-	}
+	need.Mount(t)
 	dir = t.TempDir()
 	m, err := fuse.Mount(t.Context(), tree, dir, o)
 	if err != nil {
@@ -109,6 +105,7 @@ func direct(t *testing.T, m *fuse.Mounted, path string) (f *os.File) {
 // A file that was read once is read directly from then on; the bytes of an open one stay whatever happens to the cache,
 // the worker, and the source.
 func TestDirect(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)
@@ -176,6 +173,7 @@ func TestOpenFilesAreNotEvicted(t *testing.T) {
 
 // A cache file that is damaged while nobody looks is found out before it is handed out again.
 func TestDamageIsFoundBeforeHandingOut(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)
@@ -198,6 +196,7 @@ func TestDamageIsFoundBeforeHandingOut(t *testing.T) {
 
 // What programs read from the disk of the worker on their host passes no worker: the mount counts it for the masters.
 func TestLocalReadsAreReported(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	f := c.Client()
 	dir, m := show(t, f)

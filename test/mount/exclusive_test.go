@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -28,6 +29,7 @@ func extract(name string, mode os.FileMode, owner int, modified time.Time) error
 
 // In a tree that the mount has made a small file takes one call, also with O_EXCL, a time, an owner and a mode.
 func TestCallsOfAnExtractedFile(t *testing.T) {
+	need.Root(t) // for chown
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1})
 	modified, trees := time.Unix(1e9, 0), 0
@@ -63,7 +65,7 @@ func TestExclusiveFilesOfTwoHosts(t *testing.T) {
 		tree := fmt.Sprint("/", round)
 		err := os.Mkdir(mounts[0]+tree, 0o755)
 		for i := range 5 {
-			err = errors.Join(err, extract(fmt.Sprint(mounts[0], tree, "/first", i), 0o644, 0, time.Now()))
+			err = errors.Join(err, extract(fmt.Sprint(mounts[0], tree, "/first", i), 0o644, -1, time.Now()))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -96,7 +98,7 @@ func TestNamesOfATreeThatIsFilled(t *testing.T) {
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	b, other := both{t: t, mount: writable(t, c), real: t.TempDir()}, c.Client()
 	file := func(name string) func(string) error {
-		return func(root string) error { return extract(root+name, 0o640, 0, time.Now()) }
+		return func(root string) error { return extract(root+name, 0o640, -1, time.Now()) }
 	}
 	b.do("mkdir", func(root string) error { return os.MkdirAll(root+"/t/d", 0o755) })
 	for i := range 5 {

@@ -21,6 +21,7 @@ import (
 	"goosefs/roles/rolestest"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 	"goosefs/ufs/frozen"
@@ -46,9 +47,7 @@ func goosefs(t *testing.T, c *rolestest.Cluster, words ...string) {
 // showFrozen mounts a frozen state.
 func showFrozen(t *testing.T, f *client.FS, name string) (dir string, m *fuse.Mounted) {
 	t.Helper()
-	if _, err := os.Stat("/dev/fuse"); err != nil {
-		program.Need(t, err)
-	}
+	need.Mount(t)
 	dir = t.TempDir()
 	m, err := fuse.MountFrozen(t.Context(), fuse.FromClient(f), dir, fuse.Options{Root: frozen.Dir + "/" + name})
 	if reason, cannot := errors.AsType[*fuse.NoImageError](err); cannot {
@@ -68,6 +67,7 @@ func showFrozen(t *testing.T, f *client.FS, name string) (dir string, m *fuse.Mo
 
 // A frozen state shows a tree as it was, and never bytes of another version.
 func TestFrozen(t *testing.T) {
+	need.Root(t)
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 2})
 	files := map[string][]byte{"empty": nil, "large": randomBytes(1, 3<<20+5)}
 	for i := range 100 {
@@ -149,6 +149,7 @@ func TestFrozen(t *testing.T) {
 
 // When a worker of the reader's host holds all of a state, the kernel reads its disk, and needs no process for it any more.
 func TestFrozenDirectly(t *testing.T) {
+	need.Root(t)
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	files := map[string][]byte{}
 	for i := range 20 {
@@ -189,6 +190,7 @@ func TestFrozenDirectly(t *testing.T) {
 
 // The cached bytes of a state that were damaged while nobody looked are fetched again.
 func TestDamagedFrozenState(t *testing.T) {
+	need.Root(t)
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	data := randomBytes(7, 3<<20)
 	write(t, c, "file", data)
@@ -210,6 +212,7 @@ func TestDamagedFrozenState(t *testing.T) {
 
 // The kernel mounts no image over a file on overlayfs, where a container without a volume has its cache. The mount serves the bytes then.
 func TestFrozenFromStackedCache(t *testing.T) {
+	need.Root(t)
 	top, err := os.MkdirTemp("/dev/shm", "goosefs-overlay-")
 	program.Need(t, err)
 	t.Cleanup(func() { os.RemoveAll(top) })
@@ -246,6 +249,7 @@ func (b beforeStat) Stat(ctx context.Context, path string, o client.StatOptions)
 
 // An image does not hide what has come to its mount point while it waited for the masters.
 func TestFrozenMountPointTakenDuringTheStart(t *testing.T) {
+	need.Root(t)
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	mkdir := func(dir string) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {

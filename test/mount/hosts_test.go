@@ -12,6 +12,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
@@ -91,6 +92,7 @@ func TestManyPieces(t *testing.T) {
 
 // An open log is published without being asked, and another host follows it. A file that is being written anew is not, nor at a stop.
 func TestOpenFilesArePublished(t *testing.T) {
+	need.Root(t) // others unmount by a child process, whose close of the open files would publish them
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	write(t, h.Cluster, "model", []byte("good"))
 	write(t, h.Cluster, "table", []byte("1234"))

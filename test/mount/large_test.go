@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
@@ -23,6 +24,7 @@ const smallCache = 16 << 20
 
 // smallFolder is a temporary folder with room for so much.
 func smallFolder(t *testing.T, size string) string {
+	need.Root(t)
 	small := t.TempDir()
 	check(t, unix.Mount("tmpfs", small, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() { check(t, unix.Unmount(small, unix.MNT_DETACH)) })
@@ -31,6 +33,7 @@ func smallFolder(t *testing.T, size string) string {
 
 // littleRoom is a cluster with a small cache. The second mount has an even smaller folder for temporary files.
 func littleRoom(t *testing.T) hosts {
+	need.Root(t)
 	h := hosts{Cluster: rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: smallCache, BlockSize: 1 << 20})}
 	for i, drafts := range []string{t.TempDir(), smallFolder(t, "6m")} {
 		h.dirs[i], h.mounts[i] = showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: drafts})
@@ -41,6 +44,7 @@ func littleRoom(t *testing.T) hosts {
 
 // A file may be larger than the cache and than the folder for temporary files, however it is written.
 func TestLargerThanCacheAndFolder(t *testing.T) {
+	need.Root(t)
 	const size, part = 30 << 20, 256 << 10
 	for name, c := range map[string]struct {
 		sized bool                    // before it is written, as by safetensors
@@ -80,6 +84,7 @@ func TestLargerThanCacheAndFolder(t *testing.T) {
 
 // Writers wait for room, while the store takes what they and others have written.
 func TestWritersShareASmallCache(t *testing.T) {
+	need.Root(t)
 	for name, c := range map[string]struct{ writers, files, size int }{
 		"large files at once": {3, 1, 20 << 20},
 		"many files":          {2, 5, 4 << 20},

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -141,9 +142,7 @@ func TestLockCoversOtherFiles(t *testing.T) {
 
 // The end of a lock publishes nothing that was written before it, by another process, or as another thread's half-written replacement.
 func TestLockLeavesOthersFilesAlone(t *testing.T) {
-	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("GOOSEFS_TEST_ALL") != "1" {
-		t.Skip(err)
-	}
+	need.Installed(t, "python3")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

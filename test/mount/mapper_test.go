@@ -10,6 +10,9 @@ import (
 	"slices"
 	"testing"
 
+	"goosefs/roles/rolestest"
+	"goosefs/test/isolate"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -18,8 +21,10 @@ const mapperEnv = "GOOSEFS_TEST_MAPPER"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(mapperEnv) == "" {
-		m.Run()
-	} else if err := serveMappings(unix.Stdin); err != nil {
+		rolestest.UseSmallJournals()
+		os.Exit(isolate.Run(m))
+	}
+	if err := serveMappings(unix.Stdin); err != nil {
 		fmt.Fprintln(os.Stderr, "mapper:", err)
 		os.Exit(1)
 	}

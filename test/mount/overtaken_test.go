@@ -2,9 +2,11 @@ package mount
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/client"
 	"goosefs/fuse"
@@ -12,10 +14,11 @@ import (
 	"goosefs/test/wait"
 )
 
-// farHost adds a mount. silence cuts it off from the masters, until the host "far" joins again.
+// farHost adds a mount that announces no new file by its timer. silence cuts it off from the masters, until the host "far" joins again.
 func (h hosts) farHost(t *testing.T) (dir string, silence func()) {
 	t.Helper()
-	dir, m := showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }), fuse.Options{Writable: true, UID: -1, GID: -1})
+	dir, m := showAs(t, h.ClientOn(0, func(c *client.Config) { c.Network = h.Net.Host("far") }),
+		fuse.Options{Writable: true, UID: -1, GID: -1, AnnounceAfter: time.Hour})
 	wait.Until(t, "the mount has a session", func() bool { return m.Stats().Watched })
 	return dir, func() {
 		for i := range h.Masters {
@@ -88,25 +91,26 @@ func TestUnpublishableTruncationIsOvertaken(t *testing.T) {
 func TestLateCreationKeepsAcknowledgedFile(t *testing.T) {
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	far, silence := h.farHost(t)
-	for dir := "/d"; len(dir) < 10; dir += "d" {
-		fillDirectory(t, far+dir)
-		f := writeAnew(t, far+dir+"/f", []byte("late"))
-		silence()
-		err := addPart(h.dirs[0]+dir+"/f", os.O_CREATE|os.O_EXCL, []byte("kept"), 0)
-		if h.Join("far"); errors.Is(err, syscall.EEXIST) { // the announcement came before the silence
-			check(t, f.Close())
-			continue
-		}
-		check(t, err)
-		failsWith(t, syscall.EEXIST, f.Close())
-		stored(t, h, dir+"/f", []byte("kept"))
-		wait.Until(t, "the late host reads the other file", func() bool {
-			got, _ := os.ReadFile(f.Name())
-			return string(got) == "kept"
-		})
-		return
-	}
-	t.Fatal("each file was announced at once")
+	var f *os.File
+	var name string
+	tries := 0
+	wait.Until(t, "a new file is made under a lease of names", func() bool {
+		tries++
+		fillDirectory(t, fmt.Sprint(far, "/", tries))
+		name = fmt.Sprint("/", tries, "/f")
+		f = writeAnew(t, far+name, []byte("late"))
+		_, err := h.admin.Stat(t.Context(), name, client.StatOptions{})
+		return errors.Is(err, syscall.ENOENT)
+	})
+	silence()
+	check(t, addPart(h.dirs[0]+name, os.O_CREATE|os.O_EXCL, []byte("kept"), 0))
+	h.Join("far")
+	failsWith(t, syscall.EEXIST, f.Close())
+	stored(t, h, name, []byte("kept"))
+	wait.Until(t, "the late host reads the other file", func() bool {
+		got, _ := os.ReadFile(f.Name())
+		return string(got) == "kept"
+	})
 }
 
 // A shortening that cannot be published says so, and comes with the next publication.

@@ -11,6 +11,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -41,9 +42,7 @@ func TestOverwrittenFileStaysUntilClose(t *testing.T) {
 
 // A write that fails at close leaves the version before, also in the kernel's pages.
 func TestFailedOverwriteLeavesNoPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits twice for a worker")
-	}
+	need.Long(t, "waits for timeouts")
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	old, next := randomBytes(1, 300_000), randomBytes(2, 300_000)
 	write(t, c, "f", old)

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/metrics"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
@@ -62,10 +63,8 @@ func readPackedFiles(t *testing.T, f *client.FS, files int) {
 }
 
 func TestCachedSmallFilesCostNoCalls(t *testing.T) {
-	files := 10000
-	if testing.Short() {
-		files = 500
-	}
+	need.Long(t, "uses much processor time")
+	const files = 10000
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
 	for i := range files {
 		write(t, c, fmt.Sprint(i), packedContent(i))

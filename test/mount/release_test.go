@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -36,9 +37,7 @@ sys.stdin.read()
 
 // The kernel releases a file some time after its close. That publishes mapped pages, but not the unfinished work of the next writer.
 func TestLateRelease(t *testing.T) {
-	if _, err := exec.LookPath("python3"); err != nil && os.Getenv("GOOSEFS_TEST_ALL") != "1" {
-		t.Skip(err)
-	}
+	need.Installed(t, "python3")
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 64 << 20})
 	dir, m := showAs(t, c.Client(), fuse.Options{Writable: true, UID: -1, GID: -1})
 	other := c.Client()

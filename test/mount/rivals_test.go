@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -109,6 +110,7 @@ func TestRanksAndRivals(t *testing.T) {
 
 // The last descriptor of a rival is closed by exec. The mount must not wait for that process, which waits for the mount.
 func TestRivalIsClosedByExec(t *testing.T) {
+	need.Installed(t, "perl")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	const script = `open(my $f, ">", $ARGV[0]) or die $!; syswrite($f, "aa"); syswrite(STDOUT, "\n"); <STDIN>; exec("true")`
 	rival := exec.CommandContext(t.Context(), "perl", "-e", script, h.dirs[0]+"/f")

@@ -18,6 +18,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
@@ -46,6 +47,7 @@ type hosts struct {
 
 func twoHosts(t *testing.T, o rolestest.Options) hosts {
 	t.Helper()
+	need.Mount(t)
 	h := hosts{Cluster: rolestest.Start(t, o)}
 	for i, f := range []*client.FS{h.ClientOn(0), h.Client()} {
 		h.dirs[i], h.mounts[i] = showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})

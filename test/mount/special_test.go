@@ -10,12 +10,14 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
 
 // Pipes and sockets work among the programs of one host, and another one sees what they are. Modes keep their special bits.
 func TestSpecialFiles(t *testing.T) {
+	need.Root(t) // for chown
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: 1 << 20, Quota: 64 << 20})
 	dir, other := writable(t, c), writable(t, c)
 	if err := unix.Mkfifo(dir+"/pipe", 0o640); err != nil {

@@ -11,7 +11,6 @@ import (
 
 // Rules of make write empty files anew, only for their times.
 func TestTruncatingAnEmptyFileSetsItsTime(t *testing.T) {
-	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
 	stamp, long := filepath.Join(writable(t, c), "stamp"), time.Now().Add(-time.Hour)
 	for _, err := range []error{os.WriteFile(stamp, nil, 0o644), os.Chtimes(stamp, long, long), os.WriteFile(stamp, nil, 0o644)} {

@@ -12,6 +12,7 @@ import (
 	"goosefs/fuse"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
+	"goosefs/test/need"
 	"goosefs/test/program"
 
 	"github.com/urfave/cli/v2"
@@ -28,6 +29,7 @@ func umount(path string) (stderr string, code int) {
 
 // A container may have a mount of its own at the same path. Its process is ended only if the host sees that very mount.
 func TestUmountLeavesMountsOfContainers(t *testing.T) {
+	need.Root(t)
 	for _, c := range []struct {
 		name, script string
 		ends         bool
@@ -60,6 +62,7 @@ func TestUmountLeavesMountsOfContainers(t *testing.T) {
 }
 
 func TestUmountLeavesOtherFileSystems(t *testing.T) {
+	need.Root(t)
 	dir := t.TempDir()
 	program.Need(t, unix.Mount("none", dir, "tmpfs", 0, ""))
 	t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })

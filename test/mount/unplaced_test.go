@@ -12,6 +12,7 @@ import (
 	"goosefs/draft"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -113,6 +114,7 @@ func TestUnpublishedRecordUndoesNoWrite(t *testing.T) {
 
 // A removed file keeps its record where it is if its last version is shorter, and while the disk has no room to move it.
 func TestRecordOfARemovedFileStays(t *testing.T) {
+	need.Root(t)
 	c, small := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1}), smallFolder(t, "3m")
 	write(t, c, "f", []byte("first"))
 	info, record := stat(t, c.Client(), "/f"), randomBytes(1, 2<<20)
@@ -176,6 +178,7 @@ func TestRecordThatIsCutOffPublishesNothing(t *testing.T) {
 
 // While a record cannot move, calls fail. They never get the bytes that another host has overwritten, or change the wrong ones.
 func TestCallsFailWhileARecordCannotMove(t *testing.T) {
+	need.Root(t)
 	h, small := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1}), smallFolder(t, "8m")
 	dir, _ := showAs(t, h.Client(), fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: small})
 	record, theirs := randomBytes(1, 100_000), slices.Concat([]byte("o"), randomBytes(2, 200_000))

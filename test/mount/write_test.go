@@ -17,6 +17,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -234,6 +235,7 @@ func TestRefusedWrites(t *testing.T) {
 
 // Programs that write as people's do: archives, repositories, databases, editors.
 func TestProgramsWrite(t *testing.T) {
+	need.Installed(t, "tar", "git", "rsync", "sed", "python3")
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 512 << 20})
 	dir, home := writable(t, c), t.TempDir()
 	for _, p := range []struct{ needs, script string }{
@@ -269,13 +271,6 @@ with open("model.safetensors", "wb") as f: f.write(struct.pack("<Q", len(head)) 
 assert os.stat("model.safetensors").st_size == 8 + len(head) + (1 << 20)
 END`},
 	} {
-		if _, err := exec.LookPath(p.needs); err != nil {
-			if os.Getenv("GOOSEFS_TEST_ALL") == "1" {
-				t.Error(err)
-			}
-			t.Log("left out:", err)
-			continue
-		}
 		cmd := exec.Command("sh", "-ec", `cd "$0"; `+p.script, dir) // not cmd.Dir: until the exec this process may be unable to answer
 		cmd.Env = append(os.Environ(), "HOME="+home)
 		if out, err := cmd.CombinedOutput(); err != nil {

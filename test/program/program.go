@@ -14,9 +14,12 @@ const variable = "GOOSEFS_TEST_BINARY"
 
 // Main builds the program, static, and runs a package's tests. It returns what the process ends with; call it in TestMain,
 // when flags are parsed.
-func Main(m *testing.M) int {
+func Main(m *testing.M) int { return With(m.Run) }
+
+// With is [Main] for another way to run the tests.
+func With(run func() int) int {
 	if os.Getenv(variable) != "" {
-		return m.Run()
+		return run()
 	}
 	dir, err := os.MkdirTemp("", "goosefs-program-")
 	if err != nil {
@@ -24,22 +27,36 @@ func Main(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "goosefs")
-	build := exec.Command("go", "build", "-trimpath", "-o", path, "goosefs")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
+	path, err := build(dir)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	os.Setenv(variable, path)
-	return m.Run()
+	return run()
 }
 
-// Path returns the path of the program under test. The second argument is ignored.
+func build(dir string) (path string, err error) {
+	path = filepath.Join(dir, "goosefs")
+	cmd := exec.Command("go", "build", "-trimpath", "-o", path, "goosefs")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("go build: %w\n%s", err, out)
+	}
+	return path, nil
+}
+
+// Path returns the path of the program under test. In a package without [Main] it builds the program for this test. The second argument
+// is ignored.
 func Path(t testing.TB, _ string) string {
 	t.Helper()
 	path, err := filepath.Abs(os.Getenv(variable))
-	Need(t, err)
+	if os.Getenv(variable) == "" {
+		path, err = build(t.TempDir())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	return path
 }
 

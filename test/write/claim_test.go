@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -17,7 +18,7 @@ import (
 )
 
 // promised is an exclusive file with bytes that the masters have not heard of. Its client is closed, as if its process had died.
-// The drafts of that process are in dir.
+// The drafts of that process are in dir. The cluster must be simulated, so that no timer fires while the test works.
 func promised(t *testing.T, c *rolestest.Cluster) (number int64, path, dir string) {
 	t.Helper()
 	ctx, other := t.Context(), c.Client()
@@ -61,74 +62,76 @@ func promised(t *testing.T, c *rolestest.Cluster) (number int64, path, dir strin
 // A name that was promised to a program stays its own while the mount's process is replaced, and the leader, too.
 func TestExclusiveFileOutlivesProcessAndLeader(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 3, Workers: 1})
-	c.WaitForVotes()
-	began := time.Now()
-	number, path, dir := promised(t, c)
-	c.StopMaster(c.Leader())
-	other, theirs := c.Client(), make(chan error, 1)
-	for _, err := range other.List(t.Context(), "/", client.StatOptions{Sync: true}) { // there is a leader again
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 3, Workers: 1})
+		c.WaitForVotes()
+		number, path, dir := promised(t, c)
+		c.StopMaster(c.Leader())
+		other, theirs := c.Client(), make(chan error, 1)
+		for _, err := range other.List(t.Context(), "/", client.StatOptions{Sync: true}) { // there is a leader again
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		go func() { theirs <- other.Touch(context.Background(), path) }()
+		tooEarly, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_ = other.Mkdir(tooEarly, path, client.MkdirOptions{}) // it would be in the way
+		next := draft.New(c.Client(), draft.Options{})
+		if err := next.Resume(dir, map[int64]bool{number: true}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	go func() { theirs <- other.Touch(context.Background(), path) }()
-	tooEarly, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_ = other.Mkdir(tooEarly, path, client.MkdirOptions{}) // it would be in the way
-	next := draft.New(c.Client(), draft.Options{})
-	if err := next.Resume(dir, map[int64]bool{number: true}); err != nil {
-		t.Fatal(err)
-	}
-	if err := next.Number(number).Publish(t.Context(), path); err != nil && time.Since(began) > 10*time.Second {
-		t.Skip("the claim has expired: this machine is too slow")
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	if err := <-theirs; !errors.Is(err, syscall.EEXIST) {
-		t.Errorf("another client makes the file: %v, want EEXIST", err)
-	}
-	same(t, other, path, []byte("ours"))
+		succeeds(t, next.Number(number).Publish(t.Context(), path))
+		if err := <-theirs; !errors.Is(err, syscall.EEXIST) {
+			t.Errorf("another client makes the file: %v, want EEXIST", err)
+		}
+		same(t, other, path, []byte("ours"))
+	})
 }
 
 // If a claim is lost and another client takes the name, its file is not replaced.
 func TestExclusiveFileAfterItsClaim(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
-	number, path, dir := promised(t, c)
-	other, next := c.Client(), draft.New(c.Client(), draft.Options{})
-	marks, _ := filepath.Glob(dir + "/claim-*")
-	for _, mark := range marks {
-		if err := other.ReleaseClaim(t.Context(), strings.TrimPrefix(mark, dir+"/claim-")); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+		number, path, dir := promised(t, c)
+		other, next := c.Client(), draft.New(c.Client(), draft.Options{})
+		marks, _ := filepath.Glob(dir + "/claim-*")
+		for _, mark := range marks {
+			if err := other.ReleaseClaim(t.Context(), strings.TrimPrefix(mark, dir+"/claim-")); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if err := errors.Join(other.Touch(t.Context(), path), next.Resume(dir, map[int64]bool{number: true})); errors.Is(err, syscall.EEXIST) {
-		t.Skip("the file was announced after all")
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	if err := next.Number(number).Publish(t.Context(), path); !errors.Is(err, syscall.EEXIST) {
-		t.Errorf("close: %v, want EEXIST", err)
-	}
-	same(t, other, path, nil)
+		succeeds(t, other.Touch(t.Context(), path))
+		succeeds(t, next.Resume(dir, map[int64]bool{number: true}))
+		if err := next.Number(number).Publish(t.Context(), path); !errors.Is(err, syscall.EEXIST) {
+			t.Errorf("close: %v, want EEXIST", err)
+		}
+		same(t, other, path, nil)
+	})
 }
 
 // A default access control list narrows the mode of a new file, and not that which a program gives it before the masters have heard of it.
 func TestModeThatIsSetBeforeTheAnnouncement(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
-	number, path, dir := promised(t, c)
-	f, ctx := c.Client(), t.Context()
-	succeeds(t, f.SetACL(ctx, filepath.Dir(path), client.ACLModify, []client.ACLEntry{{Kind: client.ACLOther, Default: true}}, false))
-	next := draft.New(f, draft.Options{})
-	succeeds(t, next.Resume(dir, map[int64]bool{number: true}))
-	d := next.Number(number)
-	if mode := uint32(0o666); !d.SetAttributes(client.Attributes{Mode: &mode}) {
-		t.Skip("the file was announced after all")
-	}
-	succeeds(t, d.Publish(ctx, path))
-	if mode := stat(t, f, path).Mode; mode != 0o666 {
-		t.Errorf("the mode is %o", mode)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+		number, path, dir := promised(t, c)
+		f, ctx := c.Client(), t.Context()
+		succeeds(t, f.SetACL(ctx, filepath.Dir(path), client.ACLModify, []client.ACLEntry{{Kind: client.ACLOther, Default: true}}, false))
+		marks, _ := filepath.Glob(dir + "/claim-*")
+		for _, mark := range marks { // or the next process would announce the file at once, to release the claim
+			succeeds(t, os.Remove(mark))
+		}
+		next := draft.New(f, draft.Options{})
+		succeeds(t, next.Resume(dir, map[int64]bool{number: true}))
+		d := next.Number(number)
+		if mode := uint32(0o666); !d.SetAttributes(client.Attributes{Mode: &mode}) {
+			t.Fatal("the file has been announced")
+		}
+		succeeds(t, d.Publish(ctx, path))
+		if mode := stat(t, f, path).Mode; mode != 0o666 {
+			t.Errorf("the mode is %o", mode)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -237,28 +238,30 @@ func TestFullOfWhatIsNowhereElse(t *testing.T) {
 // the file is there.
 func TestLostWorker(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize})
-	f := c.Client()
-	data := randomBytes(1, 4*blockSize)
-	put(t, f, "/f", data, client.CreateOptions{Type: client.MustCache})
-	holder := 0
-	if stat(t, f, "/f").Blocks[0].Locations[0].Host == rolestest.WorkerName(1) {
-		holder = 1
-	}
-	c.StopWorker(holder)
-	c.WaitForWorkers(1)
-	began := time.Now()
-	_, err := get(t, f, "/f")
-	wants(t, err, syscall.EIO, "of /f cannot be read now: its worker "+rolestest.WorkerName(holder)+":9203 was last heard of")
-	if state := stat(t, f, "/f").Persistence; state != "NOT_PERSISTED" {
-		t.Errorf("it is %s while its worker may only be started again", state)
-	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("told after %v", took)
-	}
-	c.StartWorker(holder)
-	c.WaitForWorkers(2)
-	same(t, c.Client(), "/f", data)
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 2, BlockSize: blockSize})
+		f := c.Client()
+		data := randomBytes(1, 4*blockSize)
+		put(t, f, "/f", data, client.CreateOptions{Type: client.MustCache})
+		holder := 0
+		if stat(t, f, "/f").Blocks[0].Locations[0].Host == rolestest.WorkerName(1) {
+			holder = 1
+		}
+		c.StopWorker(holder)
+		c.WaitForWorkers(1)
+		began := time.Now()
+		_, err := get(t, f, "/f")
+		wants(t, err, syscall.EIO, "of /f cannot be read now: its worker "+rolestest.WorkerName(holder)+":9203 was last heard of")
+		if state := stat(t, f, "/f").Persistence; state != "NOT_PERSISTED" {
+			t.Errorf("it is %s while its worker may only be started again", state)
+		}
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("told after %v", took)
+		}
+		c.StartWorker(holder)
+		c.WaitForWorkers(2)
+		same(t, c.Client(), "/f", data)
+	})
 }
 
 // What writers left behind that died at a bad moment is removed from the under file system after a while; what is still

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"goosefs/client"
@@ -127,42 +128,44 @@ func TestAnyWorkerIsAsked(t *testing.T) {
 // that holds the block and cannot be reached, or is gone, is named, soon.
 func TestNoWorkerCanHelp(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 3, BlockSize: blockSize})
-	f := c.Client()
-	data := randomBytes(1, blockSize)
-	put(t, f, "/f", data, client.CreateOptions{Type: client.MustCache})
-	holder := holderOf(t, f, "/f", 0)
-	name, asked := rolestest.WorkerName(holder)+":9203", (holder+1)%3
-	block := stat(t, f, "/f").Blocks[0]
-	refused := func(ctx context.Context, when, words string) {
-		t.Helper()
-		began := time.Now()
-		got, err := readBlock(ctx, t, worker(t, c, asked), &pb.ReadRequest{BlockId: &block.ID, Length: &block.Length})
-		text := strings.ToLower(status.Convert(err).Message())
-		if status.Code(err) != codes.Internal || !strings.Contains(text, words) || len(got) > 0 {
-			t.Errorf("%s: %d bytes, %v, want %q", when, len(got), err, words)
-		}
-		for _, word := range []string{"fallback", "falling back", "fall back"} { // official clients read something else into them
-			if strings.Contains(text, word) {
-				t.Errorf("%s: %s", when, text)
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 3, BlockSize: blockSize})
+		f := c.Client()
+		data := randomBytes(1, blockSize)
+		put(t, f, "/f", data, client.CreateOptions{Type: client.MustCache})
+		holder := holderOf(t, f, "/f", 0)
+		name, asked := rolestest.WorkerName(holder)+":9203", (holder+1)%3
+		block := stat(t, f, "/f").Blocks[0]
+		refused := func(ctx context.Context, when, words string) {
+			t.Helper()
+			began := time.Now()
+			got, err := readBlock(ctx, t, worker(t, c, asked), &pb.ReadRequest{BlockId: &block.ID, Length: &block.Length})
+			text := strings.ToLower(status.Convert(err).Message())
+			if status.Code(err) != codes.Internal || !strings.Contains(text, words) || len(got) > 0 {
+				t.Errorf("%s: %d bytes, %v, want %q", when, len(got), err, words)
+			}
+			for _, word := range []string{"fallback", "falling back", "fall back"} { // official clients read something else into them
+				if strings.Contains(text, word) {
+					t.Errorf("%s: %s", when, text)
+				}
+			}
+			if took := time.Since(began); took > 5*time.Second {
+				t.Errorf("%s: told after %v", when, took)
 			}
 		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("%s: told after %v", when, took)
-		}
-	}
-	refused(wire.Relaying(t.Context()), "it was passed on already", "block 0 of /f is not on this worker")
+		refused(wire.Relaying(t.Context()), "it was passed on already", "block 0 of /f is not on this worker")
 
-	c.Net.Cut(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
-	refused(t.Context(), "the holder cannot be reached", "block 0 of /f cannot be read: worker "+name+" has it but cannot send it")
-	c.Net.Heal(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
-	wait.Until(t, "it can be reached again", func() bool {
-		got, err := readBlock(t.Context(), t, worker(t, c, asked), &pb.ReadRequest{BlockId: &block.ID, Length: &block.Length})
-		return err == nil && bytes.Equal(got, data)
+		c.Net.Cut(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
+		refused(t.Context(), "the holder cannot be reached", "block 0 of /f cannot be read: worker "+name+" has it but cannot send it")
+		c.Net.Heal(rolestest.WorkerName(asked), rolestest.WorkerName(holder))
+		wait.Until(t, "it can be reached again", func() bool {
+			got, err := readBlock(t.Context(), t, worker(t, c, asked), &pb.ReadRequest{BlockId: &block.ID, Length: &block.Length})
+			return err == nil && bytes.Equal(got, data)
+		})
+		c.StopWorker(holder)
+		c.WaitForWorkers(2)
+		refused(t.Context(), "the holder is gone", "block 0 of /f cannot be read now: its worker "+name+" was last heard of")
 	})
-	c.StopWorker(holder)
-	c.WaitForWorkers(2)
-	refused(t.Context(), "the holder is gone", "block 0 of /f cannot be read now: its worker "+name+" was last heard of")
 }
 
 // A client that leaves in the middle, or takes nothing, holds nobody up, neither here nor there.

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/need"
 	"goosefs/ufs/ufstest"
 )
 
@@ -50,6 +51,7 @@ func TestMain(m *testing.M) {
 // start gives a cluster with a pair of name nodes and one data node, and further properties.
 func start(t testing.TB, properties ...string) *cluster {
 	t.Helper()
+	need.Long(t, "needs an installed server")
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	key := strings.Join(properties, " ")

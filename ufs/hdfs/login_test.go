@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
+	"goosefs/test/wait"
 	"goosefs/ufs/ufstest"
 )
 
@@ -79,7 +81,7 @@ func kdc(t *testing.T) (krb5conf, keytab string) {
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, server.Start())
 	t.Cleanup(func() { server.Process.Kill(); server.Wait() })
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(wait.Limit); ; time.Sleep(20 * time.Millisecond) {
 		if c, err := net.Dial("tcp", address); err == nil {
 			c.Close()
 			return krb5conf, keytab
@@ -91,9 +93,7 @@ func kdc(t *testing.T) (krb5conf, keytab string) {
 
 // A cluster that wants Kerberos and encrypts everything on its way.
 func TestKerberos(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short: this starts another cluster")
-	}
+	need.Long(t, "needs an installed server")
 	krb5conf, keytab := kdc(t)
 	c := start(t, "pair=false", "java.security.krb5.conf="+krb5conf,
 		"hadoop.security.authentication=kerberos", "dfs.block.access.token.enable=true", "ignore.secure.ports.for.testing=true",

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/ufstest"
@@ -198,7 +199,7 @@ func TestSpliceCopiesPartsAtOnce(t *testing.T) {
 		if isLongCopy(r) {
 			select {
 			case <-all:
-			case <-time.After(20 * time.Second):
+			case <-time.After(wait.Limit):
 				t.Error("a copy is not joined by three more")
 			}
 		}

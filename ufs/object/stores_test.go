@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -81,9 +82,7 @@ func TestObjectsThatTheStoreUnpacks(t *testing.T) {
 
 // A tree is passed on before its end while it keeps an order. One that leaves it too late fails, once.
 func TestOrderOfALargeTree(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it lists 200,000 keys")
-	}
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	for name, test := range map[string]struct {
 		last  []string // behind a/00000 and so on

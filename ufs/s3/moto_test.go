@@ -11,9 +11,6 @@ import (
 
 // TestMoto has another server's opinion, also of what versitygw cannot do: to remove files from a bucket that keeps versions.
 func TestMoto(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moto is slow")
-	}
 	t.Parallel()
 	g := s3test.StartMoto(t)
 	t.Run("Suite", func(t *testing.T) {

@@ -50,9 +50,6 @@ func wantFiles(t *testing.T, u ufs.UFS, names []string) {
 }
 
 func TestSeaweedFS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("SeaweedFS starts slowly")
-	}
 	g := s3test.StartSeaweedFS(t)
 	t.Parallel()          // it gets ready while other tests run
 	bucket := g.Bucket(t) // each has volumes of its own

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
+	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 	"goosefs/ufs/web"
@@ -151,6 +153,7 @@ func freePort(t *testing.T) int {
 // run starts a server in the foreground, waits until it answers, and ends it with the test.
 func run(t *testing.T, port int, argv ...string) string {
 	t.Helper()
+	need.Long(t, "needs an installed server")
 	path, err := exec.LookPath(argv[0])
 	if err != nil {
 		if path, err = exec.LookPath("/usr/sbin/" + argv[0]); err != nil {
@@ -174,13 +177,13 @@ func run(t *testing.T, port int, argv ...string) string {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 		select {
 		case <-gone:
-		case <-time.After(5 * time.Second):
+		case <-time.After(wait.Limit):
 			syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 			<-gone
 		}
 	})
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	for deadline := time.Now().Add(15 * time.Second); ; {
+	for deadline := time.Now().Add(wait.Limit); ; {
 		c, err := net.Dial("tcp", address)
 		if err == nil {
 			c.Close()

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -87,7 +88,7 @@ func (g *gated) sessions() (sessions, streams int) {
 // settles waits until so many sessions and streams are left.
 func (g *gated) settles(t *testing.T, sessions, streams int) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(time.Millisecond) {
 		a, b := g.sessions()
 		if a == sessions && b == streams {
 			return

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -145,7 +146,7 @@ func TestRestart(t *testing.T) {
 		t.Errorf("a call while it is down: %v", err)
 	}
 	second := behind(t, Options{Scheme: SIMPLE}, first.addr)
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(wait.Limit); ; time.Sleep(10 * time.Millisecond) {
 		name, err := who(t, conn, "")
 		if name == "alice" {
 			break

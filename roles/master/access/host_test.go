@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"goosefs/metastore"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,9 +55,7 @@ func shuffle(t *testing.T, r *rand.Rand, p string) {
 }
 
 func TestNeighborGetsWhatTheKernelGives(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can act as another user")
-	}
+	need.Root(t)
 	top := t.TempDir()
 	os.Chmod(filepath.Dir(top), 0o755)
 	os.Chmod(top, 0o755)

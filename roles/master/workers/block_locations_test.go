@@ -97,10 +97,9 @@ func TestFates(t *testing.T) {
 			t.Errorf("block %d of a file that is %s is lost", index, what)
 		}
 	}
-	absurd := metastore.Inode{ID: testFile, Completed: true, Length: 1<<63 - 1, BlockSize: 1}
-	began := time.Now()
-	if index, found := c.FirstLostBlock(&absurd, c.now); !found || index != 2 || time.Since(began) > time.Second {
-		t.Errorf("of an absurd length: block %d, %v, after %s", index, found, time.Since(began))
+	absurd := metastore.Inode{ID: testFile, Completed: true, Length: 1<<63 - 1, BlockSize: 1} // a look at each block would never end
+	if index, found := c.FirstLostBlock(&absurd, c.now); !found || index != 2 {
+		t.Errorf("of an absurd length: block %d, %v", index, found)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
+	"goosefs/test/need"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -149,6 +150,7 @@ func (g *Gateway) serve(t testing.TB, server *exec.Cmd) {
 // find finds a server's program: in bin, at the top of the module that the test is in, or where the shell would.
 func find(t testing.TB, name, by string) string {
 	t.Helper()
+	need.Long(t, "needs an installed server")
 	dir, err := os.Getwd()
 	for err == nil && dir != "/" {
 		if _, top := os.Stat(filepath.Join(dir, "go.mod")); top == nil {

@@ -1,0 +1,12 @@
+package proxy
+
+import (
+	"testing"
+
+	"goosefs/roles/rolestest"
+)
+
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	m.Run()
+}

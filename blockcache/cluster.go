@@ -1,5 +1,21 @@
 package blockcache
 
+// Cluster returns the cluster that the cached ids belong to. It is empty if there is none yet, or if the directories disagree.
+func (c *Cache) Cluster() (cluster string) {
+	c.cluster.Lock()
+	defer c.cluster.Unlock()
+	for _, d := range c.dirs {
+		switch {
+		case d.isFailed() || d.cluster == "":
+		case cluster != "" && cluster != d.cluster:
+			return ""
+		default:
+			cluster = d.cluster
+		}
+	}
+	return cluster
+}
+
 // SetCluster says which cluster's masters the file ids come from; call it before
 // anything is acquired. An id means nothing in another cluster, nor after the
 // masters were formatted: what directories hold from before is dropped, and

@@ -54,7 +54,7 @@ func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 // borrowRange borrows bytes of a file that came from an under file system. The first inBlock of them are in one block.
 func (x *File) borrowRange(ctx context.Context, block Block, off, inBlock, n int64) Borrowed {
 	at, socket, near := x.lender(ctx, block)
-	req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: min(inBlock, borrowFirst), Near: near}
+	req := &clusterpb.HandoutRequest{ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: min(inBlock, borrowFirst), Near: near}
 	req.Ahead = max(0, min(n-req.Length, x.fs.cfg.ReadAhead))
 	for end := time.Now().Add(shortCircuitWait); socket != "" && time.Now().Before(end); {
 		reply, f, err := x.fs.sockets.request(ctx, x.fs, socket, shortCircuitTimeout, req)
@@ -78,7 +78,7 @@ func (x *File) borrowWritten(ctx context.Context, block Block, off, n int64) Bor
 			if !at.Cached() || !at.is(here) {
 				continue
 			}
-			if f, err := x.fs.sockets.requestFile(ctx, x.fs, here.Socket, Info{ID: block.ID, Length: block.Length}); err == nil {
+			if f, err := x.fs.sockets.requestFile(ctx, x.fs, here.Socket, Info{ID: block.ID, ClusterID: x.info.ClusterID, Length: block.Length}); err == nil {
 				return Borrowed{f, off - block.Offset, n}
 			}
 		}

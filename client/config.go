@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -25,6 +26,9 @@ type Config struct {
 	Log     *slog.Logger
 	Login   auth.Login // what masters and workers are told of who calls; nothing by default
 	Worker  bool       // this is a worker's own client: servers do not count its calls against the limits of its user's programs
+
+	// Cluster returns the id of the cluster that a worker belongs to. Servers of another cluster refuse its calls. nil by default.
+	Cluster func() string
 
 	Visitor *auth.Identity // in whose place a master's console calls, see [auth.ForVisitor]; nil by default
 
@@ -74,6 +78,9 @@ const (
 func (c Config) dial(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if c.Worker {
 		options = append(options, limits.AsWorker())
+	}
+	if c.Cluster != nil {
+		options = append(options, history.PinAll(c.Cluster)...)
 	}
 	if c.Visitor != nil {
 		options = append(options, auth.ForVisitor(*c.Visitor)...)

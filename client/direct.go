@@ -136,7 +136,7 @@ func (s *sockets) of(path string) *socket {
 
 // requestFile asks the worker at a socket for a descriptor.
 func (s *sockets) requestFile(ctx context.Context, f *FS, path string, info Info) (*os.File, error) {
-	reply, file, err := s.request(ctx, f, path, directFor, &clusterpb.HandoutRequest{FileId: info.ID})
+	reply, file, err := s.request(ctx, f, path, directFor, &clusterpb.HandoutRequest{ClusterId: info.ClusterID, FileId: info.ID})
 	switch {
 	case err != nil:
 		return nil, err
@@ -161,21 +161,22 @@ func checkSize(file *os.File, info Info) error {
 	return err
 }
 
-// request asks the worker at a socket, in the name of the cluster. There is a file if and only if the reply says so.
+// request asks the worker at a socket. A request that names no cluster is about that of the masters. There is a file if and only if the reply says so.
 func (s *sockets) request(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
 	return s.send(ctx, f, path, within, req, nil)
 }
 
 // send is request with a descriptor for the worker.
 func (s *sockets) send(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
-	cluster, err := f.clusterID(ctx)
-	if err != nil {
-		return nil, nil, err
+	if req.GetClusterId() == "" {
+		var err error
+		if req.ClusterId, err = f.clusterID(ctx); err != nil {
+			return nil, nil, err
+		}
 	}
-	req.ClusterId = cluster
 	reply, file, err := s.of(path).request(ctx, within, req, lent)
 	if err == nil && reply.GetForeign() {
-		f.forgetClusterID(cluster)
+		f.forgetClusterID(req.GetClusterId())
 		err = errForeign
 	}
 	return reply, file, err
@@ -321,7 +322,7 @@ func (f *FS) forgetClusterID(id string) {
 	}
 }
 
-// clusterID is the cluster that file ids are of: asked of a master once.
+// clusterID is the cluster of the ids that older masters send without one. A master is asked once.
 func (f *FS) clusterID(ctx context.Context) (string, error) {
 	f.cluster.Lock()
 	defer f.cluster.Unlock()

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -43,6 +44,7 @@ const lostFor = 2 * time.Second
 // callWorker calls one worker after the other, those first that should have the block, until one has done what was asked.
 func (x *File) callWorker(ctx context.Context, op string, block Block, call func(context.Context, *grpc.ClientConn) error) error {
 	f := x.fs
+	ctx = history.Pin(ctx, x.info.ClusterID)
 	end := time.Now().Add(f.cfg.ReadRetryFor)
 	lost := time.Now().Add(lostFor)
 	for pause := f.cfg.RetryPause; ; pause = min(2*pause, f.cfg.RetryPauseMax) {
@@ -52,14 +54,17 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, call func
 			if err == nil {
 				err = limits.Wait(ctx, f.cfg.Log, func() error { return call(ctx, conn) }) // another worker would go to the source
 			}
+			foreign, ended := f.checkWorkerRefusal(ctx, op, x.info.Path, err)
 			switch {
 			case err == nil:
 				return nil
+			case ended != nil:
+				return ended
 			case f.ctx.Err() != nil || x.ctx.Err() != nil:
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EBADF}
 			case ctx.Err() != nil:
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: ctx.Err()}
-			case wire.Unreached(err):
+			case foreign || wire.Unreached(err):
 				f.cfg.Log.Debug("worker failed", "worker", at.Host, "path", x.info.Path, "err", err)
 				f.workers.markFailed(at)
 				last = err

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"sync"
@@ -45,7 +46,9 @@ func (f *FS) Open(ctx context.Context, path string) (*File, error) {
 
 // OpenInfo opens the version of a file that info describes, without asking a master.
 func (f *FS) OpenInfo(info Info) *File {
-	x := &File{fs: f, info: info}
+	// The id of a version is valid in all epochs of its cluster, so the file may outlive a binding.
+	info.ClusterID = cmp.Or(info.ClusterID, f.binding.Name().Cluster())
+	x := &File{fs: f.unbound(), info: info}
 	x.ctx, x.cancel = context.WithCancel(f.ctx)
 	x.mu.window = newWindow(info.Length, f.cfg.ReadAhead)
 	x.mu.pages = make(map[int64]*page)

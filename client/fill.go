@@ -60,7 +60,7 @@ func (x *File) shouldFillLocked() (from *refusal, wanted bool) {
 
 // requestFill asks for it. A worker that does not answer is asked for nothing more: it was a favour.
 func (x *File) requestFill(ctx context.Context, from *refusal) {
-	req := &clusterpb.HandoutRequest{FileId: x.info.ID, Fill: true}
+	req := &clusterpb.HandoutRequest{ClusterId: x.info.ClusterID, FileId: x.info.ID, Fill: true}
 	_, f, err := x.fs.sockets.request(ctx, x.fs, from.socket, directFor, req)
 	if f != nil {
 		f.Close() // from a worker that does not know the question

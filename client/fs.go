@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"goosefs/internal/history"
 	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
@@ -16,8 +17,9 @@ import (
 // FS is a client of one cluster. It is safe for concurrent use.
 type FS struct {
 	cfg      Config
-	id       string // by which the masters tell this client from others
-	parent   *FS    // see [FS.For]; nil: none
+	id       string           // by which the masters tell this client from others
+	parent   *FS              // see [FS.For] and [FS.Bind]; nil: none
+	binding  *history.Binding // see [FS.Bind]; nil: none
 	masters  *masters
 	workers  *workers
 	stats    *statBatcher
@@ -76,8 +78,11 @@ func (f *FS) For(user string) *FS {
 	return other
 }
 
-// Close drops all connections. Open files, and calls under way, fail from then on with EBADF.
+// Close drops all connections. Open files, and calls under way, fail from then on with EBADF. A bound client has none of its own.
 func (f *FS) Close() error {
+	if f.binding != nil {
+		return nil
+	}
 	f.reportLastUses()
 	f.mu.Lock()
 	f.mu.closed = true
@@ -94,6 +99,7 @@ func (f *FS) Close() error {
 
 // background does something that nobody waits for but Close.
 func (f *FS) background(do func(context.Context)) {
+	f = f.unbound()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.mu.closed {

@@ -20,7 +20,7 @@ func infoOf(p *pb.FileInfo) Info {
 		ACL: beyondMode(aclOf(p.GetAcl())), DefaultACL: aclOf(p.GetDefaultAcl()),
 		Emptied: p.GetEmptied(), Rewritten: p.GetRewritten(),
 		Number: p.GetFileNumber(), Revision: p.GetRevision(), Patched: p.GetPatched(), Links: int(p.GetLinks()), ReadOnly: p.GetReadOnly(),
-		Description: p.GetDescription(), capability: p.GetCapability(),
+		ClusterID: p.GetClusterId(), Description: p.GetDescription(), capability: p.GetCapability(),
 	}
 	i.Modified, i.Accessed = i.Modified.Add(time.Duration(p.GetModificationNanos())), i.Accessed.Add(time.Duration(p.GetAccessNanos()))
 	if ms := p.GetChangeTimeMs(); ms != 0 {

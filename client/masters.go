@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,6 +130,10 @@ const barredFor = 2 * time.Second
 func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (T, error) {
 	m := f.masters
 	var none T
+	ctx, err := f.pin(ctx, op, path)
+	if err != nil {
+		return none, err
+	}
 	for p := newRetry(f.cfg); ; {
 		var last error
 		refused, barred, hinted := true, true, ""
@@ -150,7 +155,7 @@ func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(co
 				return none, m.callError(ctx, op, path, last)
 			case !tryNextMaster(err):
 				m.setLeader(addr)
-				return none, wire.FromStatus(op, path, err)
+				return none, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
 			}
 			refused, barred = refused && connectionRefused(err), barred && wire.CertificateRefused(err)
 			if unknownHost(last) == "" {

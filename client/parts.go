@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -67,7 +68,7 @@ func (x *File) layoutAt(ctx context.Context, off int64) (*layout, error) {
 	}
 	l := &layout{from: off}
 	var err error
-	l.FileLayout, err = callLeader(ctx, x.fs, "read", x.info.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FileLayout, error) {
+	l.FileLayout, err = callLeader(history.Pin(ctx, x.info.ClusterID), x.fs, "read", x.info.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FileLayout, error) {
 		return clusterpb.NewFilesClient(conn).Layout(ctx, &clusterpb.LayoutRequest{FileId: x.info.ID, Offset: off})
 	})
 	if err != nil {

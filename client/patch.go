@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/internal/extent"
+	"goosefs/internal/history"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -99,7 +100,7 @@ func (f *FS) noteContentRefused(err error) error {
 // revision of which the copy was made. Other errors are those of [FS.Patch].
 func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, otherwise WriteType) (Info, error) {
 	req := &clusterpb.LinkRequest{Number: file.FileNumber(), Revision: file.Revision, Path: path, Bytes: copied.message(), Operation: operationID()}
-	ctx, done := f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
+	ctx, done := f.changingAs(history.Pin(ctx, file.ClusterID), path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	defer done()
 	reply, err := callLeader(ctx, f, "link", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FoundFile, error) {
 		return clusterpb.NewFilesClient(conn).Link(ctx, req)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/history"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -37,6 +38,7 @@ func (f *FS) Prefetch(ctx context.Context, worker int64, files []int64) error {
 	if err != nil {
 		return err
 	}
+	ctx = history.Pin(ctx, f.binding.Name().Cluster())
 	for some := range slices.Chunk(files, wire.MaxPrefetch) {
 		if _, err := clusterpb.NewPrefetchClient(conn).PrefetchFiles(ctx, &clusterpb.FileIDs{Ids: some}); err != nil {
 			return wire.FromStatus("prefetch", what, err)

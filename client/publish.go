@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -27,10 +28,12 @@ const reservedFor = time.Hour
 // reserved are ids for new files.
 type reserved struct {
 	contentRefused atomic.Int64 // when the masters last did, Unix nanoseconds
+	stale          atomic.Bool  // a history has ended since the ids were reserved
 
 	mu struct {
 		sync.Mutex
 		ids       []int64
+		cluster   string
 		blockSize int64
 		since     time.Time
 	}
@@ -41,6 +44,9 @@ func (f *FS) Reserve(ctx context.Context) (Info, error) {
 	r := &f.reserved
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.stale.Swap(false) {
+		r.mu.ids = nil
+	}
 	if len(r.mu.ids) == 0 || time.Since(r.mu.since) > reservedFor {
 		reply, err := callLeader(ctx, f, "create", "a new file", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ReservedIDs, error) {
 			return clusterpb.NewWritesClient(conn).Reserve(ctx, &clusterpb.ReserveRequest{})
@@ -51,11 +57,11 @@ func (f *FS) Reserve(ctx context.Context) (Info, error) {
 		if len(reply.GetIds()) == 0 {
 			return Info{}, &fs.PathError{Op: "create", Path: "a new file", Err: syscall.EIO}
 		}
-		r.mu.ids, r.mu.blockSize, r.mu.since = reply.GetIds(), reply.GetBlockSize(), time.Now()
+		r.mu.ids, r.mu.cluster, r.mu.blockSize, r.mu.since = reply.GetIds(), reply.GetClusterId(), reply.GetBlockSize(), time.Now()
 	}
 	id := r.mu.ids[0]
 	r.mu.ids = r.mu.ids[1:]
-	return Info{ID: id, BlockSize: r.mu.blockSize}, nil
+	return Info{ID: id, ClusterID: r.mu.cluster, BlockSize: r.mu.blockSize}, nil
 }
 
 // Discard has the workers drop what was written of a file that is not to be published.
@@ -64,7 +70,7 @@ func (f *FS) Discard(ctx context.Context, written Info) error {
 	for at := int64(0); at < written.Length; at += written.BlockSize {
 		req.BlockIds = append(req.BlockIds, wire.BlockID(written.ID, at/written.BlockSize))
 	}
-	return change(ctx, f, "discard", written.Path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
+	return change(history.Pin(ctx, written.ClusterID), f, "discard", written.Path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
 		_, err := c.RemoveBlocks(ctx, req)
 		return err
 	})
@@ -123,7 +129,7 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	if p.Over == OverNothing {
 		leased = f.leases.ask(req)
 	}
-	ctx, done := f.changingAs(ctx, p.Path, f.cfg.Writes, cmp.Or(p.Default, MustCache))
+	ctx, done := f.changingAs(history.Pin(ctx, p.Written.ClusterID), p.Path, f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	defer done()
 	info, err := callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
 		reply, err := call(clusterpb.NewWritesClient(conn), ctx, req)

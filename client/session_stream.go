@@ -58,6 +58,10 @@ type renewal struct {
 
 // serve runs one stream, and returns why it has ended.
 func (s *Session) serve(ctx context.Context, leader string, up func()) error {
+	ctx, err := s.fs.pin(ctx, "watch", "/")
+	if err != nil {
+		return err
+	}
 	conn, err := s.fs.masters.conn(leader)
 	if err != nil {
 		return err
@@ -110,7 +114,7 @@ func (c *sessionStream) begin() {
 	c.current = c
 	c.mu.Unlock()
 	_, r.Holds = c.observer.(Holder)
-	if m := c.fs.mount.Load(); m != nil {
+	if m := c.fs.unbound().mount.Load(); m != nil {
 		r.Host, r.Point, r.Release = m.Host, m.Point, m.Release
 	}
 	_ = c.stream.Send(r) // Recv has the reason

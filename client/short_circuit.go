@@ -69,12 +69,14 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 		if pack.Fits(x.info.Length) && x.readPacked(at, p, off) {
 			return len(p)
 		}
-		req := &clusterpb.HandoutRequest{FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0}
+		req := &clusterpb.HandoutRequest{
+			ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0,
+		}
 		switch how, packID := l.request(ctx, x, socket, req); how {
 		case inPack:
 			tries--
 			l.told.Store(true)
-			if err := x.fs.borrowPack(ctx, at, socket, packID); err != nil {
+			if err := x.fs.borrowPack(ctx, x.info.ClusterID, at, socket, packID); err != nil {
 				x.fs.cfg.Log.Debug("cannot borrow the worker's pack", "worker", at, "reason", err)
 			}
 		case refused:

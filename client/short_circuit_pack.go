@@ -40,6 +40,7 @@ type packs struct {
 // borrowedPack is a pack and its index. The files may be closed while they are read: that read fails.
 type borrowedPack struct {
 	id             uint64
+	cluster        string // that the ids in it belong to
 	worker, socket string
 	records, index *os.File
 	indexSize      int64
@@ -58,7 +59,7 @@ func (x *File) readPacked(worker string, p []byte, off int64) bool {
 		return false
 	}
 	for _, b := range x.fs.packs.of(worker) {
-		at, err := b.find(x.info.ID)
+		at, err := b.findFile(x.info)
 		if err != nil || at == 0 || b.reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
 			continue
 		}
@@ -77,7 +78,7 @@ func (x *File) Packed() bool {
 	all := slices.Concat(slices.Collect(maps.Values(x.fs.packs.mu.byWorker))...)
 	x.fs.packs.mu.Unlock()
 	return slices.ContainsFunc(all, func(b *borrowedPack) bool {
-		at, err := b.find(x.info.ID)
+		at, err := b.findFile(x.info)
 		return err == nil && at != 0
 	})
 }
@@ -90,6 +91,14 @@ func (b *borrowedPack) find(file int64) (at int64, err error) {
 		return 0, errPackLease
 	}
 	return pack.Lookup(b.index, b.indexSize, file)
+}
+
+// findFile is find for a file of any cluster.
+func (b *borrowedPack) findFile(file Info) (at int64, err error) {
+	if file.ClusterID != b.cluster {
+		return 0, nil
+	}
+	return b.find(file.ID)
 }
 
 // confirm extends the lease, from the time of a request that the worker has answered.
@@ -120,19 +129,19 @@ func (s *packs) of(worker string) []*borrowedPack {
 }
 
 // borrowPack gets a pack from a worker, unless the client has it and can use it.
-func (f *FS) borrowPack(ctx context.Context, worker, socket string, id uint64) error {
+func (f *FS) borrowPack(ctx context.Context, cluster, worker, socket string, id uint64) error {
 	f.packs.borrowing.Lock()
 	defer f.packs.borrowing.Unlock()
 	for _, b := range f.packs.of(worker) {
 		if b.id != id {
 			continue
 		}
-		if _, err := b.find(0); err == nil {
+		if _, err := b.find(0); err == nil && b.cluster == cluster {
 			return nil
 		}
 		f.packs.remove(b)
 	}
-	b := &borrowedPack{id: id, worker: worker, socket: socket}
+	b := &borrowedPack{id: id, cluster: cluster, worker: worker, socket: socket}
 	if err := f.openPack(ctx, b); err != nil {
 		b.close()
 		return err
@@ -166,7 +175,7 @@ func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
 func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRequest) (*os.File, error) {
 	req.Id = b.id
 	asked := time.Now()
-	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{Pack: req})
+	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req})
 	if err == nil && (reply.GetPack() != b.id || (file != nil) != (req.GetOpen() != clusterpb.PackRequest_NONE)) {
 		err = errors.New("the worker does not lend the pack: " + reply.GetRefused())
 	}

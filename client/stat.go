@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
 	"goosefs/wire"
@@ -69,6 +70,9 @@ func (o StatOptions) common() *pb.FileSystemMasterCommonPOptions {
 // followerRead asks one of the masters, leading or not, for what is known, see [wire.Known]. ok is false if that master cannot
 // say: then the leader is to be asked, by [callLeader].
 func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(context.Context, *grpc.ClientConn) (T, error)) (reply T, ok bool, err error) {
+	if ctx, err = f.pin(ctx, op, path); err != nil {
+		return reply, true, err
+	}
 	addr := f.masters.next()
 	within, cancel := context.WithTimeout(wire.Known(ctx), f.cfg.SuspectAfter)
 	defer cancel()
@@ -83,5 +87,5 @@ func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(
 		}
 		return reply, false, nil
 	}
-	return reply, true, wire.FromStatus(op, path, err)
+	return reply, true, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
 }

@@ -34,6 +34,10 @@ type Info struct {
 	ACL                         []ACLEntry // whole; nil where the mode says all of it
 	DefaultACL                  []ACLEntry // what is made in this directory inherits it
 
+	// ClusterID is the cluster that ID and Number belong to. In another one, reads and writes under them fail with ESTALE. It is empty if
+	// older masters have described the file.
+	ClusterID string `json:"-"`
+
 	Number    int64 // see [Info.FileNumber]; 0 stands for ID
 	Revision  int64 // rises with each change of the file's bytes
 	Emptied   int64 // the revision at which it was last emptied; 0: never

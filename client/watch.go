@@ -35,6 +35,7 @@ func (f *FS) keepWatching(ctx context.Context, lost func(), watch func(leader st
 		leader, err := f.Leader(ctx)
 		if err == nil {
 			err = watch(leader, func() { up = true })
+			f.binding.Observe(err)
 		}
 		if ctx.Err() != nil {
 			break
@@ -56,6 +57,10 @@ func (f *FS) keepWatching(ctx context.Context, lost func(), watch func(leader st
 func (f *FS) watchLeader(ctx context.Context, leader string, changed func([]string)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	ctx, err := f.pin(ctx, "watch", "/")
+	if err != nil {
+		return err
+	}
 	conn, err := f.masters.conn(leader)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/internal/history"
 	"goosefs/wire/pb"
 )
 
@@ -47,14 +48,14 @@ func (f *FS) CreateFile(ctx context.Context, path string, o CreateOptions) (*Wri
 		return nil, err
 	}
 	w := &Writer{fs: f, info: info, kind: kind, most: max(1, o.Copies)}
-	w.ctx, w.end = context.WithCancel(ctx)
+	w.ctx, w.end = context.WithCancel(history.Pin(ctx, info.ClusterID))
 	return w, nil
 }
 
 // Fill writes a file that somebody else has created, and completes after [Writer.Finish], or removes after [Writer.Cancel].
 func (f *FS) Fill(ctx context.Context, info Info, kind WriteType) *Writer {
 	w := &Writer{fs: f, info: info, kind: kind, fills: true}
-	w.ctx, w.end = context.WithCancel(ctx)
+	w.ctx, w.end = context.WithCancel(history.Pin(ctx, info.ClusterID))
 	return w
 }
 
@@ -180,7 +181,7 @@ func (w *Writer) Cancel() error {
 	if w.fills {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(w.fs.ctx, w.fs.cfg.StreamTimeout)
+	ctx, cancel := context.WithTimeout(history.Pin(w.fs.ctx, w.info.ClusterID), w.fs.cfg.StreamTimeout)
 	defer cancel()
 	req := &pb.RemoveBlocksPRequest{}
 	for _, b := range w.blocks {

@@ -146,6 +146,7 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 				continue
 			}
 			s, err := w.openAt(at, command)
+			foreign, ended := f.checkWorkerRefusal(w.ctx, "write", w.info.Path, err)
 			switch {
 			case err == nil:
 				s.block, hosts[at.Host] = key, true
@@ -155,7 +156,10 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 			case w.ctx.Err() != nil:
 				to.cancel()
 				return nil, &fs.PathError{Op: "write", Path: w.info.Path, Err: w.ctx.Err()}
-			case !wire.Unreached(err):
+			case ended != nil:
+				to.cancel()
+				return nil, ended
+			case !foreign && !wire.Unreached(err):
 				to.cancel()
 				return nil, err
 			default:

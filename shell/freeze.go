@@ -16,6 +16,7 @@ import (
 
 	"goosefs/accounts"
 	"goosefs/client"
+	"goosefs/internal/history"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -79,7 +80,16 @@ func statePath(name string) (string, error) {
 
 // freeze makes a state of a tree at a path.
 func (s *session) freeze(ctx context.Context, c cluster, tree, at string) error {
-	entries, skipped, err := s.treeEntries(ctx, c, tree)
+	o, err := s.fresh(false)
+	if err != nil {
+		return err
+	}
+	top, err := c.Stat(ctx, tree, o)
+	if err != nil {
+		return err
+	}
+	ctx = history.Pin(ctx, top.ClusterID) // a state names its files by their ids
+	entries, skipped, err := treeEntries(ctx, c, tree, top, o)
 	if err != nil {
 		return err
 	}
@@ -130,15 +140,7 @@ func checksum(file *os.File) (string, error) {
 }
 
 // treeEntries are a tree and all that is in it, but for files that are still being written.
-func (s *session) treeEntries(ctx context.Context, c cluster, tree string) (entries []frozen.Entry, skipped []string, err error) {
-	o, err := s.fresh(false)
-	if err != nil {
-		return nil, nil, err
-	}
-	top, err := c.Stat(ctx, tree, o)
-	if err != nil {
-		return nil, nil, err
-	}
+func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o client.StatOptions) (entries []frozen.Entry, skipped []string, err error) {
 	if !top.Dir {
 		return nil, nil, faultf("freeze", tree, syscall.ENOTDIR, "%s is not a directory: a single file needs no freezing", tree)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// A backup is an image of the namespace in one compressed file. A new cluster can begin with it. It gets other ids than
-// the cluster that the backup is of, so that what workers cached since is not mistaken for what the new one has.
+// A backup is an image of the namespace in one compressed file. A new cluster can begin with it. That has another cluster id, and
+// so a history of its own: what workers and mounts have cached since the backup is not mistaken for what the new cluster has.
 
 const (
 	backupPrefix = "goosefs-backup-"
@@ -124,7 +124,7 @@ func (m *Master) prepareStore(mode startMode) error {
 		return err
 	}
 	if err = store.Restore(z); err == nil {
-		err = store.MarkRestored()
+		err = errors.Join(store.MarkRestored(), store.SkipIDs(randomID()))
 	}
 	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)

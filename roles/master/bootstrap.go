@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/wire/clusterpb"
@@ -157,6 +158,7 @@ func (m *Master) openAndServe(mode startMode) error {
 	if m.store, err = metastore.Open(o.MetaDir, o.storeOptions()); err != nil {
 		return err
 	}
+	m.history = history.Of(clusterName(m.identity.ClusterID), m.identity.Recovery.Epoch)
 	m.retryCache.store = m.store
 	m.checker = m.newChecker()
 	m.transport = newTransport(sender{m.identity.ClusterID, m.identity.ID, m.self.Journal, m.incarnation}, o.Network, o.Log,

@@ -38,7 +38,7 @@ func (m *Master) fileInfo(n *metastore.Inode, p string, mount metastore.Mount, u
 		Persisted: proto.Bool(n.Persistence == metastore.Persisted), PersistenceState: proto.String(state.String()),
 		Owner: &n.Owner, Group: &n.Group, Mode: proto.Int32(int32(n.Mode)),
 		MountPoint: proto.Bool(n.MountID != 0), MountId: &mount.ID, Xattr: shownXattr(n, mount), Description: n.Description(),
-		UfsFingerprint: proto.String(fingerprint(n, mount, m.sources.kindOf(mount))),
+		UfsFingerprint: proto.String(fingerprint(n, mount, m.sources.kindOf(mount))), ClusterId: new(m.history.Cluster()),
 	}
 	if p := mount.Policy.Read; p != metastore.NoReadPolicy {
 		info.ReadPolicy = pb.ReadPType(p).Enum()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/history"
 	"goosefs/internal/limits"
 	"goosefs/internal/visitors"
 	"goosefs/metastore"
@@ -57,7 +58,8 @@ type Master struct {
 	fenced     atomic.Bool                      // see fence.go
 	recovering sync.Mutex                       // held while a recovery is decided
 
-	memberID, incarnation uint64 // of an empty folder, and of the process
+	history               history.Name // of the open journal
+	memberID, incarnation uint64       // of an empty folder, and of the process
 	peerConns             *peerConns
 	peers                 *peers
 	incarnations          *incarnations
@@ -181,7 +183,13 @@ func (m *Master) serveJournal() error {
 // serveClients listens on the address for clients and workers.
 func (m *Master) serveClients() error {
 	gate := auth.NewGate(m.gateOptions())
-	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), m.audited(gate.ServerOptions()), m.limiter.ServerOptions(), m.checker.ServerOptions(), m.explainingMoves())...)
+	guard := history.Guard{Own: func() history.Name { return m.history }, Defer: func() error {
+		_, err := m.leads()
+		return err
+	}}
+	server := wire.NewServer(m.log, slices.Concat(
+		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), m.checker.ServerOptions(), m.explainingMoves(),
+	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)
 	pb.RegisterFileSystemMasterClientServiceServer(services, &fileService{Master: m})

@@ -79,7 +79,7 @@ func (s *writesService) Reserve(ctx context.Context, _ *clusterpb.ReserveRequest
 	if id, _ := auth.Of(ctx); id.Verified() || id.Limited {
 		r.mu.given = append(r.mu.given[max(0, len(r.mu.given)-holdingsKept):], holding{r.mu.next, id.User})
 	}
-	reply := &clusterpb.ReservedIDs{BlockSize: roundBlockSize(0, s.options.BlockSize)}
+	reply := &clusterpb.ReservedIDs{ClusterId: s.history.Cluster(), BlockSize: roundBlockSize(0, s.options.BlockSize)}
 	for range reserveStep {
 		reply.Ids = append(reply.Ids, r.mu.next)
 		r.mu.next = metastore.NextReserved(r.mu.next)

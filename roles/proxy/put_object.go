@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/history"
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -116,11 +117,20 @@ func (q *request) store(b *body, inline bool, commit func(context.Context, *clus
 	if ended != nil && ended != io.EOF {
 		return ended
 	}
+	err = q.storeReserved(b, buffer, n, ended, inline, commit)
+	if errors.Is(err, history.ErrEnded) && b.read == int64(n) { // the id was reserved in an earlier history, and all that was read is at hand
+		err = q.storeReserved(b, buffer, n, ended, inline, commit)
+	}
+	return err
+}
+
+// storeReserved is store under one reserved id. The buffer has the first n bytes of the body; ended is io.EOF if they are all.
+func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, inline bool, commit func(context.Context, *clusterpb.NewBytes) error) error {
 	file, err := q.fs.Reserve(q.ctx)
 	if err != nil {
 		return err
 	}
-	lasting := context.WithoutCancel(q.ctx) // the outcome decides whether the bytes are freed
+	lasting := history.Pin(context.WithoutCancel(q.ctx), file.ClusterID) // the outcome decides whether the bytes are freed
 	if inline && ended == io.EOF && (n == 0 || q.fs.TakesContent(int64(n))) {
 		if err := commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: int64(n), Content: buffer[:n]}); errnoOf(err) != syscall.E2BIG {
 			return err

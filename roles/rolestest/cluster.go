@@ -70,6 +70,7 @@ type Cluster struct {
 	Masters []*master.Master // nil where one is stopped
 	Workers []*worker.Worker // nil where one is stopped
 	Root    string           // of masters that are started from now on; empty: none
+	Restore string           // the backup that masters with empty folders start from; empty: none
 
 	t       testing.TB
 	options Options
@@ -149,7 +150,7 @@ func (c *Cluster) StartMaster(i int) {
 	o := master.Options{
 		Auth: c.options.Auth, Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
-		RootUFS: c.Root, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
+		RootUFS: c.Root, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,

@@ -129,6 +129,8 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	w.counts.socketRequests.Add(1)
+	w.membership.switching.RLock()
+	defer w.membership.switching.RUnlock()
 	if req.GetClusterId() == "" || !w.cache.InCluster(req.GetClusterId()) {
 		return &clusterpb.HandoutReply{Refused: "the worker belongs to another cluster", Foreign: true}, nil
 	}

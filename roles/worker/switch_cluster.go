@@ -3,8 +3,11 @@ package worker
 import (
 	"context"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"goosefs/internal/history"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -12,6 +15,39 @@ import (
 
 // statusTimeout is how long the worker waits for a master to name its cluster.
 const statusTimeout = 3 * time.Second
+
+// membership is the cluster that the worker's ids belong to. The worker serves no call for another cluster, and pins its own calls to
+// this one. It serves no cluster while it changes over.
+type membership struct {
+	// switching is held during a change, and for reading by requests on the socket, which hand out and take in whole files.
+	switching sync.RWMutex
+	id        atomic.Pointer[string]
+	leaving   atomic.Bool
+}
+
+// cluster returns the id that the worker's own calls are pinned to.
+func (m *membership) cluster() string {
+	if id := m.id.Load(); id != nil {
+		return *id
+	}
+	return ""
+}
+
+// served returns the history that calls to the worker must match.
+func (m *membership) served() history.Name {
+	if m.leaving.Load() {
+		return ""
+	}
+	return history.Name(m.cluster())
+}
+
+// leaveFor stops serving the present cluster, unless the next one is the same.
+func (m *membership) leaveFor(next string) { m.leaving.Store(next != m.cluster()) }
+
+func (m *membership) join(cluster string) {
+	m.id.Store(&cluster)
+	m.leaving.Store(false)
+}
 
 // checkCluster asks a master for its cluster before the worker reports to it: file ids are valid in one cluster only. If the
 // master belongs to another cluster that has a leader, the worker switches to that cluster. If that cluster has no leader,
@@ -25,7 +61,7 @@ func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (clust
 	}
 	w.epochs.note(s.GetClusterId(), s.GetEpoch())
 	switch id := s.GetClusterId(); {
-	case id == "" || w.cache.InCluster(id):
+	case id == "" || w.inCluster(id):
 		return id, s.GetEpoch(), nil
 	case s.GetLeader() == "":
 		return "", 0, fmt.Errorf("the master belongs to cluster %s, which has no leader; this worker belongs to another cluster", id)
@@ -34,14 +70,21 @@ func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (clust
 	}
 }
 
+// inCluster reports whether the worker serves a cluster, with all its directories.
+func (w *Worker) inCluster(cluster string) bool {
+	return w.membership.served() == history.Name(cluster) && w.cache.InCluster(cluster)
+}
+
 // switchCluster makes the worker join a cluster. It stops all fetches, then drops the data of the old cluster, so that no old
 // data enters the new cache.
 func (w *Worker) switchCluster(cluster string) error {
-	w.switching.Lock()
-	defer w.switching.Unlock()
+	w.membership.switching.Lock()
+	defer w.membership.switching.Unlock()
 	if w.cache.InCluster(cluster) {
+		w.membership.join(cluster)
 		return nil
 	}
+	w.membership.leaveFor(cluster)
 	var dropped int64
 	err := w.fills.restart(w.ctx, func() (err error) {
 		w.sources.forgetAll()
@@ -50,6 +93,7 @@ func (w *Worker) switchCluster(cluster string) error {
 		return err
 	})
 	if err == nil {
+		w.membership.join(cluster)
 		w.log.Info("joined a cluster", "cluster", cluster, "dropped", dropped)
 	}
 	return err

@@ -110,6 +110,6 @@ func TestMasterOfAnotherClusterWithoutLeader(t *testing.T) {
 
 // settled returns when the worker serves in the cluster that it is in: while it changes over it serves nobody.
 func (s *testWorker) settled() {
-	s.worker.switching.Lock()
-	defer s.worker.switching.Unlock()
+	s.worker.membership.switching.Lock()
+	defer s.worker.membership.switching.Unlock()
 }

@@ -15,6 +15,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/history"
 	"goosefs/internal/limits"
 	"goosefs/roles/inspect"
 	"goosefs/roles/metrics"
@@ -60,9 +61,9 @@ type Worker struct {
 	relays          *semaphore.Weighted // reads that are passed on to other workers
 	loading         *semaphore.Weighted // bytes that the masters ordered to load
 
-	epochs    epochs
-	switching sync.Mutex    // the worker changes over to another cluster
-	frames    *frameBuffers // what is read of the cache, until it is sent
+	epochs     epochs
+	membership membership
+	frames     *frameBuffers // what is read of the cache, until it is sent
 
 	ctx    context.Context // ends when the worker stops
 	cancel context.CancelFunc
@@ -95,7 +96,11 @@ func (w *Worker) start() (err error) {
 	if w.cache, err = blockcache.Open(o.Cache); err != nil {
 		return err
 	}
-	w.masters, err = client.New(client.Config{Masters: o.Masters, Network: o.Network, Login: o.Login, Worker: true, Log: o.Log, RetryFor: mastersFor, RefusedFor: refusedFor})
+	w.membership.join(w.cache.Cluster())
+	w.masters, err = client.New(client.Config{
+		Masters: o.Masters, Network: o.Network, Login: o.Login, Worker: true, Cluster: w.membership.cluster, Log: o.Log,
+		RetryFor: mastersFor, RefusedFor: refusedFor,
+	})
 	if err != nil {
 		return err
 	}
@@ -112,7 +117,8 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	gate := auth.NewGate(o.Auth)
-	w.server = wire.NewServer(w.log, slices.Concat(w.calls.ServerOptions(), gate.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
+	pins := history.Guard{Own: w.membership.served}
+	w.server = wire.NewServer(w.log, slices.Concat(w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
 		grpc.ForceServerCodecV2(newFrames()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
 	})...)
 	gate.Register(w.server)

@@ -111,6 +111,7 @@ type ReservedIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []int64                `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
 	BlockSize     int64                  `protobuf:"varint,2,opt,name=block_size,json=blockSize,proto3" json:"block_size,omitempty"` // of files that are written under them
+	ClusterId     string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`  // that they belong to, see FileInfo.clusterId
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +158,13 @@ func (x *ReservedIDs) GetBlockSize() int64 {
 		return x.BlockSize
 	}
 	return 0
+}
+
+func (x *ReservedIDs) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 type PublishRequest struct {
@@ -665,11 +673,13 @@ var File_cluster_writes_proto protoreflect.FileDescriptor
 const file_cluster_writes_proto_rawDesc = "" +
 	"\n" +
 	"\x14cluster/writes.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x10\n" +
-	"\x0eReserveRequest\">\n" +
+	"\x0eReserveRequest\"]\n" +
 	"\vReservedIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x03R\x03ids\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x02 \x01(\x03R\tblockSize\"\xde\x04\n" +
+	"block_size\x18\x02 \x01(\x03R\tblockSize\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\"\xde\x04\n" +
 	"\x0ePublishRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x0e\n" +

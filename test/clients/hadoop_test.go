@@ -338,6 +338,8 @@ func (c *cluster) obey(request []string) (answer string) {
 		must(c.t, c.named(args[0]).Signal(syscall.SIGSTOP))
 	case "stall", "resume":
 		c.stalled.Store(verb == "stall")
+	case "format":
+		c.format()
 	case "heal":
 		c.heal()
 	default:

@@ -3,6 +3,7 @@ package com.qcloud.cos.goosefs.hadoop;
 import com.google.common.net.HostAndPort;
 import com.google.protobuf.ByteString;
 import com.qcloud.cos.goosefs.grpc.block.BlockWorkerOuterClass.*;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.WritePType;
 import io.grpc.Metadata;
 import java.io.IOException;
@@ -20,16 +21,18 @@ final class BlockUpload {
   private final Client client;
   private final Spool spool;
   private final WritePType type;
+  private final FileInfo file;
   private final long start;
   private final long end;
   /** The workers that have answered for all of it. */
   private final List<HostAndPort> holders = new ArrayList<>();
 
-  BlockUpload(Client client, Spool spool, WritePType type, long id, long start, long end) {
+  BlockUpload(Client client, Spool spool, WritePType type, FileInfo file, long index, long start, long end) {
     this.client = client;
     this.spool = spool;
     this.type = type;
-    this.id = id;
+    this.file = file;
+    this.id = Block.id(file.getFileId(), index);
     this.start = start;
     this.end = end;
   }
@@ -55,6 +58,7 @@ final class BlockUpload {
           if (e.is("EACCES", "ENOKEY", "EINVAL", "ENOENT")) {
             throw e;
           }
+          client.workers.checkHistory(file, e);
           client.workers.noteFailure(worker, e);
           hope |= !e.is("ENOSPC");
           why = worker + ": " + e.getMessage().replace(ADVICE_FOR_OTHERS, "or write smaller files: each file of Hadoop must fit the cache, whatever its write type");
@@ -87,7 +91,8 @@ final class BlockUpload {
   private boolean isAt(HostAndPort worker) throws IOException {
     try {
       CheckBlocksRequest request = CheckBlocksRequest.newBuilder().addBlockIds(id).build();
-      return client.workers.at(worker).ask(Methods.CHECK_BLOCKS, request, client.settings.silenceMs).getBlockCachedBytesOrDefault(id, 0) == end - start;
+      return client.workers.at(worker).ask(Methods.CHECK_BLOCKS, request, Server.pinnedTo(file), client.settings.silenceMs)
+          .getBlockCachedBytesOrDefault(id, 0) == end - start;
     } catch (CallException e) {
       client.workers.noteFailure(worker, e);
       return false;
@@ -111,7 +116,7 @@ final class BlockUpload {
   }
 
   private void stream(Server worker) throws IOException {
-    Metadata headers = new Metadata();
+    Metadata headers = Server.pinnedTo(file);
     if (Namespace.isCacheOnly(type)) {
       headers.put(Server.header("goosefs-cache-only"), "1"); // it may stay in memory
     }

@@ -27,7 +27,10 @@ final class CallException extends IOException {
   /** The reason if what answers at a master's address speaks another protocol, or lacks the masters' calls. */
   static final String OTHER_PORT = "OTHER_PORT";
 
-  /** One of the four above, or the name of an errno. */
+  /** The reason if the server belongs to another cluster than the ids in the call. See {@link Server#pinnedTo}. */
+  static final String OTHER_HISTORY = "OTHER_HISTORY";
+
+  /** One of the five above, or the name of an errno. */
   private final String reason;
   /** The leader that a standby names, as host:port; otherwise empty. */
   final String leader;
@@ -56,7 +59,7 @@ final class CallException extends IOException {
         limited |= detail.getTypeUrl().endsWith("/google.rpc.RetryInfo");
         if (detail.getTypeUrl().endsWith("/google.rpc.ErrorInfo")) {
           StatusDetails.ErrorInfo info = StatusDetails.ErrorInfo.parseFrom(detail.getValue());
-          reason = info.getReason();
+          reason = info.containsMetadata("history") ? OTHER_HISTORY : info.getReason();
           leader = info.getMetadataOrDefault("leader", "");
         }
       }

@@ -90,7 +90,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
 
   private BlockUpload nextBlock() {
     long end = Math.min(spool.length(), uploaded() + reserved.getBlockSizeBytes());
-    BlockUpload block = new BlockUpload(client, spool, type, Block.id(reserved.getFileId(), blocks.size()), uploaded(), end);
+    BlockUpload block = new BlockUpload(client, spool, type, reserved, blocks.size(), uploaded(), end);
     blocks.add(block);
     return block;
   }
@@ -143,7 +143,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
     }
     lookAtTarget();
     try {
-      client.namespace.publish(publication.clone().setContent(spool.read(0, length)));
+      client.namespace.publish(reserved, publication.clone().setContent(spool.read(0, length)));
       return true;
     } catch (CallException e) {
       if (e.is("ENOTSUP")) {
@@ -188,7 +188,8 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
       publication.setOver(PublishRequest.Over.THIS_FILE).setReplaces(reserved.getFileId());
       if (!areHeld(sent)) {
         deadline = deadline != null ? deadline : new Deadline(DEAD_WORKER_MS);
-        reserved = client.namespace.reserve();
+        // It stays with its cluster: the version that it replaces is an id of that.
+        reserved = client.namespace.reserve().toBuilder().setClusterId(reserved.getClusterId()).build();
         publication.setId(reserved.getFileId());
         storeBlocks(length);
         sent = new ArrayList<>(blocks);
@@ -212,7 +213,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
     List<BlockUpload> sent = new ArrayList<>(blocks);
     blocks.clear();
     try {
-      client.namespace.publish(publication);
+      client.namespace.publish(reserved, publication);
     } catch (CallException e) {
       if (e.is("EEXIST", "EISDIR", "ENOENT", "ENOTDIR", "EACCES", "EROFS", "EDQUOT")) {
         blocks.addAll(sent);
@@ -265,7 +266,7 @@ final class FileOutput extends OutputStream implements Abortable, StreamCapabili
     release();
     try {
       if (!blocks.isEmpty()) {
-        client.namespace.discard(blocks.stream().map(b -> b.id).collect(Collectors.toList()));
+        client.namespace.discard(reserved, blocks.stream().map(b -> b.id).collect(Collectors.toList()));
       }
     } catch (IOException e) {
       LOG.debug("the blocks that were written for {} stay until their id expires", publication.getPath(), e);

@@ -46,8 +46,11 @@ final class LocalBlock implements AutoCloseable {
   /** Null if no worker on this host has all of the block, or this process may not read its files. */
   static LocalBlock open(Client client, Block block) throws IOException {
     LocalBlock idle = client.idleBlocks.take(block.id);
-    if (idle != null) {
+    if (idle != null && idle.block.file.getClusterId().equals(block.file.getClusterId())) {
       return idle;
+    }
+    if (idle != null) {
+      idle.close();
     }
     for (HostAndPort worker : block.holders) {
       if (!client.workers.mayReadDisk(worker)) {
@@ -59,7 +62,7 @@ final class LocalBlock implements AutoCloseable {
       }
       Call<?, OpenLocalBlockResponse> lease = null;
       try {
-        lease = client.workers.at(worker).call(Methods.OPEN_LOCAL_BLOCK, request.build());
+        lease = client.workers.at(worker).call(Methods.OPEN_LOCAL_BLOCK, request.build(), Server.pinnedTo(block.file));
         return new LocalBlock(block, lease, lease.answer(client.settings.silenceMs));
       } catch (IOException e) {
         if (lease != null) {

@@ -58,6 +58,12 @@ final class Masters implements AutoCloseable {
 
   /** Makes a call and gives all its answers. They are those of one try. */
   <Q, A> List<A> askAll(MethodDescriptor<Q, A> method, Q request, long leaderWaitMs) throws IOException {
+    return askAll(method, request, new Metadata(), leaderWaitMs);
+  }
+
+  /** The same with further headers. */
+  <Q, A> List<A> askAll(MethodDescriptor<Q, A> method, Q request, Metadata more, long leaderWaitMs) throws IOException {
+    more.merge(headers);
     Deadline deadline = new Deadline(leaderWaitMs);
     Deadline barred = new Deadline(BARRED_MS);
     while (true) {
@@ -71,7 +77,7 @@ final class Masters implements AutoCloseable {
           continue;
         }
         try {
-          List<A> answers = askOne(servers.at(address), method, request);
+          List<A> answers = askOne(servers.at(address), method, request, more);
           leader = address;
           return answers;
         } catch (CallException e) {
@@ -98,11 +104,11 @@ final class Masters implements AutoCloseable {
   }
 
   /** Asks one master. It waits for as long as that master refuses for a limit, or is silent and no other leads. */
-  private <Q, A> List<A> askOne(Server master, MethodDescriptor<Q, A> method, Q request) throws IOException {
+  private <Q, A> List<A> askOne(Server master, MethodDescriptor<Q, A> method, Q request, Metadata all) throws IOException {
     for (Deadline pauses = new Deadline(0); ; pauses.pause()) {
       try {
         learnMembers(master);
-        try (Call<Q, A> call = master.call(method, request, headers).finish()) {
+        try (Call<Q, A> call = master.call(method, request, all).finish()) {
           return answers(master, call);
         }
       } catch (CallException e) {

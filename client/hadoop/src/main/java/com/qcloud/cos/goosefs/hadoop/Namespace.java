@@ -25,6 +25,9 @@ final class Namespace {
   private final Masters masters;
   private final Settings settings;
 
+  /** Of the masters that answered last. Ids that another cluster has reserved are given up. */
+  private volatile String clusterId = "";
+
   // The monitor guards these.
   private ReservedIDs reserved = ReservedIDs.getDefaultInstance();
   private int used;
@@ -61,8 +64,10 @@ final class Namespace {
 
   private FileInfo stat(String path, FileSystemMasterCommonPOptions common) throws IOException {
     try {
-      return masters.ask(Methods.GET_STATUS,
+      FileInfo info = masters.ask(Methods.GET_STATUS,
           GetStatusPRequest.newBuilder().setPath(path).setOptions(GetStatusPOptions.newBuilder().setCommonOptions(common)).build()).getFileInfo();
+      clusterId = info.getClusterId();
+      return info;
     } catch (CallException e) {
       if (e.is("ENOENT", "ENOTDIR")) {
         return null;
@@ -109,24 +114,26 @@ final class Namespace {
 
   /** The id and the block size of a file that is about to be written. */
   synchronized FileInfo reserve() throws IOException {
-    if (used == reserved.getIdsCount() || reservedKept.passed()) {
+    if (used == reserved.getIdsCount() || reservedKept.passed() || !reserved.getClusterId().equals(clusterId)) {
       reserved = masters.ask(Methods.RESERVE, ReserveRequest.getDefaultInstance());
+      clusterId = reserved.getClusterId();
       used = 0;
       reservedKept = new Deadline(RESERVED_MS);
     }
-    return FileInfo.newBuilder().setFileId(reserved.getIds(used++)).setBlockSizeBytes(reserved.getBlockSize()).build();
+    return FileInfo.newBuilder().setFileId(reserved.getIds(used++)).setClusterId(reserved.getClusterId()).setBlockSizeBytes(reserved.getBlockSize()).build();
   }
 
   /** Gives a written file its name. If its write type says so, it returns when the under file system has the file. */
-  void publish(PublishRequest.Builder request) throws IOException {
+  void publish(FileInfo written, PublishRequest.Builder request) throws IOException {
     UUID id = UUID.randomUUID();
     request.setOperation(ByteString.copyFrom(ByteBuffer.allocate(16).putLong(id.getMostSignificantBits()).putLong(id.getLeastSignificantBits()).array()));
-    masters.ask(request.getContent().isEmpty() ? Methods.PUBLISH : Methods.PUBLISH_CONTENT, request.setWriteType(settings.writeType.getNumber()).build());
+    masters.askAll(request.getContent().isEmpty() ? Methods.PUBLISH : Methods.PUBLISH_CONTENT, request.setWriteType(settings.writeType.getNumber()).build(),
+        Server.pinnedTo(written), settings.leaderWaitMs);
   }
 
   /** Has the workers drop blocks of a file that will not be published. It does not wait for a leader. */
-  void discard(Iterable<Long> blocks) throws IOException {
-    masters.askAll(Methods.REMOVE_BLOCKS, RemoveBlocksPRequest.newBuilder().addAllBlockIds(blocks).build(), 0);
+  void discard(FileInfo written, Iterable<Long> blocks) throws IOException {
+    masters.askAll(Methods.REMOVE_BLOCKS, RemoveBlocksPRequest.newBuilder().addAllBlockIds(blocks).build(), Server.pinnedTo(written), 0);
   }
 
   /** That of new files in a directory. */

@@ -102,7 +102,7 @@ final class RemoteRange implements AutoCloseable {
 
   private ByteBuffer receiveFromWorker() throws IOException {
     if (call == null) {
-      call = client.workers.at(worker).call(Methods.READ_BLOCK, request()).finish();
+      call = client.workers.at(worker).call(Methods.READ_BLOCK, request(), Server.pinnedTo(block.file)).finish();
     }
     ByteBuffer data;
     do { // an empty message says that the worker waits for the source
@@ -125,6 +125,7 @@ final class RemoteRange implements AutoCloseable {
   /** Fails if the answer is about the file or the request, so that no other worker knows better. */
   private void checkWorthRepeating(CallException e) throws IOException {
     String path = block.file.getPath();
+    client.workers.checkHistory(block.file, e);
     if (e.is("ESTALE")) {
       client.namespace.refresh(path); // the next open gets the new version
     }

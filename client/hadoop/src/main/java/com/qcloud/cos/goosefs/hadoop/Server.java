@@ -2,6 +2,7 @@ package com.qcloud.cos.goosefs.hadoop;
 
 import com.google.common.net.HostAndPort;
 import com.google.protobuf.ByteString;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
 import com.qcloud.cos.goosefs.grpc.sasl.SaslServer.ChannelAuthenticationScheme;
 import com.qcloud.cos.goosefs.grpc.sasl.SaslServer.SaslMessage;
 import com.qcloud.cos.goosefs.grpc.sasl.SaslServer.SaslMessageType;
@@ -69,6 +70,15 @@ final class Server implements AutoCloseable {
     return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
   }
 
+  /** The headers of a call that uses the ids of a file. Servers of another cluster refuse it. Older masters name no cluster. */
+  static Metadata pinnedTo(FileInfo file) {
+    Metadata headers = new Metadata();
+    if (!file.getClusterId().isEmpty()) {
+      headers.put(header("goosefs-history"), file.getClusterId());
+    }
+    return headers;
+  }
+
   /** Starts a call with its first message. */
   <Q, A> Call<Q, A> call(MethodDescriptor<Q, A> method, Q first, Metadata more) throws IOException {
     if (Thread.currentThread().isInterrupted()) {
@@ -81,13 +91,13 @@ final class Server implements AutoCloseable {
     return new Call<>(s.channel.newCall(method, CallOptions.DEFAULT), headers, s::explain).begin(first);
   }
 
-  <Q, A> Call<Q, A> call(MethodDescriptor<Q, A> method, Q first) throws IOException {
-    return call(method, first, new Metadata());
-  }
-
   /** Makes a call that has one answer. */
   <Q, A> A ask(MethodDescriptor<Q, A> method, Q request, long patienceMs) throws IOException {
-    try (Call<Q, A> call = call(method, request).finish()) {
+    return ask(method, request, new Metadata(), patienceMs);
+  }
+
+  <Q, A> A ask(MethodDescriptor<Q, A> method, Q request, Metadata more, long patienceMs) throws IOException {
+    try (Call<Q, A> call = call(method, request, more).finish()) {
       return call.answer(patienceMs);
     }
   }

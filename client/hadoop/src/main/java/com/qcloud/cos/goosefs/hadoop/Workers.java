@@ -1,6 +1,7 @@
 package com.qcloud.cos.goosefs.hadoop;
 
 import com.google.common.net.HostAndPort;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
 import goosefs.cluster.v1.ClusterOuterClass.ListWorkersRequest;
 import goosefs.cluster.v1.ClusterOuterClass.WorkerStatus;
 import java.io.IOException;
@@ -85,9 +86,24 @@ final class Workers implements AutoCloseable {
     return isMarked(failed, worker);
   }
 
+  /** Fails if a worker has refused the ids of a file as those of another cluster, and the leader does too. Otherwise the worker is behind. */
+  void checkHistory(FileInfo file, CallException refusal) throws IOException {
+    if (!refusal.is(CallException.OTHER_HISTORY)) {
+      return;
+    }
+    try {
+      masters.askAll(Methods.LIST_WORKERS, ListWorkersRequest.getDefaultInstance(), Server.pinnedTo(file), 0);
+    } catch (IOException e) {
+      if (e instanceof InterruptedIOException || e instanceof CallException && ((CallException) e).is(CallException.OTHER_HISTORY)) {
+        throw e;
+      }
+      LOG.debug("cannot ask the leader for its cluster", e);
+    }
+  }
+
   void noteFailure(HostAndPort worker, CallException e) {
     LOG.debug("the worker {} failed: {}", worker, e.getMessage());
-    if (e.is(CallException.UNREACHED)) {
+    if (e.is(CallException.UNREACHED, CallException.OTHER_HISTORY)) {
       failed.put(worker, new Deadline(FAILED_MS));
     }
   }

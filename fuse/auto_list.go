@@ -96,7 +96,7 @@ func (n node) listNames(most int) {
 
 // listAndCache lists a directory, and puts the listing into the directory cache if it comes whole. Each entry is told, or the error
 // that ends the listing, until each returns false.
-func (m *Mounted) listAndCache(ctx context.Context, at string, ino uint64, each func(client.Info, error) bool) (kept bool) {
+func (m *view) listAndCache(ctx context.Context, at string, ino uint64, each func(client.Info, error) bool) (kept bool) {
 	entry, asked, learned := m.dirs.begin(at, ino), m.trust.now(), time.Now()
 	defer m.dirs.abandon(entry)
 	usual := true

@@ -37,12 +37,12 @@ func (n node) relocate(ctx context.Context) error {
 }
 
 // shows says whether something has a name below the mount's root.
-func (m *Mounted) shows(info client.Info) bool {
+func (m *view) shows(info client.Info) bool {
 	return !info.Gone && info.Path != m.opts.Root && below(info.Path, m.opts.Root)
 }
 
 // byPaths makes a call with the paths of some nodes, in their order. A bare ESTALE says that one of them has none any more.
-func (m *Mounted) byPaths(ctx context.Context, nodes []node, call func(ctx context.Context, paths []string) error) error {
+func (m *view) byPaths(ctx context.Context, nodes []node, call func(ctx context.Context, paths []string) error) error {
 	paths := make([]string, len(nodes))
 	for range moveTries {
 		expecting := ctx
@@ -51,7 +51,7 @@ func (m *Mounted) byPaths(ctx context.Context, nodes []node, call func(ctx conte
 			if paths[i], err = n.placed(ctx); err != nil {
 				return err
 			}
-			if n.id != rootIno && m.follows() {
+			if n.numbered() && m.follows() {
 				expecting = client.Expect(expecting, paths[i], n.number())
 			}
 		}

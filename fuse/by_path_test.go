@@ -11,7 +11,7 @@ import (
 // A call that keeps missing what it means ends, and not with an error that says it is gone.
 func TestCallByPathGivesUp(t *testing.T) {
 	calls := 0
-	err := (&Mounted{}).byPaths(t.Context(), nil, func(context.Context, []string) error {
+	err := (&view{}).byPaths(t.Context(), nil, func(context.Context, []string) error {
 		calls++
 		return client.ErrMoved
 	})

@@ -109,15 +109,11 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 	if err != nil {
 		return nil, err
 	}
-	if m.changes != nil {
-		if err := m.changes.resume(c.Kept, m.opts, m.nodes); err != nil {
-			m.log.Error("files that are being written end with this process", "at", c.Point, "err", err)
-		}
-	}
-	if err := m.takeOver(ctx); err != nil {
+	m.outlives = true
+	if err := m.view().takeOver(ctx); err != nil {
 		return nil, err
 	}
-	server, err := m.serve(int(c.Device.Fd()), true)
+	server, err := m.serve(int(c.Device.Fd()))
 	if err != nil {
 		return nil, err
 	}
@@ -126,9 +122,11 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 }
 
 // takeOver learns what other processes told the kernel. The first one finds the root.
-func (m *Mounted) takeOver(ctx context.Context) error {
+func (m *view) takeOver(ctx context.Context) error {
+	m.removeOutdatedDrafts()
+	m.resumeDrafts()
 	for _, node := range m.nodes.nodes() {
-		m.staleInodes.remember(node)
+		m.inodes.remember(node)
 	}
 	defer m.kept.numbered.Store(true)
 	if m.handles.process == 1 {

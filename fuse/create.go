@@ -152,7 +152,7 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 }
 
 // holdNew is [node.hold] for files that have no node yet. Another host may remove one before its creation has returned here.
-func (m *Mounted) holdNew(ctx context.Context) (hold func(number int64), release func()) {
+func (m *view) holdNew(ctx context.Context) (hold func(number int64), release func()) {
 	var held []int64
 	hold = func(number int64) {
 		if m.session != nil {

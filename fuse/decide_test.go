@@ -208,7 +208,7 @@ func TestKernelListing(t *testing.T) {
 func TestKernelListingStaysSuspectWhileAnOldOneRuns(t *testing.T) {
 	o, _, _ := Options{}.WithDefaults()
 	_, table := newTable(t)
-	m := &Mounted{opts: o, nodes: table}
+	m := &view{Mounted: &Mounted{opts: o, nodes: table}}
 	n := node{m, 7}
 	n.learn(client.Info{ID: 7, Dir: true}, 0, time.Now())
 	keeps := func() bool { return n.beginListing() != 0 }

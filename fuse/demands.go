@@ -7,7 +7,7 @@ import (
 )
 
 // observer is what the mount's session talks to.
-func (m *Mounted) observer() client.Observer {
+func (m *view) observer() client.Observer {
 	if m.opts.ReadOnly {
 		return m.invalidator
 	}

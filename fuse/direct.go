@@ -179,7 +179,7 @@ const (
 )
 
 // wantsDirect says if a file is to be read directly if it can be.
-func (m *Mounted) wantsDirect(info client.Info) bool {
+func (m *view) wantsDirect(info client.Info) bool {
 	return m.opts.Passthrough >= 0 && !m.opts.DirectIO && info.Length >= m.opts.Passthrough
 }
 
@@ -195,7 +195,7 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 		h.direct, err = mode.open(ctx, h.file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
-			n.m.staleInodes.add(n.id)
+			n.m.inodes.giveUp(n.id)
 			n.m.log.Warn("reopening a file: another process changed it on the worker's disk", "path", n.path())
 			return err
 		case err != nil:

@@ -244,10 +244,10 @@ func TestPassthroughIsOneVersion(t *testing.T) {
 
 // Where the kernel does not read by itself, the mount reads from the descriptor for it, of this file or of all.
 func TestDescriptorWithoutPassthrough(t *testing.T) {
-	for name, refuse := range map[string]func(*Mounted){
-		"not at all":     func(m *Mounted) { m.passthrough.unable.Store(true) },
-		"not this file":  func(m *Mounted) { m.passthrough.refuse.Store(uintptr(syscall.ELOOP)) },
-		"it has no call": func(m *Mounted) { m.passthrough.refuse.Store(uintptr(syscall.ENOTTY)) },
+	for name, refuse := range map[string]func(*view){
+		"not at all":     func(m *view) { m.passthrough.unable.Store(true) },
+		"not this file":  func(m *view) { m.passthrough.refuse.Store(uintptr(syscall.ELOOP)) },
+		"it has no call": func(m *view) { m.passthrough.refuse.Store(uintptr(syscall.ENOTTY)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			tree := newDiskTree()

@@ -14,8 +14,9 @@
 //     which is client/read.go. With the option no_open files are read without an open request: no_open.go.
 //   - The death of the process. connection.go has one process after the other serve a mount. What they share is in kept.go,
 //     open_files.go and node_table.go.
-//   - Requests of the kernel. filesystem.go has them all, most in a file of their own, such as getattr.go. A node is a number:
-//     node.go says what is known of it.
+//   - Requests of the kernel. router.go passes each to a view, whose fileSystem answers it in a file of its own, such as getattr.go.
+//     A node is a number: node_id.go says what that means, and node.go what is known of it.
+//   - Masters that are formatted, restored or recovered. views.go replaces all that the mount knows.
 //   - Names. lookup.go finds one name and readdir.go lists a directory. Both use dir_cache.go first.
 //
 // # An inode is a file

@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,7 +27,7 @@ type locker interface {
 }
 
 type fileLocks struct {
-	m       *Mounted
+	m       *view
 	masters locker
 	fences  fences
 	resync  chan struct{} // holds one: the masters may believe something else
@@ -41,20 +42,21 @@ type fileLocks struct {
 	}
 }
 
-func newFileLocks(m *Mounted, masters locker, k *kept) *fileLocks {
+func newFileLocks(m *view, masters locker) *fileLocks {
 	l := &fileLocks{m: m, masters: masters, resync: make(chan struct{}, 1)}
-	l.mu.lockTable = newLockTable(k)
+	l.mu.lockTable = newLockTable(m.kept, m.inodes.inherited)
 	return l
 }
 
-// close forgets all, when the mount has ended.
-func (l *fileLocks) close() {
+// close leaves the shared memory alone from now on, when the mount or its history has ended. It returns the nodes that are still locked.
+func (l *fileLocks) close() (locked []uint64) {
 	if l == nil {
-		return
+		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.kept = nil
+	return slices.Collect(maps.Keys(l.mu.files))
 }
 
 // has says whether a program of this mount has a lock of a node.

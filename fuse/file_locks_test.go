@@ -107,7 +107,8 @@ func TestLocksAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer k.unmap()
-	first := newLockTable(k)
+	none := func(uint64) bool { return false }
+	first := newLockTable(k, none)
 	lock := func(program, from, to uint64) filelock.Lock {
 		return filelock.Lock{Owner: filelock.Owner{Session: first.session, Program: program}, Exclusive: program%2 == 0, First: from, Last: to, PID: 7}
 	}
@@ -116,7 +117,7 @@ func TestLocksAreKept(t *testing.T) {
 	first.set(5, f, filelock.Without(f.locks, lock(1, 0, 0).Owner, 3, 4))
 	first.set(6, &lockedFile{file: "fedcba9876543210"}, []filelock.Lock{lock(3, 0, 1)})
 	first.set(6, first.files[6], nil)
-	next := newLockTable(k)
+	next := newLockTable(k, none)
 	got := next.files[5]
 	if len(next.files) != 1 || got == nil || got.file != f.file || len(got.locks) != 3 || len(next.free) != lockSlots-3 {
 		t.Fatalf("%+v", next.files)

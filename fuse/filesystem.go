@@ -7,20 +7,15 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// fileSystem answers the kernel: each operation is a method, in a file of its own. Those that it has not are refused.
+// fileSystem answers the kernel for one view: each operation is a method, in a file of its own. Those that it has not are refused.
 type fileSystem struct {
 	readOnly
-	m *Mounted
+	m *view
 }
 
-func newFileSystem(m *Mounted) *fileSystem {
+func newFileSystem(m *view) *fileSystem {
 	return &fileSystem{readOnly{gofuse.NewDefaultRawFileSystem()}, m}
 }
-
-// Init is called once, before the first request.
-func (s *fileSystem) Init(server *gofuse.Server) { s.m.notifier.Server = server }
-
-func (s *fileSystem) String() string { return subtype }
 
 // Forget notes that the kernel has dropped a node, which it was told of so many times.
 func (s *fileSystem) Forget(id, lookups uint64) {
@@ -30,10 +25,11 @@ func (s *fileSystem) Forget(id, lookups uint64) {
 }
 
 // forgotten forgets what goes with a node.
-func (m *Mounted) forgotten(id uint64) {
-	if m.changes != nil && m.staleInodes.current(id) { // or another inode stands for the file
-		m.changes.files.Forget(int64(fileIno(id)))
+func (m *view) forgotten(id uint64) {
+	if m.changes != nil && m.inodes.current(id) { // or another inode stands for the file
+		m.changes.files.Forget(int64(m.inodes.number(id)))
 	}
+	m.inodes.forget(id)
 	node{m, id}.releaseInherited(true)
 	m.answers.drop(id)
 	m.firstReads.drop(id)

@@ -100,7 +100,7 @@ func (h *handle) firstRead(ctx context.Context) error {
 	if p != "" {
 		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
 			m.dirs.forget(p)
-			m.staleInodes.add(h.n.id)
+			m.inodes.giveUp(h.n.id)
 		}
 	}
 	return err

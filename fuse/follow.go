@@ -21,16 +21,16 @@ type sharer interface {
 }
 
 // follows says whether files can be asked for by their numbers.
-func (m *Mounted) follows() bool { return m.session != nil && !m.session.Older() }
+func (m *view) follows() bool { return m.session != nil && !m.session.Older() }
 
-// leased says whether the masters are there. Calls on open files do not wait for masters that are away, but see [Mounted.awaitLease].
-func (m *Mounted) leased() bool { return m.follows() && m.session.Leased() }
+// leased says whether the masters are there. Calls on open files do not wait for masters that are away, but see [view.awaitLease].
+func (m *view) leased() bool { return m.follows() && m.session.Leased() }
 
 // leaderWait is for how long after the loss of its lease a mount expects another leader, and leaderPoll how often it looks.
 const leaderWait, leaderPoll = 10 * time.Second, 20 * time.Millisecond
 
 // awaitLease waits for the masters as long as they are needed, unless they have been away for long.
-func (m *Mounted) awaitLease(ctx context.Context, needed func() bool) {
+func (m *view) awaitLease(ctx context.Context, needed func() bool) {
 	for m.follows() && !m.session.Leased() && m.session.LeasedWithin(leaderWait) && needed() && ctx.Err() == nil {
 		time.Sleep(leaderPoll)
 	}
@@ -45,17 +45,17 @@ func (n node) number() int64 {
 }
 
 // nodeOf is the node of a file that the masters name.
-func (m *Mounted) nodeOf(number int64) node {
+func (m *view) nodeOf(number int64) node {
 	if m.changes != nil {
 		if f := m.changes.files.Version(number); f != nil {
 			number = f.Number()
 		}
 	}
-	return node{m, m.staleInodes.identity(uint64(number))}
+	return node{m, m.inodes.identity(uint64(number))}
 }
 
 // shown is what the tree would say of a file that the masters have described.
-func (m *Mounted) shown(info client.Info) client.Info {
+func (m *view) shown(info client.Info) client.Info {
 	if m.changes != nil {
 		info = m.changes.shown(info)
 	}
@@ -70,7 +70,7 @@ const locateTries = 4
 
 // locate asks what the node is and where, by its number. ESTALE says that it is gone.
 func (n node) locate(ctx context.Context) (client.Info, error) {
-	if !n.m.follows() || n.id == rootIno {
+	if !n.m.follows() || !n.numbered() {
 		return client.Info{}, syscall.ESTALE
 	}
 	ctx, stop := withInterruptGrace(ctx)
@@ -126,8 +126,9 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 			m.nodes.unname(n.id)
 			return
 		}
-		m.nodes.place(dir.id, name, inoOf(above), syscall.S_IFDIR)
-		dir = node{m, inoOf(above)}
+		next := dir.child(name, above)
+		m.nodes.place(dir.id, name, next.id, syscall.S_IFDIR)
+		dir = next
 	}
 	m.nodes.place(dir.id, path.Base(info.Path), n.id, 0)
 }
@@ -178,9 +179,9 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 	}
 	outdated := n.m.pushes.of(n.id).pages < changed
 	if outdated && n.m.open.passed(n.id) { // the kernel reads the old bytes by itself, until they are closed
-		n.m.staleInodes.add(n.id)
+		n.m.inodes.giveUp(n.id)
 	}
-	if !n.m.staleInodes.current(n.id) && f == nil {
+	if !n.m.inodes.current(n.id) && f == nil {
 		if old := o.version.Load(); old != nil {
 			info = new(*info)
 			info.Length, info.Modified = old.Length, old.Modified

@@ -32,7 +32,7 @@ func maxNodes(memory int64) (listed, used int) {
 }
 
 // forgetNodes asks the kernel to forget what is too much, until ctx ends.
-func (m *Mounted) forgetNodes(ctx context.Context) {
+func (m *view) forgetNodes(ctx context.Context) {
 	tick := time.NewTicker(forgetEvery)
 	defer tick.Stop()
 	quiet := -1 // ticks since nodes were dropped; below 0: all memory is back
@@ -59,19 +59,19 @@ func (m *Mounted) forgetNodes(ctx context.Context) {
 }
 
 // excessDrafts are the nodes of written files that take more than their share.
-func (m *Mounted) excessDrafts() (nodes []uint64) {
+func (m *view) excessDrafts() (nodes []uint64) {
 	if m.changes == nil {
 		return nil
 	}
 	for _, number := range m.changes.files.Excess(int(m.opts.Memory / draftsShare / draftBytes)) {
-		nodes = append(nodes, m.staleInodes.identity(uint64(number)))
+		nodes = append(nodes, m.inodes.identity(uint64(number)))
 	}
 	return nodes
 }
 
 // askToForget has the kernel drop nodes that nobody uses. Before Linux 6.18 it can only be told to drop names, which would remove the
 // working directory of running programs. So directories stay then.
-func (m *Mounted) askToForget(nodes []uint64) {
+func (m *view) askToForget(nodes []uint64) {
 	dirs := make(map[uint64]bool)
 	for _, node := range nodes {
 		known, _ := m.nodes.get(node)

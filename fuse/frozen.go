@@ -57,14 +57,15 @@ func MountFrozen(ctx context.Context, tree Tree, mountpoint string, o Options) (
 		return nil, errors.Join(err, m.Unmount(ctx))
 	}
 	m.image = point
-	direct, err := m.mountImage(ctx, files, false)
+	v := m.view() // image and data must be of one history
+	direct, err := v.mountImage(ctx, files, false)
 	if err != nil {
 		return nil, errors.Join(err, files.Close(), m.Unmount(ctx))
 	}
 	if direct {
 		return m, files.Close()
 	}
-	go m.improveImage(files)
+	go v.improveImage(files)
 	return m, nil
 }
 
@@ -109,7 +110,7 @@ func alive(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
 
 // mountImage mounts the image that is among files, a directory. direct says that the kernel reads the state's bytes from a worker's
 // disk, and not through this process. replace says that there is an image already, which is to go only if that helps.
-func (m *Mounted) mountImage(ctx context.Context, files *os.File, replace bool) (direct bool, err error) {
+func (m *view) mountImage(ctx context.Context, files *os.File, replace bool) (direct bool, err error) {
 	// The mount table shows the image under this name, which tells a later process whether this one still serves.
 	dir, err := os.MkdirTemp("", fmt.Sprintf("%s%d-", hiddenPrefix, os.Getpid()))
 	if err != nil {
@@ -205,8 +206,8 @@ func imageFailed(point string, err error) error {
 const improveEvery = 5 * time.Second
 
 // improveImage replaces the image by one whose bytes the kernel reads from a worker's disk, when a worker holds all of them. What
-// is open stays so. It ends when the image is gone.
-func (m *Mounted) improveImage(files *os.File) {
+// is open stays so. It ends when the image is gone, or with the history.
+func (m *view) improveImage(files *os.File) {
 	defer files.Close() // the mount of the files would not end otherwise
 	table, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -217,7 +218,7 @@ func (m *Mounted) improveImage(files *os.File) {
 	for {
 		// The kernel wakes us when something is mounted or unmounted.
 		unix.Poll([]unix.PollFd{{Fd: int32(table.Fd()), Events: unix.POLLPRI}}, int(improveEvery.Milliseconds()))
-		if !m.showsImage() {
+		if !m.showsImage() || m.binding.Ended() {
 			return
 		}
 		direct, err := m.replaceImage(files)
@@ -234,7 +235,7 @@ func (m *Mounted) improveImage(files *os.File) {
 	}
 }
 
-func (m *Mounted) replaceImage(files *os.File) (direct bool, err error) {
+func (m *view) replaceImage(files *os.File) (direct bool, err error) {
 	m.unmounting.Lock()
 	defer m.unmounting.Unlock()
 	if !m.showsImage() {

@@ -13,7 +13,7 @@ func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status 
 	if in.Fh&handleWritten != 0 && s.writer(in.NodeId, in.Fh) == nil {
 		return gofuse.EIO // what an earlier process had of it is gone
 	}
-	n := node{s.m, s.m.staleInodes.identity(fileIno(in.NodeId))} // the writers' node: the reader may have an older one
+	n := node{s.m, s.m.inodes.identity(s.m.inodes.number(in.NodeId))} // the writers' node: the reader may have an older one
 	f := n.draft()
 	if f == nil {
 		return gofuse.OK

@@ -19,7 +19,7 @@ const interruptGrace = time.Second
 const changeGrace = time.Minute
 
 // change is the context of a request that changes something, until stop, which must be called.
-func (m *Mounted) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
+func (m *view) change(cancel <-chan struct{}, header *gofuse.InHeader) (ctx context.Context, stop func()) {
 	return withGrace(client.WithDefaultWriteType(request(cancel, header), m.opts.WriteType), changeGrace)
 }
 

@@ -14,12 +14,12 @@ const repeatAfter = time.Second
 // invalidator takes what the masters push, and makes the mount and the kernel forget it. Marks are set at once. The kernel is told in stages,
 // see tell_kernel.go: of attributes and pages first, and then of names, as that waits for requests that are under way.
 type invalidator struct {
-	m            *Mounted
+	m            *view
 	nodes, names *stage
 	expiries     *expiries
 }
 
-func newInvalidator(m *Mounted) *invalidator {
+func newInvalidator(m *view) *invalidator {
 	return &invalidator{m: m, nodes: newStage(), names: newStage(), expiries: newExpiries(func(dir uint64, name string) { m.notifier.expire(dir, name) })}
 }
 
@@ -88,7 +88,7 @@ func withoutParents(paths []string) (changed, parents []string) {
 
 // find walks to the node of path as far as the kernel knows it: dir is its directory, 0 if that is not known or it is the root. What
 // is above the shown root stands for the root.
-func (m *Mounted) find(p string) (dir uint64, name string, known knownNode) {
+func (m *view) find(p string) (dir uint64, name string, known knownNode) {
 	p = path.Clean("/" + p)
 	below, ok := strings.CutPrefix(p, strings.TrimSuffix(m.opts.Root, "/")+"/")
 	known, _ = m.nodes.get(rootIno)
@@ -110,7 +110,7 @@ func (m *Mounted) find(p string) (dir uint64, name string, known knownNode) {
 
 // mark notes that what is known of path was forgotten at a moment. Its directory changed with it: names in it came or
 // went, or mean something else. below says that what is in it changed, too.
-func (m *Mounted) mark(p string, at moment, below bool) {
+func (m *view) mark(p string, at moment, below bool) {
 	dir, name, known := m.find(p)
 	if dir != 0 {
 		m.pushes.note(dir, at, false)

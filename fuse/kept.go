@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"unsafe"
 
+	"goosefs/internal/history"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -41,6 +43,28 @@ type kept struct {
 	locks    [lockSlots]keptLock
 	device   [24]byte    // see device.go
 	numbered atomic.Bool // a process has called files by their numbers, see older_process.go
+
+	histories atomic.Uint32 // that have ended
+	history   [64]byte      // the name of the present one, padded with zeros; empty: not known yet
+}
+
+// presentHistory returns the number and the name of the history that the mount is in.
+func (k *kept) presentHistory() (uint32, history.Name) {
+	return k.histories.Load() % histories, history.Name(unix.ByteSliceToString(k.history[:]))
+}
+
+// nameHistory records the name of the present history.
+func (k *kept) nameHistory(name history.Name) {
+	var padded [len(k.history)]byte
+	copy(padded[:], name)
+	k.history = padded
+}
+
+// beginHistory records that another history has begun. The number comes first: if the process dies before the name is whole, the next one
+// is refused and counts once more, but never takes old nodes for new ones.
+func (k *kept) beginHistory(name history.Name) {
+	k.histories.Add(1)
+	k.nameHistory(name)
 }
 
 // keptFile is a file that is open in the mount. How it is read is decided for all who have it open, see direct.go.

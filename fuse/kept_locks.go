@@ -39,12 +39,14 @@ type lockedFile struct {
 	holders map[filelock.Owner]holder
 }
 
-func newLockTable(k *kept) *lockTable {
+// newLockTable goes on with the locks that earlier processes have noted, but for those of nodes that are void.
+func newLockTable(k *kept, void func(node uint64) bool) *lockTable {
 	t := &lockTable{kept: k, session: k.session.Load(), files: make(map[uint64]*lockedFile)}
 	for i := range k.locks {
 		s := &k.locks[i]
 		node := s.node.Load()
-		if node == 0 {
+		if node == 0 || void(node) {
+			s.node.Store(0)
 			t.free = append(t.free, i)
 			continue
 		}

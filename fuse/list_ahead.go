@@ -93,7 +93,7 @@ func subdirsOf(entries *encodedDir) []subdir {
 	return dirs
 }
 
-func (p *prefetcher) listAhead(m *Mounted, at string, ino uint64) {
+func (p *prefetcher) listAhead(m *view, at string, ino uint64) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()
 	m.stats.lists.Add(1)

@@ -9,7 +9,7 @@ import (
 // localReadCounter is the ability of a [Tree] to count bytes that were read from the disk of a worker on this host.
 type localReadCounter interface{ CountLocalRead(bytes int64) }
 
-func (m *Mounted) countLocalRead(bytes int64) {
+func (m *view) countLocalRead(bytes int64) {
 	if m.localReads != nil {
 		m.localReads.CountLocalRead(bytes)
 	}

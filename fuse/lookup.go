@@ -74,7 +74,10 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 		if now := n.path(); now != path.Dir(at) && now != "" { // it has been moved meanwhile, and the masters are too old to say so
 			return n.lookup(ctx, name, out)
 		}
-		if n.m.nodes.loseName(n.id, name); n.m.changes != nil {
+		if !n.awaitsAdoption(name) {
+			n.m.nodes.loseName(n.id, name)
+		}
+		if n.m.changes != nil {
 			n.m.absent.add(n.id, name, asked)
 		}
 		return errno
@@ -83,11 +86,18 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 	return n.tell(info, name, asked, time.Now(), out)
 }
 
+// awaitsAdoption reports whether a name in directory n is that of a directory of an earlier history, see [inodes]. It keeps the name while
+// nothing is there: a new cluster may not have mounted its sources yet.
+func (n node) awaitsAdoption(name string) bool {
+	known, ok := n.m.nodes.child(n.id, name)
+	return ok && known.kind == syscall.S_IFDIR && n.m.inodes.number(known.node) == 0
+}
+
 // cachedLookup answers a lookup without asking the tree, if the child is known well enough: by this name, not only by
 // another one that it has.
 func (n node) cachedLookup(name string, out *gofuse.EntryOut) bool {
 	known, ok := n.m.nodes.child(n.id, name)
-	if !ok || !n.m.staleInodes.current(known.node) {
+	if !ok || !n.m.inodes.current(known.node) {
 		return false
 	}
 	child := node{n.m, known.node}
@@ -102,7 +112,7 @@ func (n node) cachedLookup(name string, out *gofuse.EntryOut) bool {
 // tell tells the kernel of what was found as name in directory n, by a question asked at the moment asked, whose answer came at
 // learned.
 func (n node) tell(info client.Info, name string, asked moment, learned time.Time, out *gofuse.EntryOut) syscall.Errno {
-	child := node{n.m, n.m.staleInodes.identity(inoOf(info))}
+	child := n.child(name, info)
 	if f := child.draft(); f != nil {
 		info = f.Stat(info)
 	}
@@ -135,7 +145,7 @@ func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *g
 	info, _ = n.showAttributes(info, true)
 	n.fillAttr(info, &out.Attr)
 	switch {
-	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.staleInodes.current(n.id):
+	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.inodes.current(n.id):
 		name = 0 // the kernel could not be told when the name goes
 	case n.inRetry():
 		name = 0 // see retries.go

@@ -133,7 +133,7 @@ func emptyDir(t testing.TB) string {
 }
 
 // mounted mounts a tree for the time of a test.
-func mounted(t testing.TB, tree Tree, o Options) (dir string, m *Mounted) {
+func mounted(t testing.TB, tree Tree, o Options) (dir string, v *view) {
 	t.Helper()
 	needFuse(t)
 	dir = emptyDir(t)
@@ -158,7 +158,7 @@ func mounted(t testing.TB, tree Tree, o Options) (dir string, m *Mounted) {
 	case *diskTree:
 		<-mt.began
 	}
-	return dir, m
+	return dir, m.view()
 }
 
 func wantErrno(t testing.TB, what string, err error, want syscall.Errno) {

@@ -10,10 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
-	"time"
 
-	"goosefs/client"
-	"goosefs/draft"
 	"goosefs/fuse/mountinfo"
 	"goosefs/latency"
 
@@ -21,9 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mounted is a mount that is being served.
+// Mounted is a mount that is being served. It has what lasts as long as the mount; what it knows of the cluster is in a [view].
 type Mounted struct {
-	tree        Tree
 	opts        Options
 	log         *slog.Logger
 	maxListed   int // nodes, see forget.go
@@ -31,44 +27,21 @@ type Mounted struct {
 	at          attachment
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
-	invalidator *invalidator
 	owners      *owners
 	writers     writerGroups
-	capacity    capacity
-	quotas      quotas
-	firstReads  firstReads
-	trust       trust
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation
-	staleInodes staleInodes
-	dirs        dirCache
-	answers     answers
-	pushes      pushes
-	listings    kernelListings
-	autoLists   autoLists
-	handles     *handles
-	openNodes   openNodes
-	retries     retries
-	movedDirs   movedDirs
-	renames     renames
-	absent      absentNames
-	sharer      sharer          // nil: the tree is none
-	session     *client.Session // the same
-	unopened    unopenedFiles
 	passthrough passthrough
-	changes     *changes   // nil: the mount takes no writes
-	locks       *fileLocks // nil: the kernel has them
-	prefetcher  *prefetcher
-	localReads  localReadCounter // nil if the tree counts none
+	views       views
+	outlives    bool // the mount outlives this process
 
 	// What outlives this process, if the mount does; see [Connection].
 	kept  *kept
 	open  *openFiles
 	nodes *nodeTable
 
-	serving context.Context // ends when the kernel has let go of the mount
-	ended   chan struct{}   // closed when all our goroutines have ended
-	endErr  error           // set before ended is closed
+	ended  chan struct{} // closed when all our goroutines have ended
+	endErr error         // set before ended is closed
 
 	image string // where the image of a frozen state is mounted, see [MountFrozen]; empty for other mounts
 
@@ -103,7 +76,7 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 		memory.Close()
 		return nil, err
 	}
-	if err := m.findRoot(ctx); err != nil {
+	if err := m.view().findRoot(ctx); err != nil {
 		m.forgetAll()
 		return nil, err
 	}
@@ -112,7 +85,7 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 		m.forgetAll()
 		return nil, err
 	}
-	server, err := m.serve(fd, false)
+	server, err := m.serve(fd)
 	if err != nil {
 		m.forgetAll()
 		return nil, errors.Join(err, at.detach(context.Background(), true))
@@ -124,6 +97,9 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 
 // newMounted prepares to serve a mount. memory is what its processes share; it is closed when the mount has ended.
 func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted, error) {
+	if _, able := tree.(writer); !able && !o.ReadOnly {
+		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
+	}
 	k, err := mapKept(memory)
 	if err != nil {
 		return nil, err
@@ -134,82 +110,37 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		k.unmap()
 		return nil, err
 	}
-	localReads, _ := tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
-	quotas, _ := tree.(quotaTeller)
-	masters, locks := tree.(locker)
-	shares, _ := tree.(sharer)
-	prefetcher := newPrefetcher(tree, o)
-	var m *Mounted
-	changes, err := newChanges(tree, o, func(f *draft.File) { m.announced(f) }, func(f *draft.File) { m.published(f) })
-	if err != nil {
-		nodes.close()
-		k.unmap()
-		return nil, err
+	m := &Mounted{
+		opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{}),
+		kept: k, open: newOpenFiles(k, uint64(process)), nodes: nodes,
 	}
-	if changes != nil {
-		tree = writableTree{tree, changes}
-	}
-	tree = modeTree{tree, o.ACL, o.ShowSource}
-	m = &Mounted{tree: tree, opts: o, log: o.Log, at: at, owners: newOwners(o.UID, o.GID), ended: make(chan struct{}), hidden: make(chan struct{})}
-	m.invalidator = newInvalidator(m)
-	if m.sharer = shares; shares != nil {
-		m.session = shares.NewSession(k.session.Load(), m.observer())
-		m.trust.leased = m.session.Leased
-		if changes != nil {
-			changes.files.UseSession(m.session)
-		}
-	}
-	m.capacity.tree, m.prefetcher = tree, prefetcher
-	m.localReads, m.quotas.tree = localReads, quotas
-	m.kept, m.open, m.nodes, m.dirs.most = k, newOpenFiles(k, uint64(process)), nodes, o.Memory/listingsShare
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
-	m.handles, m.changes = newHandles(uint64(process)), changes
-	if locks && !o.NoOpen { // without OPEN there is no RELEASE either, which ends a lock
-		m.locks = newFileLocks(m, masters, k)
-	}
+	m.views.source = tree
+	m.views.current.Store(m.newView(process))
 	return m, nil
 }
 
 // forgetAll gives back the memory that processes of the mount share, when no other one will come.
 func (m *Mounted) forgetAll() {
-	if m.changes != nil {
-		if err := m.changes.files.End(); err != nil {
-			m.log.Warn("cannot remove what is left of written files", "err", err)
-		}
-	}
+	m.closeViews()
 	m.nodes.close()
-	m.locks.close()
 	m.open.close()
 	m.nodes.file.Close()
 }
 
-// findRoot finds the directory that is to be shown.
-func (m *Mounted) findRoot(ctx context.Context) error {
-	asked := m.trust.now()
-	info, err := m.tree.Stat(ctx, m.opts.Root, client.StatOptions{})
-	if err != nil {
-		return err
-	}
-	if !info.Dir {
-		return &fs.PathError{Op: "mount", Path: m.opts.Root, Err: syscall.ENOTDIR}
-	}
-	m.root().learn(info, asked, time.Now())
-	return nil
-}
-
-// serve begins to answer the kernel on the connection of a mount. outlives says that the mount outlives this process.
-func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error) {
+// serve begins to answer the kernel on the connection of a mount.
+func (m *Mounted) serve(fd int) (server *gofuse.Server, err error) {
 	m.notifier, err = newNotifier(fd, m.opts.Backing)
 	if err != nil {
 		return nil, err
 	}
-	raw := newTimed(newFileSystem(m), &m.took)
+	raw := newRouter(m)
 	o := &gofuse.MountOptions{
 		MaxBackground: m.opts.MaxBackground,
 		MaxWrite:      m.opts.MaxRead, // of reads, too
 		MaxReadAhead:  max(m.opts.MaxReadAhead, 1),
 		DisableXAttrs: !m.opts.XAttrs && !m.opts.ACL,
-		EnableLocks:   m.locks != nil,
+		EnableLocks:   m.view().locks != nil,
 		EnableAcl:     m.opts.ACL,
 		Logger:        slog.NewLogLogger(m.log.Handler(), slog.LevelWarn),
 		// A megabyte and its header do not fit into a pipe: every read would be tried, logged and copied.
@@ -218,20 +149,20 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 		ExplicitDataCacheControl: true,
 		ExtraCapabilities:        gofuse.CAP_DIRECT_IO_ALLOW_MMAP | gofuse.CAP_READDIRPLUS_AUTO,
 	}
-	if m.changes != nil {
+	if !m.opts.ReadOnly {
 		o.ExtraCapabilities |= gofuse.CAP_ATOMIC_O_TRUNC // or it comes like truncate(2), which others see at once
 	}
 	if m.opts.Passthrough < 0 {
 		o.DisabledCapabilities = gofuse.CAP_PASSTHROUGH // with it, the kernel would not build other file systems on this one
 	}
-	if outlives {
+	if m.outlives {
 		o.ExtraCapabilities |= gofuse.CAP_HAS_RESEND
 		server, err = m.kept.connect(raw, fd, o)
 	} else {
 		server, err = gofuse.NewServer(raw, "/dev/fd/"+strconv.Itoa(fd), o)
 	}
 	if err == nil {
-		err = holdPages(server, m.changes != nil)
+		err = holdPages(server, !m.opts.ReadOnly)
 	}
 	if err != nil {
 		m.notifier.close()
@@ -240,64 +171,30 @@ func (m *Mounted) serve(fd int, outlives bool) (server *gofuse.Server, err error
 	return server, nil
 }
 
-// start runs the goroutines of the mount: go-fuse's, the stream of invalidations and what acts on it. All end when the
-// kernel has let go.
+// start runs the goroutines of the mount: go-fuse's, and those of its view. All end when the kernel has let go.
 func (m *Mounted) start(server *gofuse.Server) {
-	serving, stop := context.WithCancel(context.Background())
-	m.serving = serving
-	var others sync.WaitGroup
-	f := m.invalidator
+	first := m.startViews()
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
 		server.Serve()
 	}()
-	if m.handles.process == 1 { // a process that is killed while it uses its own mount holds up the next one
+	if first.handles.process == 1 { // a process that is killed while it uses its own mount holds up the next one
 		waitUntilServing(m.at.point)
 	}
 	m.dev = recordDevice(m.nodes.file, m.at.point)
 	if m.opts.MaxReadAhead > 0 && m.at.helper == "" && m.dev != "" {
 		m.raiseReadAhead()
 	}
-	others.Go(func() { f.run(serving) })
-	others.Go(func() { m.forgetNodes(serving) })
-	if m.locks != nil {
-		others.Go(func() { m.locks.keep(serving) })
-	}
-	if m.handles.process > 1 {
-		others.Go(func() { m.succeed(serving) })
-	}
-	if m.changes != nil {
-		others.Go(func() { m.changes.files.Run(serving, m.unpublished) })
-	}
-	others.Go(func() { m.watch(serving) })
 	go func() {
 		<-served
-		m.unopened.close()
-		m.publishOpen(m.unpublished) // some are left if the connection was cut
-		stop()
-		m.prefetcher.end()
-		others.Wait()
+		m.stopViews()
 		m.notifier.close()
 		m.endErr = m.aborted()
 		m.forgetAll()
 		m.log.Info("unmounted", "at", m.at.point)
 		close(m.ended)
 	}()
-}
-
-// watch hears what changes, until ctx ends.
-func (m *Mounted) watch(ctx context.Context) {
-	var err error
-	if m.session != nil {
-		err = m.session.Run(ctx)
-	} else {
-		err = m.tree.Watch(ctx, m.invalidator.changed)
-	}
-	if err != nil && ctx.Err() == nil {
-		m.log.Warn("cannot receive invalidations", "err", err)
-		m.invalidator.changed(nil, true)
-	}
 }
 
 // waitUntilServing waits until the mount answers, and makes the kernel learn by the way that we have nothing to poll: a Go
@@ -363,11 +260,11 @@ func (m *Mounted) Unmount(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.opts.UnmountWait)
 	defer cancel()
 	// The process may be killed while it waits. A program's own publication may wait for long, and holds up those of its file.
-	runFor(ctx, publishWait, func() { m.publishOpen(func(string, error) {}) })
+	runFor(ctx, publishWait, func() { m.view().publishOpen(func(string, error) {}) })
 	select {
 	case <-m.ended:
 	case <-ctx.Done():
-		runFor(context.Background(), publishWait, func() { m.publishOpen(m.unpublished) })
+		runFor(context.Background(), publishWait, func() { m.view().publishOpen(m.unpublished) })
 		m.log.Warn("files of the mount are still open: reads of them fail when this process ends", "at", m.at.point, "open", m.stats.openNow.Load())
 		close(m.hidden)
 	}
@@ -392,18 +289,4 @@ func (m *Mounted) hide(ctx context.Context) error {
 		return nil
 	}
 	return err
-}
-
-// failed counts and logs a request that failed, and gives the answer to it.
-func (m *Mounted) failed(op, path string, err error) syscall.Errno {
-	errno := errnoOf(err)
-	switch errno {
-	case syscall.ENOENT, syscall.ESTALE, syscall.EINTR, syscall.EEXIST, syscall.ENOTEMPTY, syscall.ENOTDIR, syscall.EISDIR, syscall.EXDEV,
-		syscall.ENAMETOOLONG: // programs expect them
-		m.log.Debug("request failed", "op", op, "path", path, "errno", errno, "err", err)
-	default:
-		m.stats.failed.Add(1)
-		m.log.Warn("request failed", "op", op, "path", path, "errno", errno, "err", err)
-	}
-	return errno
 }

@@ -101,7 +101,7 @@ func TestWithoutOpenAFileStaysWithItsVersion(t *testing.T) {
 // The shelf on its own: what is idle is bounded, what is read is never closed, and after the end nothing is kept.
 func TestIdleUnopenedFiles(t *testing.T) {
 	tree := newMemTree()
-	m := &Mounted{tree: tree}
+	m := &view{Mounted: &Mounted{}, tree: tree}
 	s := &m.unopened
 	var nodes []*unopenedFile
 	for i := range maxIdleFiles + 10 {

@@ -12,14 +12,27 @@ import (
 
 // node is a file, a directory or a link that the kernel asks about. All that is known of it is found by its number.
 type node struct {
-	m  *Mounted
+	m  *view
 	id uint64
 }
 
-func (m *Mounted) root() node { return node{m, rootIno} }
+func (m *view) root() node { return node{m, rootIno} }
 
-// ino is the inode number of the file that the node stands for.
-func (n node) ino() uint64 { return fileIno(n.id) }
+// ino is the inode number of the file that the node stands for; 0 for a node of an earlier history that stands for none.
+func (n node) ino() uint64 { return n.m.inodes.number(n.id) }
+
+// numbered reports whether the masters can be asked for the node by its number. Other nodes have only their paths.
+func (n node) numbered() bool { return n.id != rootIno && n.ino() != 0 }
+
+// child returns the node for what was found under a name in directory n.
+func (n node) child(name string, info client.Info) node {
+	if info.Dir && n.m.inodes.history != 0 {
+		if known, ok := n.m.nodes.child(n.id, name); ok && known.kind == syscall.S_IFDIR {
+			n.m.inodes.adopt(known.node, inoOf(info))
+		}
+	}
+	return node{n.m, n.m.inodes.identity(inoOf(info))}
+}
 
 // kind is its type, as in a mode; 0: the kernel does not know the node.
 func (n node) kind() uint32 {
@@ -43,6 +56,7 @@ func (n node) hostPath() string {
 func (n node) learn(info client.Info, asked moment, learned time.Time) {
 	info.UFSPath, info.Fingerprint, info.Persistence, info.Xattr = "", "", "", nil // asked for anew when wanted
 	info.ACL, info.DefaultACL, info.Description = nil, nil, nil
+	info.ClusterID = "" // the tree is bound to it
 	if old := n.m.answers.add(n.id, &answer{info, asked, learned}); old != nil && !info.Dir && info.Length < old.info.Length {
 		n.m.pushes.noteCut(n.id)
 	}
@@ -134,7 +148,11 @@ func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error)
 		}
 		return client.Info{}, 0, err
 	}
-	if info.Dir != (n.kind() == syscall.S_IFDIR) || n.id != rootIno && inoOf(info) != n.ino() {
+	isDir := n.kind() == syscall.S_IFDIR
+	if isDir && info.Dir {
+		n.m.inodes.adopt(n.id, inoOf(info))
+	}
+	if info.Dir != isDir || n.id != rootIno && inoOf(info) != n.ino() {
 		n.m.dirs.forget(at) // or the name would lead here again
 		return client.Info{}, 0, syscall.ESTALE
 	}

@@ -18,7 +18,7 @@ const identifyWait = 2 * time.Second
 
 // identifyOpen asks for the numbers of the open files, before a lookup can give one of them a second node. If the masters are away, that is
 // done when they are back.
-func (m *Mounted) identifyOpen(ctx context.Context) {
+func (m *view) identifyOpen(ctx context.Context) {
 	runFor(ctx, identifyWait, func() {
 		var all errgroup.Group
 		all.SetLimit(followsAtOnce)

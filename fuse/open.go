@@ -146,9 +146,9 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 // givenUp says whether the file has to be opened by another inode. One that the kernel reads directly is given up when the file is written.
 func (n node) givenUp() bool {
 	if n.draft() != nil && n.m.open.passed(n.id) {
-		n.m.staleInodes.add(n.id)
+		n.m.inodes.giveUp(n.id)
 	}
-	return !n.m.staleInodes.current(n.id)
+	return !n.m.inodes.current(n.id)
 }
 
 // end is for a handle that is closed, but for its file.

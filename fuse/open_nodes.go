@@ -148,14 +148,14 @@ func (n node) release() {
 // directories are the numbers of those above a node.
 func (n node) directories() (numbers []int64) {
 	for dir := n.m.nodes.parent(n.id); dir != 0 && len(numbers) < maxDepth; dir = n.m.nodes.parent(dir) {
-		numbers = append(numbers, int64(fileIno(dir)))
+		numbers = append(numbers, int64(n.m.inodes.number(dir)))
 	}
 	return numbers
 }
 
 // inherit holds the files that earlier processes of the mount have opened.
-func (m *Mounted) inherit(ctx context.Context) {
-	nodes := m.open.nodes()
+func (m *view) inherit(ctx context.Context) {
+	nodes := slices.DeleteFunc(m.open.nodes(), m.inodes.inherited)
 	for _, n := range m.openDrafts() {
 		nodes = append(nodes, n.id)
 	}

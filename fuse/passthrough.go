@@ -17,7 +17,7 @@ type passthrough struct {
 
 // pass has the kernel read an open file itself, if it can. backing is what it calls the worker's file, or 0. If another process
 // passed the file through, and it is still open, the kernel has a descriptor and takes no other.
-func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
+func (m *view) pass(h *handle, request uint64) (backing int32) {
 	mode := &h.inode.mode
 	backing, noted := m.open.opened(h.n.id, request, func() int32 {
 		fd, ok := mode.passthroughFd(h.opened.Revision)
@@ -39,15 +39,15 @@ func (m *Mounted) pass(h *handle, request uint64) (backing int32) {
 
 // mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
 // lock. So a writable mount allows it only for what nobody can write.
-func (m *Mounted) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
+func (m *view) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
 
 // wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
 func (n node) wantedByWriter() bool {
-	return n.m.changes != nil && (n.id != fileIno(n.id) || n.draft() != nil)
+	return n.m.changes != nil && (decodeNode(n.id).generation != 0 || n.draft() != nil)
 }
 
 // register gives the kernel a descriptor.
-func (m *Mounted) register(fd int) (id int32, errno syscall.Errno) {
+func (m *view) register(fd int) (id int32, errno syscall.Errno) {
 	p := &m.passthrough
 	if errno = syscall.Errno(p.refuse.Load()); errno == 0 {
 		id, errno = m.notifier.RegisterBackingFd(&gofuse.BackingMap{Fd: int32(fd)})

@@ -96,7 +96,7 @@ func (p *prefetcher) opened(n node) {
 	}
 }
 
-func (p *prefetcher) wakeLocked(m *Mounted) {
+func (p *prefetcher) wakeLocked(m *view) {
 	if p.mu.plan.Pending() && !p.mu.running && !p.mu.ended {
 		p.mu.running = true
 		p.wg.Go(func() { p.run(m) })
@@ -104,7 +104,7 @@ func (p *prefetcher) wakeLocked(m *Mounted) {
 }
 
 // run does what the plan decides, until there is nothing to do. Batches end when the mount does, so it never waits for long then.
-func (p *prefetcher) run(m *Mounted) {
+func (p *prefetcher) run(m *view) {
 	for more := true; more; {
 		p.batches <- struct{}{}
 		usage := m.capacity.usage(m.serving)
@@ -129,7 +129,7 @@ func (p *prefetcher) run(m *Mounted) {
 }
 
 // fetch has files cached, with one call to each worker. One that fails is left alone for a while.
-func (p *prefetcher) fetch(m *Mounted, files []prefetch.File) {
+func (p *prefetcher) fetch(m *view, files []prefetch.File) {
 	ids := make(map[int64][]int64)
 	p.mu.Lock()
 	for _, f := range files {
@@ -155,7 +155,7 @@ func (p *prefetcher) fetch(m *Mounted, files []prefetch.File) {
 }
 
 // list lists a directory for the plan. It asks the masters: the directory cache does not follow which files are cached.
-func (p *prefetcher) list(m *Mounted, l prefetch.Listing) {
+func (p *prefetcher) list(m *view, l prefetch.Listing) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()
 	var files []prefetch.File

@@ -56,7 +56,7 @@ func coldFiles() *prefetchingTree {
 }
 
 // readSome reads files, and returns what was asked for when the prefetcher has done what follows from that.
-func (t *prefetchingTree) readSome(test *testing.T, dir string, m *Mounted, from, to int) (asked map[string]int, calls [2]int) {
+func (t *prefetchingTree) readSome(test *testing.T, dir string, m *view, from, to int) (asked map[string]int, calls [2]int) {
 	test.Helper()
 	for i := from; i < to; i++ {
 		if _, err := os.ReadFile(fmt.Sprintf("%s/d/f%02d", dir, i)); err != nil {

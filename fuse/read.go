@@ -85,7 +85,7 @@ const reloads = 100
 
 // reload is for a read that found a version gone. It says whether another try may help: the file has a later one, or its bytes have moved.
 func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
-	if try >= reloads || !n.m.staleInodes.current(n.id) {
+	if try >= reloads || !n.m.inodes.current(n.id) {
 		return false
 	}
 	info, err := n.locate(ctx)

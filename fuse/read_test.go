@@ -269,7 +269,7 @@ func TestInterruptedChangesAreDone(t *testing.T) {
 	t.Parallel() // it waits
 	signalled := make(chan struct{})
 	close(signalled)
-	ctx, stop := (&Mounted{}).change(signalled, new(gofuse.InHeader))
+	ctx, stop := (&view{Mounted: &Mounted{}}).change(signalled, new(gofuse.InHeader))
 	defer stop()
 	select {
 	case <-ctx.Done():

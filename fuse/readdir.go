@@ -136,7 +136,7 @@ func (h *dirHandle) entry(ctx context.Context, off uint64) (*client.Info, error)
 // dot gives "." or "..".
 func (h *dirHandle) dot(off uint64) client.Info {
 	if parent := h.n.m.nodes.parent(h.n.id); off == 1 && parent != 0 {
-		return client.Info{Name: "..", Dir: true, ID: int64(fileIno(parent))}
+		return client.Info{Name: "..", Dir: true, ID: int64(h.n.m.inodes.number(parent))}
 	}
 	return client.Info{Name: []string{".", ".."}[off], Dir: true, ID: int64(h.n.ino())}
 }
@@ -193,6 +193,9 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 		case <-waiting.Done():
 			return client.Info{}, false, waiting.Err()
 		}
+	}
+	if !more && h.n.m.serving.Err() != nil { // the listing may have been cut short
+		one.err = syscall.ESTALE
 	}
 	h.err = one.err
 	return one.info, more, one.err
@@ -252,7 +255,7 @@ const listTries = 4
 
 // entries lists a directory, by name. A listing that a master's death interrupts, and that is not the same any more when
 // it is asked for again, goes on behind the last name: readdir promises nothing about names that come or go meanwhile.
-func (m *Mounted) entries(ctx context.Context, at string) iter.Seq2[client.Info, error] {
+func (m *view) entries(ctx context.Context, at string) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
 		seen := ""
 		for try := 1; ; try++ {

@@ -98,6 +98,6 @@ func (n node) learnRenamed(file node, info client.Info, asked moment) bool {
 }
 
 // mayHaveChanged stands in for the push that the masters leave out, after a rename that has failed and may have happened.
-func (m *Mounted) mayHaveChanged(src, dst string) {
+func (m *view) mayHaveChanged(src, dst string) {
 	m.invalidator.forget([]string{src, path.Dir(src), dst, path.Dir(dst)}, nil, false)
 }

@@ -214,7 +214,7 @@ func (n node) lookupAgain(ctx context.Context, thread uint32, name string, out *
 }
 
 // untell takes back an entry that the kernel does not get.
-func (m *Mounted) untell(out *gofuse.EntryOut) {
+func (m *view) untell(out *gofuse.EntryOut) {
 	if m.nodes.forget(out.NodeId, 1) {
 		m.forgotten(out.NodeId)
 	}

@@ -12,7 +12,7 @@ import (
 // A thread holds its last file until its call ends. What anyThread has found stays for a while, as others may still need it.
 func TestRetriesHoldFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &Mounted{}
+		m := &view{Mounted: &Mounted{}}
 		a, b, dir := node{m, 10}, node{m, 11}, node{m, 12}
 		find := func(thread uint32, n node) {
 			n.hold(t.Context())

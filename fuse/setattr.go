@@ -133,7 +133,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 }
 
 // attributes are what the masters are to change, if anything. info is changed too.
-func (m *Mounted) attributes(info *client.Info, in *gofuse.SetAttrIn, f *draft.File) (change client.Attributes, wanted bool) {
+func (m *view) attributes(info *client.Info, in *gofuse.SetAttrIn, f *draft.File) (change client.Attributes, wanted bool) {
 	if mode, ok := in.GetMode(); ok {
 		mode &= modeBits
 		info.Mode, change.Mode, wanted = mode, &mode, true

@@ -14,7 +14,7 @@ import (
 // a page with another host.
 
 // sharePages returns when no mapping of this host can undo the patch that a demand announces.
-func (m *Mounted) sharePages(ctx context.Context, d client.Demand) {
+func (m *view) sharePages(ctx context.Context, d client.Demand) {
 	f, pages := m.changes.files.SharePages(d)
 	if f == nil {
 		return

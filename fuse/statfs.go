@@ -51,7 +51,8 @@ func (s *fileSystem) StatFs(cancel <-chan struct{}, header *gofuse.InHeader, out
 // process that is killed while it waits for its own mount keeps the connection open for ever, and everybody on the mount hangs.
 func (m *Mounted) Alive() {
 	m.nodes.get(rootIno)
-	m.capacity.fill(m.serving, new(gofuse.StatfsOut))
+	v := m.view()
+	v.capacity.fill(v.serving, new(gofuse.StatfsOut))
 }
 
 // capacity answers statfs: with the cluster's room as of a second ago or, if no master answers in time, as it last was

@@ -37,7 +37,8 @@ type counters struct {
 
 // Stats counts.
 func (m *Mounted) Stats() Stats {
-	used, vain, vainBytes := m.prefetcher.counts()
+	v := m.view()
+	used, vain, vainBytes := v.prefetcher.counts()
 	return Stats{
 		Lookups:   m.stats.lookups.Load(),
 		Lists:     m.stats.lists.Load(),
@@ -47,11 +48,11 @@ func (m *Mounted) Stats() Stats {
 		Bytes:     m.stats.bytes.Load(),
 		Forgotten: m.stats.forgotten.Load(),
 		Failed:    m.stats.failed.Load(),
-		Watched:   m.trust.since.Load() != 0,
+		Watched:   v.trust.since.Load() != 0,
 		Direct:    m.stats.direct.Load(),
 		Passed:    m.passthrough.passed.Load(),
 		Streams:   m.stats.streams.Load(),
-		Spoiled:   m.staleInodes.total.Load(),
+		Spoiled:   v.inodes.givenUp.Load(),
 		Used:      used,
 		Vain:      vain,
 		VainBytes: vainBytes,

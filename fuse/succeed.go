@@ -8,10 +8,10 @@ import (
 // lostAfter is how long the kernel may take to say that it has forgotten a node.
 const lostAfter = time.Minute
 
-// succeed is for a process that is not the first one of its mount. What the kernel was told may have changed while nobody served the
+// succeed is for a view that is not the first one of its mount. What the kernel was told may have changed while nobody served the
 // mount. And for some nodes no FORGET will come: the process was killed that had read it, or that had not yet sent the answer in which
 // the kernel would have learned of the node.
-func (m *Mounted) succeed(ctx context.Context) {
+func (m *view) succeed(ctx context.Context) {
 	began := time.Now()
 	unknown := m.notifyAll(false)
 	m.notifyAll(true)

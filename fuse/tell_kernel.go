@@ -208,13 +208,13 @@ func (n node) follow(ctx context.Context) {
 }
 
 // notify makes the kernel forget what it knows of path.
-func (m *Mounted) notify(p string) {
+func (m *view) notify(p string) {
 	m.notifyAttributes(p)
 	m.notifyNames(p, m.notifier.expire)
 }
 
 // notifyAttributes makes the kernel forget those of path, of its directory, and of what is in it. That waits for no request.
-func (m *Mounted) notifyAttributes(p string) {
+func (m *view) notifyAttributes(p string) {
 	dir, _, known := m.find(p)
 	if dir != 0 {
 		m.notifier.attributes(dir, syscall.S_IFDIR)
@@ -231,7 +231,7 @@ func (m *Mounted) notifyAttributes(p string) {
 }
 
 // notifyNames has expire make the kernel ask again for path, and for the files in it. For directories in it, it asks every second.
-func (m *Mounted) notifyNames(p string, expire func(dir uint64, name string)) {
+func (m *view) notifyNames(p string, expire func(dir uint64, name string)) {
 	dir, name, known := m.find(p)
 	if dir != 0 && (known.kind != syscall.S_IFDIR || m.notifier.expires()) {
 		expire(dir, name)
@@ -244,7 +244,7 @@ func (m *Mounted) notifyNames(p string, expire func(dir uint64, name string)) {
 }
 
 // notifyAll makes the kernel forget all attributes, or all names. unknown are nodes of which it knows nothing.
-func (m *Mounted) notifyAll(names bool) (unknown []uint64) {
+func (m *view) notifyAll(names bool) (unknown []uint64) {
 	for _, node := range m.nodes.nodes() {
 		switch known, _ := m.nodes.get(node); {
 		case names && known.dir != 0 && known.kind != syscall.S_IFDIR:

@@ -9,7 +9,7 @@ import (
 // Other hosts do not wait long for a kernel that cannot be told. Until it has been, no name that it believes is trusted.
 func TestSettleGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newInvalidator(&Mounted{})
+		f := newInvalidator(&view{Mounted: &Mounted{}})
 		free := make(chan struct{})
 		go f.nodes.run(t.Context(), func(batch) { <-free })
 		f.nodes.add(batch{nodes: []uint64{2}})

@@ -93,10 +93,10 @@ func (n node) shareOrWarn() error {
 }
 
 // openDrafts are the nodes that are open for writing.
-func (m *Mounted) openDrafts() (nodes []node) {
+func (m *view) openDrafts() (nodes []node) {
 	if m.changes != nil {
 		for _, number := range m.changes.files.OpenNumbers() {
-			nodes = append(nodes, node{m, m.staleInodes.identity(uint64(number))})
+			nodes = append(nodes, node{m, m.inodes.identity(uint64(number))})
 		}
 	}
 	return nodes

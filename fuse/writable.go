@@ -3,13 +3,9 @@ package fuse
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io/fs"
 	"iter"
-	"os"
 	"path"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
@@ -17,7 +13,6 @@ import (
 	"goosefs/draft"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 )
 
 // A mount with the option rw takes writes. Files that are written are those of package draft; the operations on them, and on names, have
@@ -41,42 +36,11 @@ func (c *changes) masters(ctx context.Context) *client.FS {
 	return c.fs
 }
 
-// newChanges is nil for a mount that takes none.
-func newChanges(tree Tree, o Options, announced, published func(*draft.File)) (*changes, error) {
-	if o.ReadOnly {
-		return nil, nil
-	}
-	w, able := tree.(writer)
-	if !able {
-		return nil, &fs.PathError{Op: "mount", Path: o.Root, Err: syscall.EROFS}
-	}
+func newChanges(w writer, o Options, announced, published func(*draft.File)) *changes {
 	files := draft.New(w.Writer(), draft.Options{Dir: o.DraftDir, Type: o.WriteType, AnnounceAfter: o.AnnounceAfter})
 	files.OnAnnounced(announced)
 	files.OnPublished(published)
-	return &changes{fs: w.Writer(), files: files}, nil
-}
-
-// resume has what is written outlive this process, and goes on with what those before left. kept is the memory that they share: it is the
-// mount's as long as there is one.
-func (c *changes) resume(kept *os.File, o Options, nodes *nodeTable) error {
-	var st unix.Statx_t
-	if err := unix.Statx(int(kept.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
-		return err
-	}
-	name := fmt.Sprintf("goosefs-drafts-%d-%d.%09d", st.Ino, st.Btime.Sec, st.Btime.Nsec)
-	if o.DraftDir != "" && o.Backing != nil { // a driver ends its mounts while no process serves them, so their drafts stay
-		left, _ := os.ReadDir(o.DraftDir)
-		for _, e := range left {
-			if e.Name() != name && strings.HasPrefix(e.Name(), "goosefs-drafts-") {
-				os.RemoveAll(filepath.Join(o.DraftDir, e.Name())) // what stays costs only space
-			}
-		}
-	}
-	known := make(map[int64]bool)
-	for _, node := range nodes.nodes() {
-		known[int64(fileIno(node))] = true
-	}
-	return c.files.Resume(filepath.Join(cmp.Or(o.DraftDir, os.TempDir()), name), known)
+	return &changes{fs: w.Writer(), files: files}
 }
 
 // writableTree shows files that this mount writes, or has written, as they are here.
@@ -117,16 +81,16 @@ func (c *changes) shown(info client.Info) client.Info {
 }
 
 // announced takes note of the time that the masters have given to the directory of a new file.
-func (m *Mounted) announced(f *draft.File) {
-	n := node{m, m.staleInodes.identity(uint64(f.Number()))}
+func (m *view) announced(f *draft.File) {
+	n := node{m, m.inodes.identity(uint64(f.Number()))}
 	if at := n.path(); at != "" {
 		node{m, m.nodes.parent(n.id)}.created(at, f.Published().Created)
 	}
 }
 
 // published takes note of a version that this mount has made. The masters push nothing to it about that.
-func (m *Mounted) published(f *draft.File) {
-	n := node{m, m.staleInodes.identity(uint64(f.Number()))}
+func (m *view) published(f *draft.File) {
+	n := node{m, m.inodes.identity(uint64(f.Number()))}
 	if at := n.path(); at != "" {
 		m.dirs.forget(at)
 	}
@@ -140,7 +104,7 @@ func (m *Mounted) published(f *draft.File) {
 const publishWait = 15 * time.Second
 
 // publishOpen publishes the files that are still open.
-func (m *Mounted) publishOpen(failed func(path string, err error)) {
+func (m *view) publishOpen(failed func(path string, err error)) {
 	if m.changes != nil {
 		ctx, stop := context.WithTimeout(context.Background(), publishWait)
 		defer stop()
@@ -149,7 +113,7 @@ func (m *Mounted) publishOpen(failed func(path string, err error)) {
 }
 
 func (m *Mounted) unpublished(path string, err error) {
-	m.log.Warn("others do not see yet what was written to an open file", "path", path, "err", err)
+	m.log.Warn("cannot publish what was written to an open file", "path", path, "err", err)
 }
 
 // draft is the file that a node stands for, if this mount writes it or has written it.

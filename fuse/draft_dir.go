@@ -1,0 +1,66 @@
+package fuse
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const draftsPrefix = "goosefs-drafts-"
+
+// draftDirName returns the name of the folder that has the view's drafts, and the prefix of those of all its mount's views. They are named
+// after the shared memory, which is the mount's as long as there is one.
+func (m *view) draftDirName() (name, ofMount string, err error) {
+	var st unix.Statx_t
+	if err := unix.Statx(int(m.nodes.file.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
+		return "", "", err
+	}
+	ofMount = fmt.Sprintf("%s%d-%d.%09d", draftsPrefix, st.Ino, st.Btime.Sec, st.Btime.Nsec)
+	if m.inodes.history == 0 {
+		return ofMount, ofMount, nil
+	}
+	return fmt.Sprint(ofMount, "-", m.inodes.history), ofMount, nil
+}
+
+// resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one.
+func (m *view) resumeDrafts() {
+	if m.changes == nil {
+		return
+	}
+	known := make(map[int64]bool)
+	for _, node := range m.nodes.nodes() {
+		known[int64(m.inodes.number(node))] = true
+	}
+	name, _, err := m.draftDirName()
+	if err == nil {
+		err = m.changes.files.Resume(filepath.Join(cmp.Or(m.opts.DraftDir, os.TempDir()), name), known)
+	}
+	if err != nil {
+		m.log.Error("files that are being written end with this process", "at", m.at.point, "err", err)
+	}
+}
+
+// removeOutdatedDrafts removes the drafts that earlier processes have left of earlier histories. A driver ends its mounts while no process
+// serves them, so in its folder those of earlier mounts go too.
+func (m *view) removeOutdatedDrafts() {
+	name, outdated, err := m.draftDirName()
+	if err != nil || m.changes == nil {
+		return
+	}
+	if m.opts.DraftDir != "" && m.opts.Backing != nil {
+		outdated = draftsPrefix
+	} else if m.inodes.history == 0 {
+		return
+	}
+	dir := cmp.Or(m.opts.DraftDir, os.TempDir())
+	left, _ := os.ReadDir(dir)
+	for _, e := range left {
+		if e.Name() != name && strings.HasPrefix(e.Name(), outdated) {
+			os.RemoveAll(filepath.Join(dir, e.Name())) // what stays costs only space
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package fuse
+
+import (
+	"time"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// The requests that [router.serve] routes by their node alone.
+
+func (r *router) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
+	defer since(time.Now(), r.lookup)
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Lookup(cancel, header, name, out) })
+}
+
+func (r *router) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
+	defer since(time.Now(), r.open)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Open(cancel, in, out) })
+}
+
+func (r *router) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
+	defer since(time.Now(), r.openDir)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.OpenDir(cancel, in, out) })
+}
+
+func (r *router) ReadDir(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
+	defer since(time.Now(), r.readDir)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.ReadDir(cancel, in, out) })
+}
+
+func (r *router) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out *gofuse.DirEntryList) gofuse.Status {
+	defer since(time.Now(), r.readDir)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.ReadDirPlus(cancel, in, out) })
+}
+
+func (r *router) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name string, out *gofuse.CreateOut) gofuse.Status {
+	defer since(time.Now(), r.create)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Create(cancel, in, name, out) })
+}
+
+func (r *router) Mknod(cancel <-chan struct{}, in *gofuse.MknodIn, name string, out *gofuse.EntryOut) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Mknod(cancel, in, name, out) })
+}
+
+func (r *router) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name string, out *gofuse.EntryOut) gofuse.Status {
+	defer since(time.Now(), r.mkdir)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Mkdir(cancel, in, name, out) })
+}
+
+func (r *router) Symlink(cancel <-chan struct{}, header *gofuse.InHeader, target, name string, out *gofuse.EntryOut) gofuse.Status {
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Symlink(cancel, header, target, name, out) })
+}
+
+func (r *router) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, newName string) gofuse.Status {
+	defer since(time.Now(), r.rename)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Rename(cancel, in, oldName, newName) })
+}
+
+func (r *router) Unlink(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
+	defer since(time.Now(), r.unlink)
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Unlink(cancel, header, name) })
+}
+
+func (r *router) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
+	defer since(time.Now(), r.rmdir)
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Rmdir(cancel, header, name) })
+}
+
+func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) gofuse.Status {
+	defer since(time.Now(), r.setAttr)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetAttr(cancel, in, out) })
+}
+
+func (r *router) SetXAttr(cancel <-chan struct{}, in *gofuse.SetXAttrIn, attr string, data []byte) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetXAttr(cancel, in, attr, data) })
+}
+
+func (r *router) RemoveXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string) gofuse.Status {
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.RemoveXAttr(cancel, header, attr) })
+}
+
+func (r *router) Fallocate(cancel <-chan struct{}, in *gofuse.FallocateIn) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Fallocate(cancel, in) })
+}
+
+func (r *router) Fsync(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	defer since(time.Now(), r.fsync)
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Fsync(cancel, in) })
+}
+
+func (r *router) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.FsyncDir(cancel, in) })
+}
+
+func (r *router) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetLk(cancel, in) })
+}
+
+func (r *router) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetLkw(cancel, in) })
+}
+
+func (r *router) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.LkOut) gofuse.Status {
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.GetLk(cancel, in, out) })
+}
+
+func (r *router) Readlink(cancel <-chan struct{}, header *gofuse.InHeader) (target []byte, code gofuse.Status) {
+	defer since(time.Now(), r.readLink)
+	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
+		target, code = s.Readlink(cancel, header)
+		return code
+	})
+	return target, code
+}
+
+func (r *router) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string, dest []byte) (size uint32, code gofuse.Status) {
+	defer since(time.Now(), r.getXAttr)
+	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
+		size, code = s.GetXAttr(cancel, header, attr, dest)
+		return code
+	})
+	return size, code
+}
+
+func (r *router) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (size uint32, code gofuse.Status) {
+	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
+		size, code = s.ListXAttr(cancel, header, dest)
+		return code
+	})
+	return size, code
+}
+
+func (r *router) Write(cancel <-chan struct{}, in *gofuse.WriteIn, data []byte) (written uint32, code gofuse.Status) {
+	defer since(time.Now(), r.write)
+	code = r.serve(in.NodeId, func(s *fileSystem) (code gofuse.Status) {
+		written, code = s.Write(cancel, in, data)
+		return code
+	})
+	return written, code
+}

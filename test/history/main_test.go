@@ -1,0 +1,12 @@
+package history
+
+import (
+	"testing"
+
+	"goosefs/roles/rolestest"
+)
+
+func TestMain(m *testing.M) {
+	rolestest.UseSmallJournals()
+	m.Run()
+}

@@ -86,14 +86,17 @@ func (r *router) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, ou
 	return r.serve(in.Oldnodeid, func(s *fileSystem) gofuse.Status { return s.Link(cancel, in, name, out) })
 }
 
+// GetAttr gives the attributes of an ended history's file only to reads, which name their handle. fstat fails: the file that has its path
+// now may have the same inode number, and a follower such as tail -F would never open it.
 func (r *router) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	defer since(time.Now(), r.getAttr)
 	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.GetAttr(cancel, in, out) })
-	if code != statusStale || r.m.view().serves(in.NodeId) {
+	if code != statusStale || in.Flags()&gofuse.FUSE_GETATTR_FH == 0 || r.m.view().serves(in.NodeId) {
 		return code
 	}
 	if old := r.m.retiredView(in.NodeId); old != nil {
-		return old.kernel.GetAttr(cancel, in, out)
+		code = old.kernel.GetAttr(cancel, in, out)
+		out.SetTimeout(0)
 	}
 	return code
 }

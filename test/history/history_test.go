@@ -134,6 +134,10 @@ func TestReadsAcrossTheEndOfAHistory(t *testing.T) {
 				wantVersion(t, o.reader, o.file, 2, got, err)
 			}
 			wantOldOrStale(t, "an open file, "+o.reader+",", o.file, got, err)
+			wait.Until(t, "fstat tells a follower to open "+o.name+" again", func() bool {
+				_, err := o.fd.Stat()
+				return errors.Is(err, syscall.ESTALE)
+			})
 			if err := o.fd.Close(); err != nil {
 				t.Errorf("close of %s, %s: %v", o.name, o.reader, err)
 			}

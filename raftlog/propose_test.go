@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -87,6 +88,7 @@ func TestTooLargeAndEmpty(t *testing.T) {
 
 // When nothing can be committed and nothing more is taken, proposals fail for certain, and happen never.
 func TestTooMuchUncommitted(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		defer c.close()

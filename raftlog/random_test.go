@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -23,6 +24,7 @@ var seed = flag.Uint64("seed", 0, "of the random test; 0 picks one")
 // members have the same commands, every acknowledged one exactly once, none that was refused, none twice; and
 // each read saw everything acknowledged before it began.
 func TestRandomFaults(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	first := *seed
 	if first == 0 {
 		first = rand.Uint64N(1 << 32)

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/need"
+
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
@@ -180,6 +182,7 @@ func TestTornTail(t *testing.T) {
 
 // Whatever single bit changes in a journal, Open either refuses it by name or finds everything.
 func TestEveryBitFlip(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	cmds := numbered("command-", 6)
 	path, _ := journalOf(t, cmds)
 	segment := filepath.Join(path, "0000000000000000-0000000000000000.wal")

@@ -101,7 +101,7 @@ func (m *Master) watchLeadership() {
 func (m *Master) beginTerm(number uint64) *term {
 	wait := locksWait(number, m.options.NewMountsOnly && len(m.store.Sessions()) == 0)
 	m.log.Info("leading", "term", number, "locksWait", wait)
-	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now().Add(wait)), names: newNameLeases(time.Now())}
+	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now().Add(wait)), names: newNameLeases(time.Now(), m.options.NameLease)}
 	t.ctx, t.end = context.WithCancel(m.ctx)
 	began := time.Now()
 	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -18,6 +19,7 @@ import (
 // While a file moves between both ends of a directory of several pages, every listing has it once: the leader's, that of
 // any master, and one that asks the under file system first. Time is simulated: a follower that a busy host delays would refuse to answer.
 func TestListingsAreOfOneState(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	synctest.Test(t, listWhileAFileMoves)
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn"
@@ -202,6 +203,7 @@ func TestChangesDuringLoadTree(t *testing.T) {
 // A bucket is asked once for each thousand objects: for a new directory, for a tree, and when what is known is compared. What a
 // mount asks of each file then costs nothing.
 func TestRequestsOfListings(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	count := 2_000
 	if os.Getenv("GOOSEFS_TEST_FULL") == "1" {

@@ -26,7 +26,8 @@ const (
 
 // nameLeases are those that one leader gave.
 type nameLeases struct {
-	inherited time.Time // when those of the leader before are over
+	duration  time.Duration // of each
+	inherited time.Time     // when those of the leader before are over
 
 	mu          sync.Mutex
 	dirs        map[string]*nameLease
@@ -42,9 +43,10 @@ type nameLease struct {
 	broken bool
 }
 
-func newNameLeases(now time.Time) *nameLeases {
-	inherited := now.Add(nameLeaseFor)
+func newNameLeases(now time.Time, duration time.Duration) *nameLeases {
+	inherited := now.Add(duration)
 	return &nameLeases{
+		duration:  duration,
 		inherited: inherited, dirs: map[string]*nameLease{}, unannounced: map[string]*nameLease{anyDir: {until: inherited}}, changes: map[*claims.Change]bool{},
 	}
 }
@@ -72,7 +74,7 @@ func (l *nameLeases) grant(dir, client string, has uint64, mayBegin bool, now ti
 		one = &nameLease{client: client, number: rand.Uint64() | 1}
 		l.dirs[dir] = one
 	}
-	if until := now.Add(nameLeaseFor); until.After(one.until) {
+	if until := now.Add(l.duration); until.After(one.until) {
 		one.until = until
 	}
 	l.unannounced[dir] = one
@@ -142,7 +144,7 @@ func (m *Master) awaitNameLeases(ctx context.Context, t *term, a addedNames) {
 		return
 	}
 	if t == nil || t.ctx.Err() != nil {
-		pause(ctx, nameLeaseFor)
+		pause(ctx, m.options.NameLease)
 		return
 	}
 	if _, err := m.leads(); err == nil && a.found {
@@ -165,7 +167,7 @@ func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *
 		return nil
 	}
 	small := dir.Inode.Children <= min(req.GetLeaseNamesMax(), wire.MaxLeasedNames)
-	lease := &clusterpb.NameLease{Number: t.names.grant(dir.Path, client, req.GetLease(), small, time.Now()), DurationMs: nameLeaseFor.Milliseconds()}
+	lease := &clusterpb.NameLease{Number: t.names.grant(dir.Path, client, req.GetLease(), small, time.Now()), DurationMs: t.names.duration.Milliseconds()}
 	if lease.Number != 0 && lease.Number != req.GetLease() {
 		lease.Names, err = s.nameHashes(dir.Path) // after the grant: a name that they lack breaks the lease
 	}

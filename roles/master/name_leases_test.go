@@ -29,7 +29,7 @@ func TestWhatBreaksANameLease(t *testing.T) {
 		"a mode":                {"", metastore.SetAttribute{}, []string{"/a/d/f"}, false},
 	} {
 		now := time.Now()
-		l := newNameLeases(now)
+		l := newNameLeases(now, nameLeaseFor)
 		number := l.grant("/a/d", "holder", 0, true, now)
 		for range 2 { // the second one to come waits as well
 			if waits := l.breakFor(c.by, namesAddedBy(c.command, c.paths), now).Equal(now.Add(nameLeaseFor)); waits != c.breaks {
@@ -44,7 +44,7 @@ func TestWhatBreaksANameLease(t *testing.T) {
 
 func TestNameLeaseAfterItsEnd(t *testing.T) {
 	now, added := time.Now(), addedNames{in: []string{"/d"}}
-	l := newNameLeases(now)
+	l := newNameLeases(now, nameLeaseFor)
 	first := l.grant("/d", "holder", 0, true, now)
 	now = now.Add(time.Second)
 	if end := l.breakFor("other", added, now); end.After(now) {
@@ -72,7 +72,7 @@ func TestWhatWaitsForUnannouncedFiles(t *testing.T) {
 		"a move beside it":    {claims.Change{Trees: []string{"/b", "/a/dd"}}, false},
 	} {
 		now := time.Now()
-		l := newNameLeases(now)
+		l := newNameLeases(now, nameLeaseFor)
 		dirs, _ := l.recall(&c.Change, now)
 		if len(dirs) != 1 {
 			t.Errorf("%s does not wait for the leases of the leader before", what)
@@ -96,7 +96,7 @@ func TestWhatWaitsForUnannouncedFiles(t *testing.T) {
 
 // A change that is canceled has not waited for the files, so the next one does.
 func TestCanceledRecall(t *testing.T) {
-	leading := &term{names: newNameLeases(time.Now()), keeper: &sessions.Keeper{Table: sessions.New(nil, []uint64{1})}}
+	leading := &term{names: newNameLeases(time.Now(), nameLeaseFor), keeper: &sessions.Keeper{Table: sessions.New(nil, []uint64{1})}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	c := claims.Change{Names: []string{"/d/f"}}

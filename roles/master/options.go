@@ -62,6 +62,7 @@ type Options struct {
 	BacklogBytes   int64         // likewise; 256 GiB by default
 	PersistEvery   time.Duration // between two looks at all files that are to be persisted; 1 s by default
 	PersistTries   time.Duration // before a file that could not be persisted is tried again, at first; 1 s by default
+	NameLease      time.Duration // how long a client that fills a directory may trust its names; the same on all masters, 50 ms by default
 
 	Election        time.Duration // raft; 1 s by default
 	Heartbeat       time.Duration // raft; 100 ms by default
@@ -143,6 +144,7 @@ func (o Options) WithDefaults() Options {
 	o.AuditBytes = cmp.Or(o.AuditBytes, d.AuditBytes)
 	o.SecretsEvery = cmp.Or(o.SecretsEvery, time.Second)
 	o.PersistTries = cmp.Or(o.PersistTries, time.Second)
+	o.NameLease = cmp.Or(o.NameLease, nameLeaseFor)
 	o.Format = cmp.Or(o.Format, Format)
 	o.User = cmp.Or(o.User, auth.ProcessUser())
 	o.Auth.Open = append(slices.Clone(o.Auth.Open), access.WithoutSession()...)

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
@@ -259,6 +260,7 @@ func TestNoLeader(t *testing.T) {
 
 // A follower that is away is missed by nobody and catches up, from an image if the log does not reach back so far.
 func TestFollowerFallsBehind(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Workers: 1, SnapshotEntries: 40, CatchUpEntries: 10})
 	f := c.Client()

@@ -149,7 +149,7 @@ func podEnvironment(environ []string) (env, dropped []string) {
 		switch {
 		case !strings.HasPrefix(name, "GOOSEFS_"):
 			env = append(env, pair)
-		case name != "GOOSEFS_CONF_DIR" && name != "GOOSEFS_TEST_ALL":
+		case name != "GOOSEFS_CONF_DIR" && !strings.HasPrefix(name, "GOOSEFS_TEST_"):
 			dropped = append(dropped, name)
 		}
 	}

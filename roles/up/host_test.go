@@ -106,7 +106,7 @@ func TestTierWritable(t *testing.T) {
 }
 
 func TestPodEnvironment(t *testing.T) {
-	env, dropped := podEnvironment([]string{"PATH=/bin", "GOOSEFS_CONF_DIR=/x", "GOOSEFS_JAVA_OPTS=-Da=b", "GOOSEFS_TEST_ALL=1", "HOME=/root"})
+	env, dropped := podEnvironment([]string{"PATH=/bin", "GOOSEFS_CONF_DIR=/x", "GOOSEFS_JAVA_OPTS=-Da=b", "GOOSEFS_TEST_ALL=1", "GOOSEFS_TEST_BINARY=/x", "HOME=/root"})
 	if got := fmt.Sprint(env, dropped); got != "[PATH=/bin HOME=/root] [GOOSEFS_JAVA_OPTS]" {
 		t.Error(got)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -182,6 +183,7 @@ func TestBrokenMessages(t *testing.T) {
 
 // A message that is larger than any may be is refused before it is held in memory.
 func TestOversizedMessages(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	s := besieged(t)
 	huge := make([]byte, 81<<20)
 	for _, m := range s.methods() {
@@ -206,6 +208,7 @@ func TestOversizedMessages(t *testing.T) {
 
 // Paths that lead elsewhere, or are not paths, are refused by every call that takes one, and change nothing.
 func TestHostilePaths(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	s := besieged(t)
 	ctx := t.Context()
 	calls := map[string]func(path string) error{

@@ -227,6 +227,7 @@ func (c *cluster) hides(secret string) {
 // TestBuckets has a user mount buckets by a manifest, read them twice, and write to them by the command line and by the
 // official Python client.
 func TestBuckets(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	need.Mount(t)
 	root := publicDir(t)

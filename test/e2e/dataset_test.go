@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -24,6 +25,7 @@ const (
 // TestSeedsManifests runs the seed's two manifests as they are but for the mount point, which is a web server over 300
 // files: the mount has the same names, sizes, times and bytes.
 func TestSeedsManifests(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 300, 20, sized(64<<20, 1<<30))

@@ -12,12 +12,14 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // TestWorkerDiesWhileItsFileIsOpen kills a worker whose file a program reads directly. The program reads on, from the disk;
 // what the next worker does to the file is no matter to it; and who opens the file later gets the same bytes.
 func TestWorkerDiesWhileItsFileIsOpen(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 24<<20, "file")

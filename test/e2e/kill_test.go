@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )
@@ -21,6 +22,7 @@ import (
 // TestKill loses, while cat reads a cold file through the mount, the leader, a follower, the worker that serves the
 // file, and the mount itself. All but the last are not noticed by cat.
 func TestKill(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, sized(48<<20, 256<<20), "follower", "leader", "worker", "leader again", "late", "mount")
@@ -142,6 +144,7 @@ func (c *cluster) server(name string) string {
 // TestMasterInfo asks each master alone who leads: all print the same two lines, leader and followers, and so do those
 // that are left when one, then another, hangs.
 func TestMasterInfo(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 1<<20, "file")

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"goosefs/test/isolate"
-	"goosefs/test/need"
 	"goosefs/test/program"
 )
 
@@ -21,7 +20,6 @@ func TestMain(m *testing.M) {
 // executable returns the path of the program under test. Every test that runs it begins here.
 func executable(t testing.TB) string {
 	t.Helper()
-	need.Long(t, "runs whole clusters")
 	return program.Path(t, "whole clusters")
 }
 

@@ -142,6 +142,7 @@ func ignoring(err error, allowed ...error) error {
 
 // While a name is being changed, on this host or another, a call finds the old file or the new one. It fails only as on a local folder.
 func TestCallsRaceWithChanges(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	mounts := sharedFolder(t)
 	for i, race := range nameRaces() {
 		t.Run(race.name, func(t *testing.T) {
@@ -168,6 +169,7 @@ func TestCallsRaceWithChanges(t *testing.T) {
 
 // A program goes on in a directory that it has open, or works in, while that is being moved.
 func TestCallsRaceWithMovesOfTheirDirectory(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	mounts := sharedFolder(t)
 	step := func(mount, round int) string { return fmt.Sprint(mounts[mount], "/step-", round) }
 	must(t, errors.Join(os.Mkdir(step(0, 0), 0o755), os.WriteFile(step(0, 0)+"/weights", []byte("weights"), 0o644)))

@@ -172,6 +172,7 @@ func listensOnTCP(pid int) bool {
 }
 
 func TestOneLineReads(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	large := strings.Repeat("large", 1<<19)
 	o.put("large", []byte(large))
@@ -208,6 +209,7 @@ func TestOneLineReads(t *testing.T) {
 }
 
 func TestOneLineRefuses(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	wrongKey := o.mounting("a")
 	wrongKey.Env = append(wrongKey.Env, "AWS_SECRET_ACCESS_KEY=wrong")
@@ -231,6 +233,7 @@ func TestOneLineRefuses(t *testing.T) {
 
 // However a mount ends, the bucket gets what was written.
 func TestOneLineLosesNoWrite(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	const progress = "waiting for the under file system: "
 	waits := func(p *program.Process) {
@@ -281,6 +284,7 @@ func TestOneLineLosesNoWrite(t *testing.T) {
 
 // Nobody is told that all is stored when the mount has died.
 func TestOneLineUnmountsADeadMount(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	must(t, os.Symlink("a", o.path("link")))
 	for options, code := range map[string]int{"rw": 1, "ro": 0} {
@@ -294,6 +298,7 @@ func TestOneLineUnmountsADeadMount(t *testing.T) {
 
 // While the store is down, what is cached is read, also after a new start.
 func TestOneLineOutlivesItsStore(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	o.expect(o.mounting("a"), 0, "is mounted")
 	if _, err := os.ReadDir(o.path("a")); err != nil || !o.shows("a/file", "old") {
@@ -308,6 +313,7 @@ func TestOneLineOutlivesItsStore(t *testing.T) {
 }
 
 func TestOneLineKeepsAConflict(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	o.expect(o.mounting("a", "-o", "rw,refresh=never"), 0, "is mounted")
 	if !o.shows("a/file", "old") {

@@ -15,12 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // TestLargerThanCache reads a dataset that is larger than the cache. Every byte is right, no tier is ever above its
 // quota, and what passes the high watermark comes back to the low one.
 func TestLargerThanCache(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	quota := sized(64<<20, 2<<30)
 	source := newBigSource(t, manySizes(quota))

@@ -14,6 +14,7 @@ import (
 // TestREADME does what the README's section "Run it on your hosts" shows, as it stands but for paths and
 // the web directory.
 func TestREADME(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	bin := executable(t)
 	need.Mount(t)
 	root := publicDir(t)

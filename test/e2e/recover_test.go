@@ -7,12 +7,14 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )
 
 // Two of three masters die. The command recovers the third in its running process, the mount goes on, and the old members are fenced.
 func TestRecover(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	h := newHosts(t)
 	start := func(host string) *program.Process {
 		h.start(host, "master", nil, defines(h.properties()), defines(h.own(host)))

@@ -14,6 +14,7 @@ import (
 // TestRenewedKeys has a store refuse the keys of a mount that is being read. The new ones are told to the cluster by a command, by
 // the manifest while it runs, and by the manifest when it starts again. The mount stays all the time.
 func TestRenewedKeys(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	need.Mount(t)
 	tr := newTree(t, publicDir(t), 24<<20, "open", "untouched", "later", "last")

@@ -3,11 +3,14 @@ package e2e_test
 import (
 	"syscall"
 	"testing"
+
+	"goosefs/test/need"
 )
 
 // TestSingle is the smallest cluster: one master, one worker. It keeps its state through a restart of the master, of the
 // worker, and of everything.
 func TestSingle(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 40, 5, 16<<20)

@@ -12,12 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // TestSourceStops loses the web server, first by its death and then by its silence. What is cached is read on; what is
 // not fails with EIO and names the URL; when the server is back, everything is read without a restart.
 func TestSourceStops(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := newTree(t, root, 3<<20, "cached/one", "cached/two", "dead/one", "dead/two", "silent/one", "silent/two")

@@ -17,6 +17,7 @@ import (
 // A mount ends in time though a program waits in fsync for a cluster that is gone, and the program gets an error. The process that serves
 // is not taken for hung meanwhile.
 func TestMountStopsWithoutItsCluster(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	need.Mount(t)
 	root, home := publicDir(t), publicDir(t)
 	const host = "127.78.0.2" // where nobody else takes a port

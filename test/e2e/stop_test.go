@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // TestStop ends a cluster by Ctrl-C, by `goosefs down`, by kill -9 of `goosefs up`, and by kill -9 of everything. Each
 // time nothing is left, and the next `up` in the folder is warm: no byte of a file comes from the source again.
 func TestStop(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	executable(t)
 	root := publicDir(t)
 	tr := growTree(t, root, 60, 6, sized(24<<20, 256<<20))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"goosefs/fuse"
+	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 
@@ -27,6 +28,7 @@ func detachInUse(t *testing.T, point string) (leave func()) {
 
 // goosefs umount also waits for the changes of a mount that was at the same point before.
 func TestUmountWaitsForAnEarlierMount(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")
 	o.hold()
@@ -55,6 +57,7 @@ func (o *oneLine) clusterCommands() func(args ...string) *exec.Cmd {
 
 // goosefs-fuse mount reports only a mount of its own: not a dead one, and not that of a command which started with it.
 func TestFuseScriptReportsItsOwnMount(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	command := o.clusterCommands()
 	mount := func() *exec.Cmd { return command("goosefs-fuse", "mount", "-Dgoosefs.logs.dir="+t.TempDir(), "b") }
@@ -90,6 +93,7 @@ func TestFuseScriptReportsItsOwnMount(t *testing.T) {
 
 // goosefs-fuse umount ends the mount that its path shows: no detached one, and no covered one.
 func TestFuseScriptEndsTheMountInView(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	command := o.clusterCommands()
 	must(t, os.Symlink("b", o.path("link")))
@@ -114,6 +118,7 @@ func TestFuseScriptEndsTheMountInView(t *testing.T) {
 
 // A new leader grants no lock until mounts have reported theirs. After goosefs umount there are none to wait for.
 func TestFirstLockAfterARemount(t *testing.T) {
+	need.Long(t, "runs whole clusters")
 	o := newOneLine(t)
 	locksWait := func() bool {
 		o.expect(o.mounting("a", "-o", "rw"), 0, "is mounted")

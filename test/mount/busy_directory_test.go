@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
@@ -81,6 +82,7 @@ func TestRenameReachesABusyDirectory(t *testing.T) {
 
 // A path does not lead into a directory that another host has renamed, though the kernel could not be told yet.
 func TestMovedDirectoryInABusyOne(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	for name, call := range map[string]func(dir string) error{
 		"overwrite": func(dir string) error { return os.WriteFile(dir+"/f", []byte("new"), 0o644) },
 		"create":    func(dir string) error { return os.WriteFile(dir+"/g", []byte("new"), 0o644) },

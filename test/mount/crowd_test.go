@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -90,6 +91,7 @@ func TestManyHostsReadOneFile(t *testing.T) {
 
 // What befalls readers that others read from, or the file, costs these no byte.
 func TestManyHostsInTrouble(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	data, next := randomBytes(81, 12<<20+345), randomBytes(82, 12<<20+345)
 	for _, trouble := range []struct {
 		name    string

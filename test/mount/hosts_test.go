@@ -36,6 +36,7 @@ func stored(t *testing.T, h hosts, name string, want []byte) {
 
 // 1,000 synced writes of 4 KiB into 1 GiB send their own bytes, and nothing to workers. The holes stay holes.
 func TestSyncCostsWhatChanged(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	write(t, h.Cluster, "image", nil)
 	check(t, os.Truncate(h.Root+"/image", 1<<30))
@@ -64,6 +65,7 @@ func TestSyncCostsWhatChanged(t *testing.T) {
 // Many small changes are written anew in between, and more ranges than one patch takes are joined. A client that knows no parts reads that
 // through a worker.
 func TestManyPieces(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	want := randomBytes(1, 2<<20)
 	write(t, h.Cluster, "f", want)

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -19,6 +20,7 @@ import (
 
 // All that stat says a file has can be mapped and read, while this host or another goes on appending.
 func TestLengthOfAGrowingFileIsTrue(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	const record = 5001
 	for name, appenders := range map[string][]int{"/there": {0}, "/everywhere": {0, 1}} {
@@ -74,6 +76,7 @@ func readEnd(f *os.File, n int) error {
 
 // A file that another host keeps writing anew, and shorter each time, never shows bytes that it has not had.
 func TestNoZerosBehindTheEnd(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	check(t, os.WriteFile(h.dirs[0]+"/f", bytes.Repeat([]byte("z"), 30_000), 0o644))
 	var readers errgroup.Group
@@ -106,6 +109,7 @@ func TestNoZerosBehindTheEnd(t *testing.T) {
 
 // Each host reserves and writes pages of its own in one growing file, while others read it. No page is lost, and its writer finds it.
 func TestHostsGrowOneFile(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	const page, pages = 4096, 200
 	want := randomBytes(1, page*pages)

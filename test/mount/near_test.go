@@ -10,6 +10,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -88,6 +89,7 @@ func TestSecondReadIsDirectOnAnyHost(t *testing.T) {
 
 // Near copies make nothing go that a worker owns. What has no room for one is read from its owner.
 func TestNearCopyWithoutRoom(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	const size = 32 << 20 // workers have random ids: of fewer stripes, one may own more than it can hold
 	c := threeHosts(t, rolestest.Options{Quota: 2 * size})
 	f := c.ClientOn(0)

@@ -89,7 +89,7 @@ func TestUnpublishableTruncationIsOvertaken(t *testing.T) {
 
 // A new file that a silent host has not announced does not replace the one that another host has made meanwhile.
 func TestLateCreationKeepsAcknowledgedFile(t *testing.T) {
-	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
+	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1, NameLease: time.Second})
 	far, silence := h.farHost(t)
 	var f *os.File
 	var name string

@@ -184,4 +184,7 @@ func rewrite(path string, content []byte, syncs bool) error {
 }
 
 // This is no program of TestSharedMounts, because the end of any lock of this process would count as cooperation.
-func TestBusyRivals(t *testing.T) { playSeeds(t, rewriteAtOnce) }
+func TestBusyRivals(t *testing.T) {
+	need.Long(t, "uses much processor time")
+	playSeeds(t, rewriteAtOnce)
+}

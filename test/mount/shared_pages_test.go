@@ -13,13 +13,17 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 )
 
 // Three ranks on two hosts fill one array. Their parts share pages.
-func TestSharedPages(t *testing.T) { playSeeds(t, fillArray("rows"), fillArray("columns")) }
+func TestSharedPages(t *testing.T) {
+	need.Long(t, "uses much processor time")
+	playSeeds(t, fillArray("rows"), fillArray("columns"))
+}
 
 const ranks = 3
 

@@ -10,13 +10,17 @@ import (
 	"testing"
 
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
-func TestPreparedFiles(t *testing.T) { playSeeds(t, prepareAndJoin, emptyOnBothHosts) }
+func TestPreparedFiles(t *testing.T) {
+	need.Long(t, "uses much processor time")
+	playSeeds(t, prepareAndJoin, emptyOnBothHosts)
+}
 
 // prepareAndJoin has one host prepare a file and keep it open, as the first rank of a job does. Then the other host adds its part. The result is
 // that of a local disk, whichever closes first.

@@ -9,11 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"goosefs/test/need"
 )
 
 // Two hosts keep a file open, and write, truncate and sync it in any order. Each record that a local disk would keep is kept. Each that a
 // local disk would lose is gone, unless the other host had not synced it by then.
 func TestTruncationsInTurns(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	playSeeds(t, truncateInTurns("table", 0), truncateInTurns("image", 0), truncateInTurns("log", os.O_APPEND))
 }
 

@@ -9,12 +9,17 @@ import (
 	"slices"
 	"testing"
 
+	"goosefs/test/need"
+
 	"golang.org/x/sys/unix"
 )
 
 // Many files at once, so that each mount has more notices waiting. This is no program of TestSharedMounts, because the end of any lock of
 // this process would publish the records.
-func TestHeldRecords(t *testing.T) { playSeeds(t, holdRecords) }
+func TestHeldRecords(t *testing.T) {
+	need.Long(t, "uses much processor time")
+	playSeeds(t, holdRecords)
+}
 
 // holdRecords has one host hold a record that is not published, while the other one overwrites bytes and changes the length. The first host
 // sees that change with its record behind it, and its write to the same page of a mapping undoes nothing.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"goosefs/client"
 	"goosefs/fuse"
@@ -18,7 +19,7 @@ import (
 
 // In another client's directory that is being filled a small file takes one call, and one more if it must be the only one of its name.
 func TestCallsOfASmallFile(t *testing.T) {
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NameLease: time.Second})
 	dir, _, masters := showCounted(t, c, fuse.Options{Writable: true, UID: -1, GID: -1})
 	if err := c.Client().Mkdir(t.Context(), "/d", client.MkdirOptions{}); err != nil {
 		t.Fatal(err)

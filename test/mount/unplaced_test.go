@@ -37,6 +37,7 @@ func (h hosts) openWithRecord(t *testing.T, path string, contents, record []byte
 // A host has appended a record that is not published, and another host changes the file's length. What is open on the first host shows
 // that change at once, with the record behind it.
 func TestUnpublishedRecordHidesNoChange(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	old, record := randomBytes(1, 3<<20), randomBytes(2, 1_200_000)
 	looks := map[string]func(f *os.File, m mapping, all []byte) (got, want []byte, err error){

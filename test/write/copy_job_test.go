@@ -12,6 +12,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/wire/auth"
 )
@@ -45,6 +46,7 @@ func sameTree(t testing.TB, f *client.FS, root, at string) {
 }
 
 func TestCopyJob(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	root, bytes := treeOf(t, 3, 20)
 	for _, dir := range []string{"none", "none/at/all"} {
@@ -111,6 +113,7 @@ func TestCopyJob(t *testing.T) {
 // TestMoveJobSurvives ends the leader while files are copied, then a worker, and another leader while files are removed. Nobody ever
 // sees a part of a file.
 func TestMoveJobSurvives(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	root, bytes := treeOf(t, 5, 40)
 	kept, other := t.TempDir(), t.TempDir()

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -30,6 +31,7 @@ func content(t *testing.T, f *draft.File) []byte {
 // Random operations on a file that is written have the same results as on a file of this host; and whenever it is published,
 // another client reads just that.
 func TestDraftIsLikeAFile(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	t.Parallel()
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 2, BlockSize: blockSize, Quota: 512 * mib})
 	files, other := draft.New(c.Client(), draft.Options{Dir: t.TempDir()}), c.Client()

@@ -7,6 +7,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"goosefs/client"
 	"goosefs/draft"
@@ -38,7 +40,7 @@ func unannounced(t *testing.T, f *client.FS, files *draft.Files, dir string) (d 
 // What happens to a file before the masters hear of it.
 func TestUnannouncedFile(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize})
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: blockSize, NameLease: time.Second})
 	f, other, ctx := c.Client(), c.Client(), t.Context()
 	closeAs := func(t *testing.T, d *draft.File, path string, want []byte) {
 		t.Helper()
@@ -99,56 +101,60 @@ func TestUnannouncedFile(t *testing.T) {
 // A process is killed before it tells the masters of a file, or before it notes that it has.
 func TestUnannouncedFileOutlivesItsProcess(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
-	for _, told := range []bool{false, true} {
-		f, dir := c.Client(), t.TempDir()
-		files, next := draft.New(f, draft.Options{}), draft.New(c.Client(), draft.Options{})
-		if err := files.Resume(dir, nil); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+		for _, told := range []bool{false, true} {
+			f, dir := c.Client(), t.TempDir()
+			files, next := draft.New(f, draft.Options{}), draft.New(c.Client(), draft.Options{})
+			if err := files.Resume(dir, nil); err != nil {
+				t.Fatal(err)
+			}
+			d := unannounced(t, f, files, fmt.Sprint("/", told))
+			path := d.Info().Path
+			journal, err := os.ReadFile(dir + "/journal")
+			if told {
+				err = errors.Join(err, d.Publish(t.Context(), path))
+			}
+			f.Close()
+			if err := errors.Join(err, os.WriteFile(dir+"/journal", journal, 0o600), next.Resume(dir, map[int64]bool{d.Number(): true})); err != nil {
+				t.Fatal(err)
+			}
+			if err := next.Number(d.Number()).Publish(t.Context(), path); err != nil {
+				t.Fatal(err)
+			}
+			same(t, c.Client(), path, []byte("ours"))
 		}
-		d := unannounced(t, f, files, fmt.Sprint("/", told))
-		path := d.Info().Path
-		journal, err := os.ReadFile(dir + "/journal")
-		if told {
-			err = errors.Join(err, d.Publish(t.Context(), path))
-		}
-		f.Close()
-		if err := errors.Join(err, os.WriteFile(dir+"/journal", journal, 0o600), next.Resume(dir, map[int64]bool{d.Number(): true})); err != nil {
-			t.Fatal(err)
-		}
-		if err := next.Number(d.Number()).Publish(t.Context(), path); err != nil {
-			t.Fatal(err)
-		}
-		same(t, c.Client(), path, []byte("ours"))
-	}
+	})
 }
 
 // A name that was added is never taken for free, whichever client added it and how.
 func TestAddedNameIsNotKnownAbsent(t *testing.T) {
 	t.Parallel()
-	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
-	f, ctx := c.Client(), t.Context()
-	for how, add := range map[string]func(by *client.FS, dir string) error{
-		"touch": func(by *client.FS, dir string) error { return by.Touch(ctx, dir+"/new") },
-		"mkdir": func(by *client.FS, dir string) error {
-			return by.Mkdir(ctx, dir+"/new/d", client.MkdirOptions{Recursive: true})
-		},
-		"symlink": func(by *client.FS, dir string) error {
-			return by.Symlink(ctx, "1", dir+"/new", client.SymlinkOptions{})
-		},
-		"rename": func(by *client.FS, dir string) error { return by.Rename(ctx, dir+"/1", dir+"/new") },
-		"tree": func(by *client.FS, dir string) error {
-			return errors.Join(by.Touch(ctx, dir+"-next/new"), by.Rename(ctx, dir, dir+"-old"), by.Rename(ctx, dir+"-next", dir))
-		},
-	} {
-		for i, by := range []*client.FS{f, c.Client()} {
-			dir := fmt.Sprint("/", how, i)
-			unannounced(t, f, draft.New(f, draft.Options{}), dir).Close()
-			if err := add(by, dir); err != nil || f.KnownAbsent(dir+"/new") {
-				t.Errorf("%s/new is taken for free; %v", dir, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+		f, ctx := c.Client(), t.Context()
+		for how, add := range map[string]func(by *client.FS, dir string) error{
+			"touch": func(by *client.FS, dir string) error { return by.Touch(ctx, dir+"/new") },
+			"mkdir": func(by *client.FS, dir string) error {
+				return by.Mkdir(ctx, dir+"/new/d", client.MkdirOptions{Recursive: true})
+			},
+			"symlink": func(by *client.FS, dir string) error {
+				return by.Symlink(ctx, "1", dir+"/new", client.SymlinkOptions{})
+			},
+			"rename": func(by *client.FS, dir string) error { return by.Rename(ctx, dir+"/1", dir+"/new") },
+			"tree": func(by *client.FS, dir string) error {
+				return errors.Join(by.Touch(ctx, dir+"-next/new"), by.Rename(ctx, dir, dir+"-old"), by.Rename(ctx, dir+"-next", dir))
+			},
+		} {
+			for i, by := range []*client.FS{f, c.Client()} {
+				dir := fmt.Sprint("/", how, i)
+				unannounced(t, f, draft.New(f, draft.Options{}), dir).Close()
+				if err := add(by, dir); err != nil || f.KnownAbsent(dir+"/new") {
+					t.Errorf("%s/new is taken for free; %v", dir, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A file shows nothing of the one that had its data file before.

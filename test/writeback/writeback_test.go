@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"goosefs/raftlog"
+	"goosefs/test/need"
 )
 
 var (
@@ -28,11 +29,8 @@ var (
 	brief = flag.Bool("brief", false, "show no history of a seed that fails")
 )
 
-// A share is so many seeds, of which none begins after so long.
-const (
-	share    = 100
-	shareFor = 15 * time.Second
-)
+// Without flags, the tests run the seeds up to lastSeed: with -short those up to lastShortSeed.
+const lastShortSeed, lastSeed = 10, 100
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -47,14 +45,28 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// TestSeeds runs seeds on all processors.
-func TestSeeds(t *testing.T) {
-	from, n, began := *first, cmp.Or(*seeds, share), time.Now()
-	if *seed != 0 {
-		from, n = *seed, 1
-	} else if testing.Short() {
-		n /= 10
+func TestFirstSeeds(t *testing.T) {
+	if *seed != 0 || *seeds != 0 {
+		t.Skip("TestSeeds runs the seeds that the flags name")
 	}
+	runSeeds(t, 1, lastShortSeed)
+}
+
+func TestSeeds(t *testing.T) {
+	switch {
+	case *seed != 0:
+		runSeeds(t, *seed, 1)
+	case *seeds != 0 || *first != 1:
+		runSeeds(t, *first, cmp.Or(*seeds, lastSeed))
+	default:
+		need.Long(t, "uses much processor time")
+		runSeeds(t, lastShortSeed+1, lastSeed-lastShortSeed)
+	}
+}
+
+// runSeeds runs n seeds on all processors.
+func runSeeds(t *testing.T, from, n uint64) {
+	began := time.Now()
 	var (
 		next    atomic.Uint64
 		runners sync.WaitGroup
@@ -63,7 +75,7 @@ func TestSeeds(t *testing.T) {
 	)
 	for range runtime.GOMAXPROCS(0) {
 		runners.Go(func() {
-			for i := next.Add(1) - 1; i < n && (*seeds != 0 || time.Since(began) < shareFor); i = next.Add(1) - 1 {
+			for i := next.Add(1) - 1; i < n; i = next.Add(1) - 1 {
 				t.Run(fmt.Sprint(from+i), func(t *testing.T) {
 					w := newWorld(planOf(from + i))
 					defer func() {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/object"
@@ -43,6 +44,7 @@ func hands(s *costest.Server) ufstest.Fixture {
 }
 
 func TestChanges(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	s := costest.Start(t)
 	_, port, _ := net.SplitHostPort(s.Suffix)
 	p := objecttest.Start(t, net.JoinHostPort("127.0.0.1", port))
@@ -142,6 +144,7 @@ func (s *other) honor(w http.ResponseWriter, r *http.Request) bool {
 }
 
 func TestStoresWithoutConditions(t *testing.T) {
+	need.Long(t, "uses much processor time")
 	for name, status := range map[string]int{"ignores": 0, "501": 501, "400": 400, "never met": 412} {
 		t.Run(name, func(t *testing.T) {
 			ufstest.RunChanger(t, func(t *testing.T) ufstest.Fixture {

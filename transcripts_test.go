@@ -19,6 +19,7 @@ import (
 	"goosefs/accounts"
 	"goosefs/shell"
 	"goosefs/shell/shelltest"
+	"goosefs/test/need"
 	"goosefs/test/program"
 
 	"github.com/cockroachdb/datadriven"
@@ -142,9 +143,7 @@ func (s *scene) directive(t *testing.T, d *datadriven.TestData) string {
 			program.Need(t, os.Chown(s.dir, 0, 0))
 			return ""
 		}
-		f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-		program.Need(t, err)
-		f.Close()
+		need.Mount(t)
 	case "nobody":
 		if err := os.Chmod(filepath.Dir(s.dir), 0o755); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/fuse/mountinfo"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
@@ -427,7 +428,7 @@ const nobody = 65534
 func needHelper(t *testing.T) {
 	t.Helper()
 	needFuse(t)
-	needRoot(t) // to become another user
+	need.Root(t) // to become another user, for whom it opens /dev/fuse
 	if findHelper() == "" {
 		missing(t, "no fusermount3")
 	}

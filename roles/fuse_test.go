@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -12,7 +11,7 @@ import (
 	"time"
 
 	"goosefs/fuse"
-	"goosefs/test/program"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -52,9 +51,7 @@ func TestStatsOnSignal(t *testing.T) {
 
 // A mount that waits for masters which nobody starts ends when it is told to, and says for whom it waited.
 func TestStoppedWhileItWaits(t *testing.T) {
-	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-	program.Need(t, err)
-	device.Close()
+	need.Mount(t)
 	e := Env{Version: "test", Properties: []string{
 		"goosefs.work.dir=" + t.TempDir(), "goosefs.master.rpc.addresses=127.0.0.1:1",
 	}}

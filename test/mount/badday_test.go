@@ -73,7 +73,7 @@ func overwrite(path string, off int64, data []byte) error {
 // A cache file is damaged while two mounts have it open, and read it directly. Whoever opens it from then on, on either,
 // gets the right bytes, first by stream and then directly again.
 func TestDamageWhileOpen(t *testing.T) {
-	need.Long(t, "uses much processor time")
+	need.Root(t) // for passthrough
 	for what, damage := range damages {
 		t.Run(what, func(t *testing.T) {
 			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})
@@ -101,6 +101,7 @@ func TestDamageWhileOpen(t *testing.T) {
 
 // A cache file is damaged while nobody has it open, and its worker goes on.
 func TestDamageWhileClosed(t *testing.T) {
+	need.Root(t) // for passthrough
 	for what, damage := range damages {
 		t.Run(what, func(t *testing.T) {
 			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1})

@@ -151,6 +151,7 @@ func TestDirect(t *testing.T) {
 
 // A cache that is too small for what is open keeps what is open, and serves the rest.
 func TestOpenFilesAreNotEvicted(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 24 << 20})
 	dir, m := show(t, c.Client())
 	kept := randomBytes(3, 8<<20)

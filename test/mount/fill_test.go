@@ -10,11 +10,13 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
 // A program that reads a cold file in order and stops early leaves it so that the next reads it directly.
 func TestColdReaderStopsEarly(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
 	dir, m := show(t, c.Client())
 	data := randomBytes(5, 48<<20+77)

@@ -199,6 +199,7 @@ func TestTimesHaveNanoseconds(t *testing.T) {
 
 // A read-only mount reads by passthrough, which keeps its bytes. An open after the change gets the new ones, under the same inode number.
 func TestPassthroughKeepsItsBytes(t *testing.T) {
+	need.Root(t) // for passthrough
 	h := twoHosts(t, rolestest.Options{Masters: 1, Workers: 1})
 	old := randomBytes(1, 2<<20)
 	write(t, h.Cluster, "f", old)

@@ -57,6 +57,7 @@ func nearBytes(info client.Info) map[string]int64 {
 
 // On each host a file is read directly from the second time on, and it comes from the source once.
 func TestSecondReadIsDirectOnAnyHost(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := threeHosts(t, rolestest.Options{})
 	data := randomBytes(40, 12<<20+345)
 	small := data[:5000]
@@ -117,6 +118,7 @@ func TestNearCopyWithoutRoom(t *testing.T) {
 
 // Whatever happens to the owners, the copy and the source, readers get the bytes of the version that they opened.
 func TestNearCopyInTrouble(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := threeHosts(t, rolestest.Options{})
 	f := c.ClientOn(1)
 	dir, m := show(t, f)
@@ -180,6 +182,7 @@ func TestNearCopyInTrouble(t *testing.T) {
 
 // Several workers on one host are one place: a file lies in one of them, and there is no second copy.
 func TestWorkersOfOneHost(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := threeHosts(t, rolestest.Options{OneHost: true})
 	f := c.ClientOn(0)
 	dir, m := show(t, f)
@@ -213,6 +216,7 @@ func TestNearCopiesTurnedOff(t *testing.T) {
 
 // A file of several blocks that a client wrote is put together on the host where it is read.
 func TestNearCopyOfWrittenBlocks(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := threeHosts(t, rolestest.Options{})
 	data := randomBytes(72, 9<<20+5)
 	create(t, c.Client(), "/written", client.MustCache, data)

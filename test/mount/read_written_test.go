@@ -8,6 +8,7 @@ import (
 
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,7 @@ import (
 
 // The kernel answers EIO if a file that it reads directly is also open for writing, and a direct read knows nothing of changes.
 func TestLargeFileIsReadAndWritten(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 512 << 20})
 	dir, m := showAs(t, c.Client(), fuse.Options{Writable: true, UID: -1, GID: -1})
 	data := randomBytes(1, 2<<20)

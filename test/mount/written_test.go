@@ -6,6 +6,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 	"goosefs/test/wait"
 )
 
@@ -27,6 +28,7 @@ func create(t *testing.T, f *client.FS, path string, kind client.WriteType, data
 // What a client writes is seen through a mount when it is closed, and not before: one block directly, as its worker keeps
 // it, several by streams; before and after it comes into the under file system, and when it was evicted.
 func TestWrittenFiles(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: 4 << 20})
 	f := c.Client()
 	dir, m := show(t, c.Client())
@@ -78,6 +80,7 @@ func TestWrittenFiles(t *testing.T) {
 
 // The only copy of a file is read through a mount whatever else is read, and after its worker was started again.
 func TestOnlyCopyInTheMount(t *testing.T) {
+	need.Root(t) // for passthrough
 	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, BlockSize: 4 << 20, Quota: 24 << 20})
 	f := c.Client()
 	dir, m := show(t, c.Client())

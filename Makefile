@@ -1,5 +1,5 @@
-# make test needs Go and nothing else; what more it can use it installs where it may (as root, on Debian), and
-# otherwise skips. It ends with the list of skips. GOOSEFS_TEST_ALL=1 fails at any that test/skips.txt does not expect.
+# make test needs only Go. make test-all also runs the rest: it installs what that needs where it may (as root, on Debian), and otherwise
+# skips. With GOOSEFS_TEST_ALL=1 it fails at any skip that test/skips.txt does not expect.
 
 GO ?= go
 # All but the race detector builds with the same settings, so that each package is compiled once.
@@ -7,23 +7,24 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 TOOLS := $(CURDIR)/bin
 IDLE := nice -n 19
+RESULTS := $(TOOLS)/results
+TESTING := test test-rest quick
 # Compilers and linters take a fifth less time with this. Tests run with the default.
-test: export GOGC = 400
+$(TESTING): export GOGC = 400
 # No debugger reads what is built for tests.
-test: export GOFLAGS += -gcflags=all=-dwarf=false
+$(TESTING): export GOFLAGS += -gcflags=all=-dwarf=false
 # Large libraries of the operator and the test tools, which spend little time in them. They compile faster without inlining.
 BULKY := k8s.io sigs.k8s.io $(addprefix github.com/,Azure ProtonMail andybalholm aws/aws-sdk-go-v2/service/iam aws/aws-sdk-go-v2/service/s3 \
 	chromedp go-git google/gnostic-models hashicorp/vault-client-go nats-io segmentio)
-test: export GOFLAGS += $(foreach library,$(BULKY),'-gcflags=$(library)/...=-dwarf=false -l')
-# How a stage of make test runs tests: it sets TESTFLAGS=-json, and reads the results. check has vetted them.
-TEST = $(GO) test -vet=off -count=1 -exec 'env -u GOGC' $(TESTFLAGS)
-# What also runs under the race detector, which takes five times as long: the packages that share state between goroutines. The longest
-# first, so that none is left alone at the end. make race RACE=./... runs all.
-# test/mount is the exception: beside the other stages of its step it comes close to its time limit.
-RACE := ./roles/master ./raftlog/... ./client/... ./blockcache/... ./fuse/... ./metastore/... ./roles/worker ./roles/master/... \
-	./roles/csi ./roles/proxy ./test/mount ./ufs/object ./ufs/web ./ufs/file ./ufs/limit ./ufs/pool ./ufs/internal/fetch ./ufs/internal/keys ./internal/... ./wire/...
+$(TESTING): export GOFLAGS += $(foreach library,$(BULKY),'-gcflags=$(library)/...=-dwarf=false -l')
+# The program that tests run. It is linked once for all stages.
+PROGRAM := $(TOOLS)/test/goosefs
+$(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
+# How a stage runs tests: tools/suite sets TESTFLAGS=-json, and reads the results. check vets them.
+GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
+TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test quick clients compile check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -47,20 +48,56 @@ packages:
 image:
 	tools/image $(VERSION)
 
-# The steps of make test, in order. In "a,b+c", b runs after a, and c beside both. tools/lacks says which stages a machine cannot run.
-# check has the lowest priority, and uses the time in which the tests of unit wait.
-# systemd and test-kubernetes mostly wait. They cannot run beside each other: both write to dist. The busiest test of
-# Kubernetes comes last, and needs the machine for itself.
-STEPS = prepare,clients+compile unit+check race+systemd,test-clients,test-hadoop upgrade,sim+test-kubernetes
+# The steps of make test and of the rest. In "a,b+c", b runs after a, and c beside both. STEPS="unit race" runs other stages instead.
+# tools/lacks says which stages a machine cannot run.
+# Stages that mostly wait run beside those that compute. systemd and test-kubernetes cannot share a step: both write to dist. The busiest
+# test of Kubernetes comes last, when the other lanes have ended; check has the lowest priority, and uses the time that is left over.
+SHORT = short+short-modules
+REST = prepare,clients long,race+test-hadoop+systemd,long-modules test-kubernetes+test-clients+upgrade-newest,sim+check
+SUITE = $(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
+LEFT = left to make test-all: linters, race detector, clients, Hadoop, systemd, Kubernetes, upgrades, and these tests
 
-test:
+test: suite program
+	@$(SUITE) $(or $(STEPS),-left '$(LEFT)' $(SHORT))
+
+test-all:
+	@$(MAKE) --no-print-directory -j1 --keep-going announce test $(if $(STEPS),,test-rest)
+
+# test-rest goes on where make test has ended, and reports on both.
+test-rest: announce suite program
+	@$(SUITE) -after $(SHORT) $(or $(STEPS),$(REST))
+
+announce:
+	@tools/prepare --dry-run
+
+suite:
 	@cd tools && $(GO) build -o $(TOOLS)/ ./suite
-	@$(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict) $(STEPS)
+
+program:
+	@$(GO) build -ldflags '-s -w' -o $(PROGRAM) .
+
+# The packages that take longest start first, so that none is left alone at the end. Most tests wait, so more packages run at once than
+# there are processors.
+SLOWEST = ./test/write ./test/mount ./roles/master ./raftlog ./roles/wiretest ./test/e2e ./roles/worker ./blockcache ./metastore
+AT_ONCE = -p $(shell echo $$(($$(nproc) + 2))) -parallel 8
+
+# short and short-modules are the tests that need only Go: of this module, and of the others. A test that lacks something skips.
+short short-modules: export GOOSEFS_TEST_ALL =
+short:
+	@$(TEST) -short -timeout 20m $(AT_ONCE) $(SLOWEST) ./...
+
+short-modules:
+	@for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -short -timeout 20m -p 1 ./...) || failed=1; done; exit $${failed:-0}
+
+# long and long-modules run the tests that those have skipped, but not in the packages that have a stage of their own.
+OWN_STAGE = ^goosefs/(test/(clients|hosts|sim|upgrade)|kubernetes/test(/sanity)?)$$
+long long-modules:
+	@tools/skipped $(RESULTS)/$(@:long%=short%).skipped '$(OWN_STAGE)' $(GOTEST) -timeout 20m $(AT_ONCE)
 
 # quick is the loop of a contributor: gofmt and the short tests, without root and installations. It leaves out the packages whose tests are
 # mostly whole clusters. Go runs only those packages again that a change touches.
 CLUSTERS = ^goosefs/(test/.*|roles/master|roles/wiretest|ufs/hdfs)$$
-quick:
+quick: program
 	@tools/lint format
 	@$(GO) test -short $(TESTFLAGS) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -Ev '$(CLUSTERS)')
 	cd kubernetes && $(GO) test -short $(TESTFLAGS) ./plan ./cacheruntime
@@ -83,18 +120,41 @@ check: tools generated
 	$(IDLE) tools/lint
 	$(IDLE) $(TOOLS)/api check test/released/testdata
 
-# unit runs the tests of every module, the longest first. Those of the operator start API servers, and need no root.
+# unit runs the short and the long tests of every module in one pass. Those of the operator start API servers, and need no root.
 unit:
-	@$(TEST) -timeout 20m ./test/e2e ./roles/master ./test/write $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
+	@$(TEST) -timeout 20m $(SLOWEST) $$($(GO) list ./... | grep -v -e /test/sim -e /test/clients); failed=$$?; \
 	for module in $$(tools/modules '*_test.go' | grep -vx '[.]'); do (cd $$module && $(TEST) -timeout 20m ./...) || failed=1; done; exit $$failed
 
+# The race detector takes five times as long, so race runs only tests in which goroutines share state: the short tests of RACE_PACKAGES,
+# without those that have one goroutine, and chosen tests of masters and mounts. make race RACE=./... runs all short tests of some packages.
+RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./roles/proxy ./metastore \
+	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
+	./ufs/internal/keys ./internal/limits ./internal/visitors ./wire ./wire/auth
+RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
+	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands
+RACE_MASTER := Flights.* AnswerIsNotGivenAgain ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
+	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
+	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \
+	ReadOnlyStopsRunningWork UpdateMount SecretsAreSealed AuditLog
+RACE_MOUNT := SharedMounts SharedPages HeldRecords TruncationsInTurns BusyRivals RandomCalls LocksHoldAcrossMounts ExclusiveFilesOfTwoHosts \
+	PageIsWrittenDuringAPatch SilentHost LateTruncationKeepsAcknowledgedWrites TreeIsPrefetched DirectWritesReachReaders NoZerosInATruncatedLog \
+	OpenMeetsAWriteOfItsHost RenameReachesABusyDirectory ManyHostsReadOneFile PackedFilesAreRepairedAndFreed Direct
+pattern = '^Test($(subst $() ,|,$(strip $1)))$$'
 # Under the detector sync.Pool drops buffers. Without the threshold it maps new shadow memory for each, which is slow.
+RACE_TEST = CGO_ENABLED=1 GORACE="clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -timeout 20m
 race:
-	CGO_ENABLED=1 GORACE="clear_shadow_mmap_threshold=8388608 $$GORACE" $(TEST) -race -short -timeout 20m $(RACE)
+ifdef RACE
+	$(RACE_TEST) -short $(RACE)
+else
+	$(RACE_TEST) -short -skip $(call pattern,$(RACE_SEQUENTIAL)) $(RACE_PACKAGES) || failed=1; \
+	$(RACE_TEST) -parallel 4 -run $(call pattern,$(RACE_MASTER)) ./roles/master || failed=1; \
+	$(RACE_TEST) -run $(call pattern,$(RACE_MOUNT)) ./test/mount -seeds 4 || failed=1; \
+	exit $${failed:-0}
+endif
 
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:
-	$(TEST) -timeout 0 $(if $(SEEDS),-v -run 'TestSeeds$$') ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+	$(TEST) -timeout 0 -run 'Test(Seeds$(if $(SEEDS),,|Mutants))$$' ./test/sim $(if $(SEEDS),-v -seeds $(SEEDS))
 
 mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/sim -mutants
@@ -107,7 +167,7 @@ writeback:
 # test-clients has GooseFS's own clients, the Python package and the Rust crate, and OpenDAL, use clusters of real processes. It
 # installs them below bin/clients.
 test-clients: prepare clients
-	$(TEST) -timeout 20m -skip '^TestHadoop' ./test/clients
+	$(TEST) -timeout 20m -skip '^Test(Hadoop|EveryTestRuns)' ./test/clients
 
 # test-hadoop has Hadoop's contract tests and Spark use clusters of real processes through the jar. It downloads them below bin/engines.
 test-hadoop: prepare jar
@@ -119,15 +179,18 @@ systemd:
 	ARCHES=amd64 $(MAKE) packages
 	$(TEST) -timeout 15m -v ./test/hosts -packages $(CURDIR)/dist
 
-# test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage of
-# make test it leaves out what unit has run.
+# test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage it
+# leaves out what other stages run.
 test-kubernetes:
 	TESTFLAGS='$(TESTFLAGS)' kubernetes/test/run $(VERSION) $(if $(filter -json,$(TESTFLAGS)),--after-unit)
 
 # upgrade builds the released versions from git, or RELEASED=4efe300, and upgrades a cluster of each, host by host, while programs read and
-# write: some minutes.
-upgrade:
-	$(TEST) -timeout 20m -v ./test/upgrade -released '$(or $(RELEASED),fa75545 4efe300)'
+# write: some minutes. make test-all upgrades from the newest only.
+RELEASES := fa75545 4efe300 7ddcc54
+upgrade: RELEASED ?= $(RELEASES)
+upgrade-newest: RELEASED = $(lastword $(RELEASES))
+upgrade upgrade-newest:
+	$(TEST) -timeout 20m -v ./test/upgrade -released '$(RELEASED)'
 
 # record has what GooseFS's own Python clients say to a cluster, and are answered, written down anew in roles/wiretest/testdata.
 record:

@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"goosefs/test/program"
 )
 
 // authType is how clients log in: as they do by default.
@@ -54,18 +52,14 @@ func TestPython(t *testing.T) {
 func TestRust(t *testing.T) {
 	executable(t)
 	c := start(t, 1, 2)
-	run(t, c.cargo(t))
+	run(t, c.rust(t))
 }
 
-// cargo is a run of the tests in rust's folder, of all that are not ignored or as the words say.
-func (c *cluster) cargo(t *testing.T, words ...string) *exec.Cmd {
+// rust returns the command that runs the tests of rust's folder, as tools/clients has built them: all that are not ignored, or as args say.
+func (c *cluster) rust(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	target := installed(t, "target")
-	cargo, err := exec.LookPath("cargo")
-	program.Need(t, err)
-	cmd := exec.CommandContext(t.Context(), cargo, append([]string{"test", "--locked", "--offline", "--quiet"}, words...)...)
-	cmd.Dir = "rust"
-	cmd.Env = append(environment(c.variables()...), "CARGO_TARGET_DIR="+target)
+	cmd := exec.CommandContext(t.Context(), installed(t, "rust/cluster"), append([]string{"--quiet"}, args...)...)
+	cmd.Dir, cmd.Env = "rust", environment(c.variables()...)
 	return cmd
 }
 

@@ -57,7 +57,7 @@ func (c *cluster) busyClients(t *testing.T) (all []*busyClient) {
 	t.Helper()
 	python := exec.CommandContext(t.Context(), filepath.Join(installed(t, "python"), "bin", "python"), "-B", "-m", "unittest", "test_kills")
 	python.Dir, python.Env = "python", environment(c.variables()...)
-	rust := c.cargo(t, "--test", "cluster", "kills", "--", "--ignored", "--nocapture")
+	rust := c.rust(t, "kills", "--ignored", "--nocapture")
 	for name, cmd := range map[string]*exec.Cmd{"python": python, "rust": rust} {
 		stdin, err := cmd.StdinPipe()
 		must(t, err)

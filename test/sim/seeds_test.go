@@ -30,15 +30,15 @@ func TestSeeds(t *testing.T) {
 	if *seed != 0 || *shard {
 		t.Skip("one seed is TestOne's")
 	}
+	if testing.Short() {
+		t.Skip("make sim runs it")
+	}
 	began, from, n, limit := time.Now(), *first, *seeds, *lasts
 	if from == 0 {
 		from = somewhere()
 	}
 	if n == 0 {
 		n, limit = share, cmp.Or(limit, shareFor)
-	}
-	if testing.Short() {
-		n, limit = n/10, limit/10
 	}
 	self, err := os.Executable()
 	if err != nil {

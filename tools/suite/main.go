@@ -1,7 +1,7 @@
 // Suite runs targets of the Makefile as the stages of one test run. It prints a line for each package as it ends, and at last each failure
-// in full, the time of each stage, and the tests that were skipped.
+// in full, the time of each stage, the tests that were skipped, and the counts.
 //
-//	suite [-strict] [-skips FILE] [-lacks PROGRAM] [-limit DURATION] STEP...
+//	suite [-strict] [-skips FILE] [-lacks PROGRAM] [-limit DURATION] [-results FOLDER] [-after STEP] [-left TEXT] STEP...
 //
 // Steps run one after the other, even after a failure. In the step "a,b+c", b runs after a, and c runs beside both. A stage gets
 // TESTFLAGS=-json, which its recipe passes to go test.
@@ -13,23 +13,27 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 )
 
 func main() {
 	r := runner{out: os.Stdout}
-	strict := flag.Bool("strict", false, "fail if a skip is not expected")
+	var o reportOptions
+	flag.BoolVar(&o.strict, "strict", false, "fail if a skip is not expected")
+	flag.StringVar(&o.left, "left", "", "for a run that a later one completes: the heading of the skips that are left to it")
 	skips := flag.String("skips", os.DevNull, "the file of expected skips")
 	flag.StringVar(&r.make, "make", "make", "the program that runs a stage")
 	flag.StringVar(&r.lacks, "lacks", "true", "a program that prints what this machine lacks for the stage that it is given: then the stage is skipped")
+	flag.StringVar((*string)(&r.results), "results", "results", "the folder for the logs of stages and the list of tests")
+	after := flag.String("after", "", "a step of an earlier run, whose stages are part of this run's report")
 	limit := flag.Duration("limit", 0, "end the run after so long, and name the tests that had not ended; 0: never")
 	flag.Parse()
 	text, err := os.ReadFile(*skips)
 	if err != nil {
 		fail(err)
 	}
-	expected, err := parseExpected(string(text))
-	if err != nil {
+	if r.expected, err = parseExpected(string(text)); err != nil {
 		fail(fmt.Errorf("%s: %w", *skips, err))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -38,19 +42,20 @@ func main() {
 		ctx, stop = context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not done after %v", *limit))
 		defer stop()
 	}
-	stages := r.run(ctx, flag.Args())
-	failed, unexpected := report(os.Stdout, stages, expected)
-	switch {
-	case ctx.Err() != nil:
-		fail("FAIL:", context.Cause(ctx))
-	case len(failed) > 0:
-		fail("FAIL:", failed)
-	case *strict && unexpected > 0:
-		fail("FAIL: a skip is not expected: provide what the test needs, or give the reason in", *skips)
+	var stages []*stage
+	for name := range strings.FieldsFuncSeq(*after, func(c rune) bool { return c == '+' || c == ',' }) {
+		stages = append(stages, r.results.load(name))
+	}
+	stages = append(stages, r.run(ctx, flag.Args())...)
+	if o.err = context.Cause(ctx); o.err == nil {
+		o.err = r.results.writeTests(stages)
+	}
+	if !report(os.Stdout, stages, r.expected, o) {
+		os.Exit(1)
 	}
 }
 
-func fail(why ...any) {
-	fmt.Println(why...)
+func fail(err error) {
+	fmt.Println(err)
 	os.Exit(1)
 }

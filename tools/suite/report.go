@@ -8,17 +8,44 @@ import (
 	"time"
 )
 
-// report writes the end of a run. It returns the stages that failed, and how many skips are not expected.
-func report(w io.Writer, stages []*stage, expected []expectation) (failed []string, unexpected int) {
+type reportOptions struct {
+	strict bool   // a skip that is not expected fails the run
+	left   string // not empty: a later run completes this one, and this heads the skips that are left to it
+	err    error  // a failure of the run itself
+}
+
+// report writes the end of a run, and reports whether the run passed.
+func report(w io.Writer, stages []*stage, expected []expectation, o reportOptions) bool {
+	var faults []string
 	for _, s := range stages {
 		if s.failed() {
-			failed = append(failed, s.name)
+			faults = append(faults, "make "+s.name)
 			fmt.Fprintf(w, "\n== failures of make %s\n%s%s", s.name, strings.Join(s.failures, ""), strings.Join(s.other, ""))
 			if s.err != nil {
 				fmt.Fprintln(w, s.err)
 			}
 		}
 	}
+	writeStages(w, stages)
+	skips := skipsOf(stages, expected)
+	if o.left != "" {
+		fmt.Fprintln(w)
+		writeSkips(w, "== "+o.left, skips, "")
+	} else if unexpected := writeAllSkips(w, skips); unexpected > 0 && o.strict {
+		faults = append(faults, "a skip is not expected: provide what the test needs, or add it to the expected skips")
+	}
+	if o.err != nil {
+		faults = append(faults, o.err.Error())
+	}
+	fmt.Fprintln(w)
+	for _, fault := range faults {
+		fmt.Fprintln(w, "FAIL:", fault)
+	}
+	writeCounts(w, stages, len(faults))
+	return len(faults) == 0
+}
+
+func writeStages(w io.Writer, stages []*stage) {
 	fmt.Fprintln(w, "\n== stages")
 	for _, s := range stages {
 		result := "ok"
@@ -29,7 +56,24 @@ func report(w io.Writer, stages []*stage, expected []expectation) (failed []stri
 		}
 		fmt.Fprintf(w, "%-16s %-7s %7s, CPU %7s, %5d tests\n", s.name, result, s.took.Round(time.Second), s.cpu.Round(time.Second), len(s.ran))
 	}
-	skips := skipsOf(stages, expected)
+}
+
+// writeCounts writes the last lines. A fault outside any test, such as a linter's finding, counts as failed, too.
+func writeCounts(w io.Writer, stages []*stage, faults int) {
+	count, subtests := map[string]int{}, 0
+	outcomes := outcomesOf(stages)
+	for t, outcome := range outcomes {
+		count[outcome]++
+		if strings.Contains(t.name, "/") {
+			subtests++
+		}
+	}
+	fmt.Fprintf(w, "%d tests and %d subtests\n", len(outcomes)-subtests, subtests)
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", count["pass"], max(count["fail"], faults), count["skip"])
+}
+
+// writeAllSkips writes the skips by their reasons, and returns how many are not expected.
+func writeAllSkips(w io.Writer, skips []skip) (unexpected int) {
 	var reasons []string
 	for _, s := range skips {
 		if s.reason == "" {
@@ -45,7 +89,7 @@ func report(w io.Writer, stages []*stage, expected []expectation) (failed []stri
 	if unexpected > 0 {
 		writeSkips(w, "NOT EXPECTED", skips, "")
 	}
-	return failed, unexpected
+	return unexpected
 }
 
 // writeSkips writes the skips that have the reason: a line for each package and message.

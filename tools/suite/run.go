@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,8 @@ import (
 // A runner runs stages.
 type runner struct {
 	make, lacks string
+	results     results
+	expected    []expectation
 	mu          sync.Mutex // guards out
 	out         io.Writer
 }
@@ -35,7 +38,9 @@ func (r *runner) run(ctx context.Context, steps []string) (stages []*stage) {
 			own := stages[first:]
 			lanes.Go(func() {
 				for _, s := range own {
-					r.runStage(ctx, s)
+					if err := r.runStage(ctx, s); err != nil {
+						s.err = errors.Join(s.err, err)
+					}
 				}
 			})
 		}
@@ -44,40 +49,57 @@ func (r *runner) run(ctx context.Context, steps []string) (stages []*stage) {
 	return stages
 }
 
-func (r *runner) runStage(ctx context.Context, s *stage) {
+// runStage runs a stage unless the machine lacks something for it, and saves its results. A failure of the stage itself is in s.
+func (r *runner) runStage(ctx context.Context, s *stage) error {
 	lacking, err := exec.CommandContext(ctx, r.lacks, s.name).Output()
 	if err != nil {
-		s.err = fmt.Errorf("%s: %w", r.lacks, err)
-		return
+		return fmt.Errorf("%s: %w", r.lacks, err)
 	}
 	if s.lacks = strings.TrimSpace(string(lacking)); s.lacks != "" {
-		return
+		return nil
+	}
+	file, err := r.results.begin(s.name)
+	if err != nil {
+		return err
 	}
 	r.print("== make " + s.name + "\n")
-	began := time.Now()
+	log := bufio.NewWriter(file)
 	from, to := io.Pipe()
-	cmd := exec.CommandContext(ctx, r.make, "--no-print-directory", "--silent", s.name, "TESTFLAGS=-json")
-	cmd.Stdout, cmd.Stderr = to, to
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = 10 * time.Second // a server that the stage has left may hold its output open
 	go func() {
-		if s.err = cmd.Run(); errors.Is(s.err, exec.ErrWaitDelay) {
-			s.err = nil
-		}
-		to.Close()
+		last, err := json.Marshal(r.runMake(ctx, s.name, to))
+		fmt.Fprintf(to, "\n%s\n", last) // the output may have ended within a line
+		to.CloseWithError(err)
 	}()
 	for lines := bufio.NewReader(from); ; {
 		line, err := lines.ReadString('\n')
-		r.print(s.read(line))
+		log.WriteString(line)
+		if line != "\n" {
+			r.print(s.read(line))
+		}
 		if err != nil {
 			break
 		}
 	}
 	s.end()
-	s.took = time.Since(began)
-	if ended := cmd.ProcessState; ended != nil {
-		s.cpu = ended.UserTime() + ended.SystemTime()
+	return errors.Join(log.Flush(), file.Close(), r.results.writeSkipped(s, r.expected))
+}
+
+// runMake runs a target, and returns the event of its end.
+func (r *runner) runMake(ctx context.Context, target string, out io.Writer) event {
+	began := time.Now()
+	cmd := exec.CommandContext(ctx, r.make, "--no-print-directory", "--silent", target, "TESTFLAGS=-json")
+	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = 10 * time.Second // a server that the stage has left may hold its output open
+	end := event{Action: stageEnd}
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		end.Output = err.Error()
 	}
+	end.Elapsed = time.Since(began).Seconds()
+	if ended := cmd.ProcessState; ended != nil {
+		end.CPU = (ended.UserTime() + ended.SystemTime()).Seconds()
+	}
+	return end
 }
 
 func (r *runner) print(text string) {

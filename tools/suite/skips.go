@@ -56,7 +56,7 @@ func skipsOf(stages []*stage, expected []expectation) (skips []skip) {
 		}
 	}
 	for _, t := range slices.SortedFunc(maps.Keys(messages), test.compare) {
-		if ran[t] {
+		if _, ok := ran[t]; ok {
 			continue
 		}
 		found := skip{test: t, message: messages[t][0]}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -13,17 +14,27 @@ import (
 type stage struct {
 	name  string
 	lacks string // what the machine lacks, if the stage did not run
+	ended bool
 	err   error
 	took  time.Duration
 	cpu   time.Duration // of the processes that were waited for: a stage with little can run beside another
 
-	ran      map[test]bool     // passed or failed
+	ran      map[test]bool     // true: passed, false: failed
 	skipped  map[test][]string // with the test's messages
 	failures []string          // the whole output of each
 	other    []string          // lines that are not of a test
 
 	open map[test][]string // the output of tests and packages that have not ended
 }
+
+// An event is a line of go test -json, or the end of a stage.
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed, CPU                  float64 // seconds
+}
+
+// stageEnd is the action of a stage's last event. Its output is the error, if there was one.
+const stageEnd = "stage-end"
 
 // A test without a name is its package.
 type test struct{ pkg, name string }
@@ -38,7 +49,7 @@ func (s *stage) failed() bool { return s.err != nil || len(s.failures) > 0 }
 
 // read takes a line of the stage's output, which may be an event of go test -json. It returns what to show at once.
 func (s *stage) read(line string) (show string) {
-	var e struct{ Action, Package, Test, Output string }
+	var e event
 	if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
 		s.other = append(s.other, line)
 		return line
@@ -46,6 +57,11 @@ func (s *stage) read(line string) (show string) {
 	t := test{e.Package, e.Test}
 	output := s.open[t]
 	switch e.Action {
+	case stageEnd:
+		s.ended, s.took, s.cpu = true, time.Duration(e.Elapsed*float64(time.Second)), time.Duration(e.CPU*float64(time.Second))
+		if e.Output != "" {
+			s.err = errors.New(e.Output)
+		}
 	case "build-output":
 		s.other = append(s.other, e.Output)
 		return e.Output
@@ -68,7 +84,7 @@ func (s *stage) read(line string) (show string) {
 		if t.name == "" {
 			s.endPackage(t.pkg, e.Action == "fail")
 		} else {
-			s.ran[t] = true
+			s.ran[t] = e.Action == "pass"
 		}
 		// A race is reported in the output of whichever test wrote last.
 		if text := strings.Join(output, ""); e.Action == "fail" || strings.Contains(text, "WARNING: DATA RACE") {
@@ -85,6 +101,9 @@ func (s *stage) endPackage(pkg string, failed bool) {
 			continue
 		}
 		if output := s.open[t]; failed {
+			if t.name != "" {
+				s.ran[t] = false
+			}
 			s.failures = append(s.failures, "--- did not end: "+t.pkg+" "+t.name+"\n"+strings.Join(output, ""))
 		}
 		delete(s.open, t)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -14,18 +13,25 @@ unit: ; go test $(TESTFLAGS) -short ./good ./none
 long: ; go test $(TESTFLAGS) -run TestLong ./good
 idle: ; go test $(TESTFLAGS) -short -run TestLong ./good
 bad: ; go test $(TESTFLAGS) ./bad ./dies ./broken
+rest: ; $(SKIPPED) results/unit.skipped '^$$' go test $(TESTFLAGS) -count=1
 lint: ; echo "a finding"; false
 left: ; touch left; until test -e right; do sleep 0.01; done
 right: ; touch right; until test -e left; do sleep 0.01; done
 after: ; test -e left
 `
 
+const head = "package p\nimport \"testing\"\n"
+
 // project makes a module with tests of every outcome the current folder.
 func project(t *testing.T) {
+	script, err := filepath.Abs("../skipped")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SKIPPED", script)
 	t.Chdir(t.TempDir())
 	t.Setenv("MAKEFLAGS", "")
-	const head = "package p\nimport \"testing\"\n"
-	for name, text := range map[string]string{
+	writeFiles(t, map[string]string{
 		"Makefile":  makefile,
 		"lacks":     "#!/bin/sh\n[ $1 != cluster ] || echo it needs root\n",
 		"go.mod":    "module m\ngo 1.26\n",
@@ -38,7 +44,12 @@ func TestServer(t *testing.T) { t.Run("nginx", func(t *testing.T) { t.Log("looki
 		"bad/p_test.go":    head + `func TestFails(t *testing.T) { t.Log("first"); t.Error("second") }`,
 		"dies/p_test.go":   head + `func TestDies(t *testing.T) { t.Log("last words"); go panic("boom"); select {} }`,
 		"broken/p_test.go": head + `func TestBroken(t *testing.T) { missing() }`,
-	} {
+	})
+}
+
+func writeFiles(t *testing.T, files map[string]string) {
+	t.Helper()
+	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -50,8 +61,8 @@ func TestServer(t *testing.T) { t.Run("nginx", func(t *testing.T) { t.Log("looki
 
 type outcome struct {
 	during, end string
-	failed      []string
-	unexpected  int
+	passed      bool
+	stages      []*stage
 }
 
 func run(t *testing.T, ctx context.Context, steps ...string) (o outcome) {
@@ -60,8 +71,9 @@ func run(t *testing.T, ctx context.Context, steps ...string) (o outcome) {
 		t.Fatal(err)
 	}
 	var during, end strings.Builder
-	r := runner{make: "make", lacks: "./lacks", out: &during}
-	o.failed, o.unexpected = report(&end, r.run(ctx, steps), expected)
+	r := runner{make: "make", lacks: "./lacks", results: "results", expected: expected, out: &during}
+	o.stages = r.run(ctx, steps)
+	o.passed = report(&end, o.stages, expected, reportOptions{})
 	o.during, o.end = during.String(), end.String()
 	return o
 }
@@ -82,10 +94,16 @@ func TestSkips(t *testing.T) {
 		"benchmarks:\n    m/good TestSpeed: make bench runs it\n", "long runs:\n    m/good TestLong: make long runs it\n",
 		"NOT EXPECTED:\n    m/good TestServer/nginx: there is no nginx\n    make cluster: it needs root\n")
 	want(t, o.during, "ok  \tm/good")
-	if o.unexpected != 2 || o.failed != nil || strings.Contains(o.during+o.end, "chatter") || strings.Contains(o.during+o.end, "m/none") {
+	if !o.passed || strings.Contains(o.during+o.end, "chatter") || strings.Contains(o.during+o.end, "m/none") {
 		t.Errorf("%+v", o)
 	}
-	if o := run(t, t.Context(), "unit", "long"); o.unexpected != 1 || strings.Contains(o.end, "TestLong") {
+	var strict, left strings.Builder
+	if report(&strict, o.stages, nil, reportOptions{strict: true}) || !report(&left, o.stages, nil, reportOptions{strict: true, left: "left to make all"}) {
+		t.Error("only a complete run fails at a skip that is not expected")
+	}
+	want(t, strict.String(), "FAIL: a skip is not expected", "2 passed, 1 failed, 3 skipped\n")
+	want(t, left.String(), "== left to make all:\n    m/good TestLong: make long runs it\n", "4 tests and 1 subtests\n2 passed, 0 failed, 3 skipped\n")
+	if o := run(t, t.Context(), "unit", "long"); !strings.Contains(o.end, "1 not expected") || strings.Contains(o.end, "TestLong") {
 		t.Errorf("a test that another stage has run:\n%s", o.end)
 	}
 	if err := os.WriteFile("Makefile", []byte(strings.NewReplacer("long:", "other:", "idle:", "long:").Replace(makefile)), 0o644); err != nil {
@@ -99,15 +117,66 @@ func TestFailuresAreShownAtTheEnd(t *testing.T) {
 	o := run(t, t.Context(), "lint", "bad", "long")
 	want(t, o.end, "a finding", "--- FAIL: TestFails", "first", "second", "did not end: m/dies TestDies", "last words", "panic: boom", "undefined: missing")
 	want(t, o.during, "--- FAIL: TestFails", "FAIL\tm/bad", "ok  \tm/good")
-	if !slices.Equal(o.failed, []string{"lint", "bad"}) {
-		t.Errorf("failed: %v", o.failed)
+	if o.passed || !strings.HasSuffix(o.end, "\nFAIL: make lint\nFAIL: make bad\n3 tests and 0 subtests\n1 passed, 2 failed, 0 skipped\n") {
+		t.Error(o.end)
+	}
+	var later strings.Builder
+	saved := results("results")
+	if report(&later, []*stage{saved.load("long"), saved.load("bad"), saved.load("never")}, nil, reportOptions{}) {
+		t.Error("a later run passes over the failures of an earlier one")
+	}
+	want(t, later.String(), "--- FAIL: TestFails", "panic: boom", "stage never has not run", "\nFAIL: make bad\nFAIL: make never\n")
+	if strings.Contains(later.String(), "FAIL: make long") {
+		t.Error(later.String())
+	}
+}
+
+func TestAStageThatWasCutShortFails(t *testing.T) {
+	saved := results(t.TempDir())
+	if err := os.WriteFile(saved.path("unit.log"), []byte(`{"Action":"pass","Package":"m/p"}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if !saved.load("unit").failed() {
+		t.Error("it passes")
+	}
+}
+
+// The second stage runs what the first skipped, and nothing else: no test of the same name in another package, and no sibling of a subtest.
+func TestSkippedTestsRunLater(t *testing.T) {
+	project(t)
+	const long = `func long(t *testing.T) { if testing.Short() { t.Skip("long") } }
+`
+	writeFiles(t, map[string]string{
+		"Makefile":   strings.Replace(makefile, "./good ./none", "./one ./two; cd sub && go test $(TESTFLAGS) -short .", 1),
+		"sub/go.mod": "module m/sub\ngo 1.26\n",
+		"one/p_test.go": head + long + `func TestA(t *testing.T) { long(t) }
+func TestAB(t *testing.T) {}
+func TestB(t *testing.T) { t.Run("quick", func(*testing.T) {}); t.Run("a (slow) one|/two", long) }`,
+		"two/p_test.go": head + long + "func TestA(t *testing.T) {}\nfunc TestC(t *testing.T) { long(t) }",
+		"sub/p_test.go": head + long + "func TestD(t *testing.T) { long(t) }",
+	})
+	o := run(t, t.Context(), "unit", "rest")
+	want(t, o.end, "8 passed, 0 failed, 0 skipped\n")
+	saved := results("results")
+	if err := saved.writeTests(o.stages[1:]); err != nil {
+		t.Fatal(err)
+	}
+	const ran = "m/one TestA pass\nm/one TestB pass\nm/one TestB/a_(slow)_one|/two pass\nm/sub TestD pass\nm/two TestC pass\n"
+	if got, err := os.ReadFile(saved.path("tests.txt")); string(got) != ran {
+		t.Errorf("the second stage ran\n%s%v", got, err)
+	}
+	if err := os.Remove(saved.path("unit.skipped")); err != nil {
+		t.Fatal(err)
+	}
+	if o := run(t, t.Context(), "rest"); o.passed {
+		t.Error("the second stage passes without the first")
 	}
 }
 
 // left and right wait for each other.
 func TestLanes(t *testing.T) {
 	project(t)
-	if o := run(t, t.Context(), "left,after+right"); o.failed != nil || strings.Count(o.end, " ok ") != 3 {
+	if o := run(t, t.Context(), "left,after+right"); !o.passed || strings.Count(o.end, " ok ") != 3 {
 		t.Error(o.end)
 	}
 }

@@ -86,6 +86,7 @@ class ClusterTest(unittest.TestCase):
         return f"{self.dir}/{name}", data
 
     def assertSame(self, got, want, what):
-        """Long bytes are compared by their digests: nobody wants to see them."""
+        """A failure shows digests, for the bytes are long."""
         self.assertEqual(len(got), len(want), f"{what}: length")
-        self.assertEqual(sha(got), sha(want), f"{what}: sha256")
+        if bytes(got) != bytes(want):
+            self.fail(f"{what}: sha256 {sha(got)}, want {sha(want)}")

@@ -49,10 +49,10 @@ pub fn sha(data: &[u8]) -> String {
     Sha256::digest(data).iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// Bytes are compared by their digests: nobody wants to see long ones.
+/// A failure shows digests, for the bytes are long.
 pub fn assert_same(got: &[u8], want: &[u8], what: &str) {
     assert_eq!(got.len(), want.len(), "{what}: length");
-    assert_eq!(sha(got), sha(want), "{what}: sha256");
+    assert!(got == want, "{what}: sha256 {}, want {}", sha(got), sha(want));
 }
 
 /// A folder of one test, which the cluster does not know yet.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/test/program"
+	"goosefs/test/wait"
 )
 
 // Clients of both languages write and read while leaders are killed, and started again: what they were told is there is there
@@ -20,10 +21,10 @@ func TestLeadersKilledAmidWrites(t *testing.T) {
 	c := start(t, 3, 2)
 	clients := c.busyClients(t)
 	for range 3 {
-		time.Sleep(2 * time.Second) // they are amid their turns
+		c.awaitWrites(clients)
 		leader := c.leader()
 		c.kill(c.masters[leader], clients)
-		time.Sleep(time.Second) // the next one leads, or will soon
+		c.awaitReport("journal quorum info -domain MASTER", "AVAILABLE", 2) // another one leads
 		c.startMaster(leader)
 		c.awaitReport("journal quorum info -domain MASTER", "AVAILABLE", 3)
 	}
@@ -37,7 +38,7 @@ func TestWorkersKilledAmidWrites(t *testing.T) {
 	c := start(t, 1, 3)
 	clients := c.busyClients(t)
 	for i := range 2 {
-		time.Sleep(2 * time.Second) // they are amid their turns
+		c.awaitWrites(clients)
 		c.kill(c.workers[i], clients)
 		time.Sleep(2 * time.Second) // so long they do without
 		c.startWorker(i)
@@ -67,6 +68,31 @@ func (c *cluster) busyClients(t *testing.T) (all []*busyClient) {
 		b.Await(t, "begun")
 	}
 	return all
+}
+
+// awaitWrites returns when each client has stored another dozen files in its folder.
+func (c *cluster) awaitWrites(clients []*busyClient) {
+	c.t.Helper()
+	count := func() map[string]int {
+		files := map[string]int{}
+		paths, _ := filepath.Glob(c.ufs + "/*/*[0-9]")
+		for _, path := range paths {
+			if name := filepath.Base(path); !strings.HasPrefix(name, "placed-") && !strings.HasPrefix(name, ".") {
+				files[filepath.Dir(path)]++
+			}
+		}
+		return files
+	}
+	before := count()
+	wait.Until(c.t, "all clients write", func() bool {
+		busy := 0
+		for dir, files := range count() {
+			if files >= before[dir]+12 {
+				busy++
+			}
+		}
+		return busy == len(clients)
+	})
 }
 
 // kill kills a process without a warning, of which its clients are told by a line.

@@ -1,7 +1,7 @@
 // Package e2e tests goosefs as those meet it who use it: the real program, in processes of its own, over real web
 // servers and a real mount, and nothing of its inside.
 //
-// Each test is a story with a cluster of its own in a temporary folder. It ends whatever it has started, also when it
+// Each test runs in a process of its own, with its own cluster in a temporary folder. It ends whatever it has started, also when it
 // fails; then it shows the last lines of what the pods logged.
 //
 //	GOOSEFS_TEST_ALL=1           what this machine lacks makes a test fail instead of skipping it

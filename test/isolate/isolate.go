@@ -24,7 +24,7 @@ import (
 
 const (
 	childVariable = "ISOLATE_CHILD"
-	defaultLimit = 16 // of tests that run at once
+	defaultLimit  = 16                    // of tests that run at once
 	idleInterval  = 50 * time.Millisecond // between two checks for an idle processor
 )
 

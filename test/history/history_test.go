@@ -276,12 +276,13 @@ func TestDirectoryIsAdopted(t *testing.T) {
 func TestRestartEndsNoHistory(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
-	dir, m := s.mount(fuse.Options{Raw: []string{"rw"}})
+	dir, _ := s.mount(fuse.Options{Raw: []string{"rw"}})
 	wantMounted(t, "the mount", dir, 1)
+	reader := s.open(filepath.Join(dir, files()[0].path()), os.O_RDONLY)
 	open := s.open(filepath.Join(dir, "data", "open"), os.O_CREATE|os.O_WRONLY)
 	_, err := open.WriteString("before, ")
 	s.must(err)
-	reads, cached := m.Stats().Reads, s.cluster.Workers[0].Used()
+	cached := s.cluster.Workers[0].Used()
 
 	for i := range s.cluster.Masters {
 		s.cluster.StopMaster(i)
@@ -291,12 +292,12 @@ func TestRestartEndsNoHistory(t *testing.T) {
 	}
 	s.cluster.WaitForWorkers(1)
 
-	wantMounted(t, "the mount", dir, 1)
-	if now := m.Stats().Reads; now != reads {
-		t.Errorf("the kernel has read %d times what it had cached", now-reads)
-	}
 	if now := s.cluster.Workers[0].Used(); now < cached {
 		t.Errorf("the worker had %d bytes, and has %d", cached, now)
+	}
+	wantMounted(t, "the mount", dir, 1)
+	if _, err := reader.Stat(); err != nil {
+		t.Errorf("the kernel's inode, and so its pages, have been given up: %v", err)
 	}
 	_, err = open.WriteString("after")
 	s.must(errors.Join(err, open.Close()))

@@ -78,15 +78,22 @@ func LoadsOf(docs []manifest.Document, dataset *manifest.Dataset) (loads []manif
 func StartLoads(ctx context.Context, c Loader, loads []manifest.DataLoad, say func(format string, args ...any)) error {
 	for _, l := range loads {
 		for _, t := range l.Targets {
-			job, err := c.StartLoad(ctx, t.Path, client.LoadOptions{
-				StatOptions: client.StatOptions{Sync: l.LoadMetadata}, Replicas: t.Replicas,
-				Atomic: l.Atomic, Expires: time.Duration(l.ExpiresMs) * time.Millisecond,
-			})
-			if err != nil {
+			if _, err := StartLoad(ctx, c, l, t, say); err != nil {
 				return fmt.Errorf("DataLoad %s: %w", l.Name, err)
 			}
-			say("dataload %s: job %d loads %s; goosefs job stat %d shows how far it is", l.Name, job.ID, t.Path, job.ID)
 		}
 	}
 	return nil
+}
+
+// StartLoad starts the job for one target of a load.
+func StartLoad(ctx context.Context, c Loader, l manifest.DataLoad, t manifest.LoadTarget, say func(format string, args ...any)) (client.Job, error) {
+	job, err := c.StartLoad(ctx, t.Path, client.LoadOptions{
+		StatOptions: client.StatOptions{Sync: l.LoadMetadata}, Replicas: t.Replicas,
+		Atomic: l.Atomic, Expires: time.Duration(l.ExpiresMs) * time.Millisecond,
+	})
+	if err == nil {
+		say("dataload %s: job %d loads %s; goosefs job stat %d shows how far it is", l.Name, job.ID, t.Path, job.ID)
+	}
+	return job, err
 }

@@ -32,79 +32,96 @@ const masked = "******"
 const locked = "locked"
 
 // Decide decides what makes the mount table that is into the one that is wanted. As with Fluid, the manifest says
-// what there should be: a mount of something else is made anew, one with other settings gets these, and one that an earlier
+// what there should be: a mount of another source is made anew, one with other settings gets these, and one that an earlier
 // manifest held (ours) and this one does not is taken away. Mounts made by hand stay.
 func Decide(have []client.MountPoint, want []manifest.Mount, ours []Record) []Step {
 	var steps []Step
 	wanted := map[string]bool{}
 	for _, m := range want {
-		at := m.AlluxioPath()
-		wanted[at] = true
-		step := Step{path: at, ufs: m.MountPoint, options: client.MountOptions{ReadOnly: m.ReadOnly, Shared: m.Shared, Options: m.Options, Secrets: m.Secrets}}
-		i := slices.IndexFunc(have, func(p client.MountPoint) bool { return p.Path == at })
-		if i < 0 {
-			step.mount, step.why = true, "mounted"
-		} else if have[i].Type == locked && sameUFS(WithoutPassword(have[i].UFS), WithoutPassword(m.MountPoint)) {
-			step.mount, step.why = true, "the masters have lost the key of its credentials: given again"
-			step.update = at != "/" && difference(have[i], m, ours) != ""
-		} else if diff := difference(have[i], m, ours); diff != "" && at == "/" {
-			step.why = diff + "; the root of a cluster stays as it was first mounted: for another start a new cluster"
-		} else if diff != "" && !sameUFS(WithoutPassword(have[i].UFS), WithoutPassword(m.MountPoint)) {
-			step.unmount, step.mount, step.why = true, true, diff+": mounted anew, what was cached of it is dropped"
-		} else if diff != "" {
-			step.update, step.changed, step.why = true, true, diff+": taken over while it is used"
-		} else {
-			// Secrets cannot be compared: the masters are told those of the manifest.
-			step.why = "mounted already"
-			step.update = slices.Contains(slices.Collect(maps.Values(have[i].Options)), masked)
-		}
-		steps = append(steps, step)
+		wanted[m.AlluxioPath()] = true
+		steps = append(steps, stepFor(have, m, ours))
 	}
-	for _, old := range ours {
-		there := slices.ContainsFunc(have, func(p client.MountPoint) bool { return p.Path == old.Path && sameUFS(WithoutPassword(p.UFS), old.UFS) })
-		if there && !wanted[old.Path] && old.Path != "/" { // the root is no mount to be taken away
+	for _, p := range have {
+		if old, found := RecordOf(p, ours); found && !wanted[p.Path] && p.Path != "/" { // the root is no mount to be taken away
 			steps = append(steps, Step{unmount: true, path: old.Path, ufs: old.UFS, why: "no longer in the manifest: unmounted"})
 		}
 	}
 	// A mount below another goes before it and comes after it.
 	slices.SortStableFunc(steps, func(a, b Step) int { return strings.Compare(a.path, b.path) })
+	for i, s := range steps {
+		mounted := slices.ContainsFunc(have, func(p client.MountPoint) bool { return p.Path == s.path })
+		inUnmounted := slices.ContainsFunc(steps[:i], func(outer Step) bool { return outer.unmount && IsBelow(s.path, outer.path) })
+		if mounted && inUnmounted && !s.unmount { // the masters unmount nothing that contains a mount
+			steps[i] = Step{unmount: true, mount: true, path: s.path, ufs: s.ufs, options: s.options, why: "the mount around it changed: mounted anew"}
+		}
+	}
 	return steps
 }
 
-// difference tells how a mount differs from what is wanted, "" if it does not. Masters may show more than was asked for
-// (a web directory is read-only in any case), so what is gone from the manifest is what an earlier one asked for.
-func difference(have client.MountPoint, want manifest.Mount, ours []Record) string {
-	asked := Record{ReadOnly: want.ReadOnly, Shared: want.Shared}
-	if i := slices.IndexFunc(ours, func(m Record) bool { return m.Path == have.Path }); i >= 0 {
-		asked = ours[i]
+// stepFor decides the step for one wanted mount.
+func stepFor(have []client.MountPoint, m manifest.Mount, ours []Record) Step {
+	at := m.AlluxioPath()
+	step := Step{path: at, ufs: m.MountPoint, options: client.MountOptions{ReadOnly: m.ReadOnly, Shared: m.Shared, Options: m.Options, Secrets: m.Secrets}}
+	i := slices.IndexFunc(have, func(p client.MountPoint) bool { return p.Path == at })
+	if i < 0 {
+		step.mount, step.why = true, "mounted"
+		return step
 	}
+	source, settings := SourceChange(have[i], m, ours), settingsChange(have[i], m, ours)
 	switch {
-	case !sameUFS(WithoutPassword(have.UFS), WithoutPassword(want.MountPoint)):
-		return fmt.Sprintf("was %s", WithoutPassword(have.UFS))
-	case want.ReadOnly && !have.ReadOnly || asked.ReadOnly && !want.ReadOnly:
-		return fmt.Sprintf("readOnly was %t", !want.ReadOnly)
-	case want.Shared && !have.Shared || asked.Shared && !want.Shared:
-		return fmt.Sprintf("shared was %t", !want.Shared)
+	case source != "" && at == "/":
+		step.why = source + "; the root of a cluster stays as it was first mounted: for another start a new cluster"
+	case source != "":
+		step.unmount, step.mount, step.why = true, true, source+": mounted anew, what was cached of it is dropped"
+	case have[i].Type == locked:
+		step.mount, step.update, step.why = true, settings != "", "the masters have lost the key of its credentials: given again"
+	case settings != "":
+		step.update, step.changed, step.why = true, true, settings+": taken over while it is used"
+	default:
+		// Secrets cannot be compared: the masters are told those of the manifest.
+		step.why = "mounted already"
+		step.update = len(m.Secrets) > 0 || slices.Contains(slices.Collect(maps.Values(have[i].Options)), masked)
+	}
+	return step
+}
+
+// settingsChange tells how the settings of a mount differ from the wanted ones, "" if they do not. Masters may show more than was asked
+// for (a web directory is read-only in any case), so what is gone from the manifest is what an earlier one asked for.
+func settingsChange(have client.MountPoint, want manifest.Mount, ours []Record) string {
+	asked, _ := RecordOf(have, ours)
+	switch {
+	case want.ReadOnly != have.ReadOnly && (want.ReadOnly || asked.ReadOnly):
+		return fmt.Sprintf("readOnly was %t", have.ReadOnly)
+	case want.Shared != have.Shared && (want.Shared || asked.Shared):
+		return fmt.Sprintf("shared was %t", have.Shared)
 	}
 	for _, name := range sortedKeys(want.Options) {
 		if v, ok := have.Options[name]; !ok || v != want.Options[name] && v != masked {
 			return "option " + name + " changed"
 		}
 	}
-	for _, name := range sortedKeys(asked.Options) {
-		if _, ok := want.Options[name]; !ok {
-			return "option " + name + " went"
-		}
+	if removed := removedOptions(have, want, ours); len(removed) > 0 {
+		return "option " + removed[0] + " went"
 	}
 	return ""
 }
 
-// Union is the newer mounts and those of the older ones whose paths are others.
+// Union is the record for the time in which older mounts are turned into newer ones. It has all that either asks for, so that an attempt
+// after a failure still knows what to take away.
 func Union(older, newer []Record) []Record {
 	all := slices.Clone(newer)
 	for _, o := range older {
-		if !slices.ContainsFunc(newer, func(n Record) bool { return n.Path == o.Path }) {
+		i := slices.IndexFunc(all, func(n Record) bool { return n.Path == o.Path && sameURI(n.UFS, o.UFS) })
+		if i < 0 {
 			all = append(all, o)
+			continue
+		}
+		n := &all[i]
+		n.ReadOnly, n.Shared = n.ReadOnly || o.ReadOnly, n.Shared || o.Shared
+		if len(o.Options) > 0 {
+			options := maps.Clone(o.Options)
+			maps.Copy(options, n.Options)
+			n.Options = options
 		}
 	}
 	return all
@@ -113,11 +130,8 @@ func Union(older, newer []Record) []Record {
 // Unchanged says whether the dataset consists of what it did before. The root is no step: a property mounts it.
 func Unchanged(steps []Step, before, now []Record) bool {
 	return !slices.ContainsFunc(steps, func(s Step) bool { return s.mount || s.unmount || s.changed }) &&
-		slices.EqualFunc(before, now, func(a, b Record) bool { return a.Path == b.Path && sameUFS(a.UFS, b.UFS) })
+		slices.EqualFunc(before, now, func(a, b Record) bool { return a.Path == b.Path && sameURI(a.UFS, b.UFS) })
 }
-
-// sameUFS compares URIs; a slash at the end means nothing.
-func sameUFS(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
 
 // Perform carries the steps out.
 func Perform(ctx context.Context, c Cluster, steps []Step, say func(format string, args ...any)) error {
@@ -178,9 +192,7 @@ func mountAt(ctx context.Context, c Cluster, s Step) error {
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok && errno == syscall.EEXIST {
 		have, listErr := c.Mounts(ctx)
-		if listErr == nil && slices.ContainsFunc(have, func(p client.MountPoint) bool {
-			return p.Path == s.path && sameUFS(WithoutPassword(p.UFS), WithoutPassword(s.ufs))
-		}) {
+		if listErr == nil && slices.ContainsFunc(have, func(p client.MountPoint) bool { return p.Path == s.path && sameURI(p.UFS, s.ufs) }) {
 			return nil
 		}
 	}

@@ -60,6 +60,12 @@ func (f *fakeCluster) Unmount(_ context.Context, path string) error {
 func TestReconcile(t *testing.T) {
 	want := func(name, ufs string) manifest.Mount { return manifest.Mount{Name: name, MountPoint: ufs} }
 	have := func(path, ufs string) client.MountPoint { return client.MountPoint{Path: path, UFS: ufs} }
+	withOption := func(name, value string) client.MountPoint {
+		return client.MountPoint{Path: "/a", UFS: "x", Options: map[string]string{name: value}}
+	}
+	wantOption := func(name, value string) manifest.Mount {
+		return manifest.Mount{Name: "a", MountPoint: "x", Options: map[string]string{name: value}}
+	}
 	for _, test := range []struct {
 		name string
 		have []client.MountPoint
@@ -89,6 +95,29 @@ func TestReconcile(t *testing.T) {
 		{"gone from the manifest; one by hand stays", []client.MountPoint{have("/", "f"), have("/a", "x"), have("/hand", "y")}, nil, []Record{{Path: "/a", UFS: "x"}, {Path: "/never", UFS: "z"}},
 			"unmount /a: no longer in the manifest: unmounted"},
 		{"ours was replaced by hand", []client.MountPoint{have("/a", "other")}, nil, []Record{{Path: "/a", UFS: "x"}}, ""},
+		{"another store", []client.MountPoint{withOption("fs.s3a.endpoint", "one")}, []manifest.Mount{wantOption("fs.s3a.endpoint", "two")}, nil,
+			"unmount mount /a: option fs.s3a.endpoint changed: mounted anew, what was cached of it is dropped"},
+		{"a store instead of the default", []client.MountPoint{have("/a", "x")}, []manifest.Mount{wantOption("fs.oss.endpoint", "two")}, nil,
+			"unmount mount /a: option fs.oss.endpoint changed: mounted anew, what was cached of it is dropped"},
+		{"the default store again", []client.MountPoint{withOption("fs.s3a.endpoint", "one")}, []manifest.Mount{want("a", "x")}, Records([]manifest.Mount{wantOption("fs.s3a.endpoint", "one")}),
+			"unmount mount /a: option fs.s3a.endpoint went: mounted anew, what was cached of it is dropped"},
+		{"a store that is secret", []client.MountPoint{withOption("fs.s3a.endpoint", "******")}, []manifest.Mount{wantOption("fs.s3a.endpoint", "one")}, nil, "update /a: mounted already"},
+		{"another issuer of keys", []client.MountPoint{withOption("goosefs.underfs.s3.sts.endpoint", "one")}, []manifest.Mount{wantOption("goosefs.underfs.s3.sts.endpoint", "two")}, nil,
+			"update /a: option goosefs.underfs.s3.sts.endpoint changed: taken over while it is used"},
+		{"another volume", []client.MountPoint{withOption(SourceOption, "pvc://one")}, []manifest.Mount{wantOption(SourceOption, "pvc://two")}, nil,
+			"unmount mount /a: option goosefs.mount.source changed: mounted anew, what was cached of it is dropped"},
+		{"mounted by an earlier version", []client.MountPoint{have("/a", "x")}, []manifest.Mount{wantOption(SourceOption, "pvc://one")}, nil,
+			"update /a: option goosefs.mount.source changed: taken over while it is used"},
+		{"an option is secret now", []client.MountPoint{withOption("k", "1")}, []manifest.Mount{{Name: "a", MountPoint: "x", Options: map[string]string{"k": "1"}, Secrets: []string{"k"}}}, nil,
+			"update /a: mounted already"},
+		{"settings of the root", []client.MountPoint{have("/", "x")}, []manifest.Mount{{Path: "/", MountPoint: "x", Shared: true}}, nil,
+			"update /: shared was false: taken over while it is used"},
+		{"another root", []client.MountPoint{have("/", "x")}, []manifest.Mount{{Path: "/", MountPoint: "y"}}, nil,
+			"/: was x; the root of a cluster stays as it was first mounted: for another start a new cluster"},
+		{"the outer one changes", []client.MountPoint{have("/a", "old"), have("/a/b", "y"), have("/ab", "z")}, []manifest.Mount{want("a", "x"), want("a/b", "y"), want("ab", "z")}, nil,
+			"unmount mount /a: was old: mounted anew, what was cached of it is dropped; unmount mount /a/b: the mount around it changed: mounted anew; /ab: mounted already"},
+		{"the outer one goes", []client.MountPoint{have("/a", "x"), have("/a/b", "y")}, []manifest.Mount{want("a/b", "y"), want("a/c", "z")}, []Record{{Path: "/a", UFS: "x"}},
+			"unmount /a: no longer in the manifest: unmounted; unmount mount /a/b: the mount around it changed: mounted anew; mount /a/c: mounted"},
 		{"nested ones in order", nil, []manifest.Mount{want("a/b", "y"), want("a", "x")}, nil, "mount /a: mounted; mount /a/b: mounted"},
 	} {
 		var got []string
@@ -171,9 +200,17 @@ func TestMountWhoseAnswerWasLost(t *testing.T) {
 	}
 }
 
+// An attempt after a failed one takes away what the first would have.
 func TestUnion(t *testing.T) {
-	got := Union([]Record{{Path: "/a", UFS: "old"}, {Path: "/b"}}, []Record{{Path: "/a", UFS: "new"}})
-	if !slices.EqualFunc(got, []Record{{Path: "/a", UFS: "new"}, {Path: "/b"}}, func(a, b Record) bool { return a.Path == b.Path && a.UFS == b.UFS }) {
-		t.Errorf("got %+v", got)
+	have := []client.MountPoint{{Path: "/a", UFS: "old"}, {Path: "/b", UFS: "b", ReadOnly: true}, {Path: "/c", UFS: "c", Options: map[string]string{"k": "1"}}}
+	older := []Record{{Path: "/a", UFS: "old"}, {Path: "/b", UFS: "b", ReadOnly: true}, {Path: "/c", UFS: "c", Options: map[string]string{"k": "1"}}}
+	want := []manifest.Mount{{Name: "a", MountPoint: "new"}, {Name: "b", MountPoint: "b"}, {Name: "c", MountPoint: "c"}}
+	ours := Union(Union(older, Records(want)), Records(want[1:]))
+	f := &fakeCluster{mounts: have}
+	if err := Perform(t.Context(), f, Decide(have, want[1:], ours), t.Logf); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(f.calls, ", "); got != "unmount /a, update /b, update /c" {
+		t.Errorf("got %s from %+v", got, ours)
 	}
 }

@@ -34,6 +34,11 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 	if err != nil {
 		return nil, status.Errorf(codes.Unavailable, "nothing serves the dataset %s on this node yet: its pod with the label role=goosefs-fuse says why", v.mount)
 	}
+	if v.needsReadOnlyMount {
+		if err := requireReadOnly(point, v); err != nil {
+			return nil, err
+		}
+	}
 	shown := make(chan error, 1)
 	go func() { shown <- show(point, v, r.TargetPath) }() // stays behind if the server leaves, until the next one comes
 	select {
@@ -52,6 +57,18 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 	}
 	d.log.Info("a pod uses a mount", "mount", v.mount, "path", v.path, "readOnly", v.readOnly, "at", r.TargetPath)
 	return &spec.NodePublishVolumeResponse{}, nil
+}
+
+// requireReadOnly refuses a volume unless the mount at a point is read-only.
+func requireReadOnly(point string, v volume) error {
+	mount, _, err := mountinfo.At(point)
+	switch {
+	case err != nil:
+		return status.Error(codes.Internal, err.Error())
+	case !mount.ReadOnly:
+		return status.Errorf(codes.FailedPrecondition, "the dataset %s is shared for reading only: set persistentVolumeClaim.readOnly: true in the pod's volume", v.mount)
+	}
+	return nil
 }
 
 // show makes a volume appear at a path. If it is there, nothing happens.

@@ -16,6 +16,9 @@ type volume struct {
 	path     string // in the mount
 	readOnly bool
 	group    string // the pod's fsGroup, if it has one and may write
+	// needsReadOnlyMount is set for a volume that must never be written, of a pod that has not asked for it read-only. The kubelet and the
+	// container runtime mount such a volume once more, and may drop the flag ro. Only a file system that is read-only itself is safe then.
+	needsReadOnlyMount bool
 }
 
 // Attributes of a volume.
@@ -23,6 +26,7 @@ const (
 	ofDataset   = "dataset"
 	ofNamespace = "namespace" // of the dataset; pods that describe a volume themselves get only what their own namespace has
 	ofPath      = "path"      // the folder or file that is shown; all of the dataset by default
+	ofReference = "reference" // the Dataset of another namespace for which the volume was made; it may only read
 )
 
 // volumeOf understands a request.
@@ -50,7 +54,8 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 	if !mountName.MatchString(v.mount) {
 		return refuse("there can be no dataset " + v.mount)
 	}
-	v.readOnly = r.Readonly || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
+	v.needsReadOnlyMount = about[ofReference] != "" && !r.Readonly
+	v.readOnly = r.Readonly || about[ofReference] != "" || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
 	if group := r.VolumeCapability.GetMount().GetVolumeMountGroup(); group != "" && !v.readOnly {
 		if _, err := strconv.ParseUint(group, 10, 32); err != nil {
 			return refuse("the group " + group + " is not a number")

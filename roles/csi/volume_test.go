@@ -22,6 +22,8 @@ func TestVolumeOf(t *testing.T) {
 	}{
 		{"a claim", map[string]string{"dataset": "hbase", "namespace": "default"}, nil, volume{mount: "default/hbase", path: "/"}},
 		{"a folder", map[string]string{"dataset": "hbase", "namespace": "default", "path": "a/../../b/"}, []string{"ro"}, volume{mount: "default/hbase", path: "/b", readOnly: true}},
+		{"a reference", map[string]string{"dataset": "hbase", "namespace": "default", "reference": "other/ref"}, nil,
+			volume{mount: "default/hbase", path: "/", readOnly: true, needsReadOnlyMount: true}},
 		{"described in a pod", map[string]string{"dataset": "hbase"}, nil, volume{mount: "mine/hbase", path: "/"}},
 		{"of another namespace, described in a pod", map[string]string{"dataset": "hbase", "namespace": "other"}, nil, volume{mount: "mine/hbase", path: "/"}},
 		{"without a dataset", map[string]string{"namespace": "default"}, nil, volume{}},
@@ -40,6 +42,18 @@ func TestVolumeOf(t *testing.T) {
 		if got != c.want && err == nil || (c.want == volume{}) != (status.Code(err) == codes.InvalidArgument) {
 			t.Errorf("%s: %+v, %v; want %+v", c.name, got, err, c.want)
 		}
+	}
+}
+
+func TestReferenceToWritableMountIsRefused(t *testing.T) {
+	d := &Driver{mounts: newMounts(t.TempDir(), false, nil)}
+	d.mounts.all["default/hbase"] = &mount{point: "/proc", serves: true} // a mount that is not read-only
+	_, err := d.NodePublishVolume(t.Context(), &spec.NodePublishVolumeRequest{
+		VolumeId: "v", TargetPath: "/missing/target", VolumeCapability: &spec.VolumeCapability{},
+		VolumeContext: map[string]string{"dataset": "hbase", "namespace": "default", "reference": "other/ref"},
+	})
+	if status.Code(err) != codes.FailedPrecondition {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// admit decides whether a cluster may be as its objects say, before anything changes. If so, the cluster gets its record.
+// admit decides whether a cluster may be as its objects say, before anything changes.
 func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Cluster, objects []plan.Object) (err error) {
 	var runs bool
 	if c.Record, runs, err = o.recall(ctx, runtime); err != nil {
@@ -31,12 +31,7 @@ func (o *Operator) admit(ctx context.Context, runtime client.Object, c *plan.Clu
 		return err
 	}
 	volume, claim := c.Volume()
-	if err := o.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...); err != nil {
-		return err
-	}
-	c.Record = c.Recorded()
-	_, err = o.keepRecord(ctx, runtime, c.Record)
-	return err
+	return o.tryAll(ctx, runtime, append([]plan.Object{claim, volume}, objects...)...)
 }
 
 // checkSources lets an edit pass while pods are missing: it may take back the volume that keeps them from starting.

@@ -39,7 +39,7 @@ func (c claims) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, err
 		c.warn(&claim, "ProvisioningFailed", "%s", err.Error())
 		return ctrl.Result{RequeueAfter: later}, nil
 	}
-	s, why := c.session(ctx, client.ObjectKey{Namespace: folder.Namespace, Name: folder.Dataset})
+	s, _, why := c.session(ctx, client.ObjectKey{Namespace: folder.Namespace, Name: folder.Dataset})
 	if s == nil {
 		c.note(&claim, "Waiting", "%s", why)
 		return ctrl.Result{RequeueAfter: 2 * soon}, nil
@@ -92,7 +92,7 @@ func (v volumes) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, er
 		return ctrl.Result{}, err
 	}
 	if err == nil && dataset.GetDeletionTimestamp().IsZero() {
-		s, why := v.session(ctx, at)
+		s, _, why := v.session(ctx, at)
 		if s == nil {
 			v.note(&volume, "Waiting", "%s", why)
 			return ctrl.Result{RequeueAfter: 2 * soon}, nil

@@ -67,6 +67,12 @@ func (o *Operator) findIfOwn(ctx context.Context, runtime client.Object, like pl
 	return there, err
 }
 
+// getOwn reads the object whose name is the runtime's with a suffix from the cache, and reports whether it was made for the runtime.
+func (o *Operator) getOwn(ctx context.Context, runtime client.Object, suffix string, into client.Object) (bool, error) {
+	err := o.Get(ctx, client.ObjectKey{Namespace: runtime.GetNamespace(), Name: runtime.GetName() + suffix}, into)
+	return err == nil && plan.MakerOf(into, runtime) != plan.ByOthers, client.IgnoreNotFound(err)
+}
+
 func volumeNamed(name string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 }

@@ -29,7 +29,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 )
 
-// prefers has new pods prefer the nodes that cache the datasets which they use. Pods are made without it when it does not answer.
+// prefers has new pods prefer the nodes that cache the datasets which they use, and marks their volumes of references as
+// read-only, as the driver requires. Pods are made without it when it does not answer.
 type prefers struct{ *Operator }
 
 // Handle implements [admission.Handler].
@@ -39,9 +40,13 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 		return admission.Errored(http.StatusBadRequest, err)
 	}
 	var labels, warnings []string
-	for _, v := range pod.Spec.Volumes {
+	var patch []webhook.JSONPatchOp
+	for i, v := range pod.Spec.Volumes {
 		if v.PersistentVolumeClaim == nil {
 			continue
+		}
+		if !v.PersistentVolumeClaim.ReadOnly && p.isReferenceClaim(ctx, client.ObjectKey{Namespace: r.Namespace, Name: v.PersistentVolumeClaim.ClaimName}) {
+			patch = append(patch, webhook.JSONPatchOp{Operation: "add", Path: fmt.Sprintf("/spec/volumes/%d/persistentVolumeClaim/readOnly", i), Value: true})
 		}
 		var claim corev1.PersistentVolumeClaim
 		var volume corev1.PersistentVolume
@@ -54,8 +59,8 @@ func (p prefers) Handle(ctx context.Context, r admission.Request) admission.Resp
 			warnings = append(warnings, p.warnWriter(ctx, r, &pod, v, &claim, client.ObjectKey{Namespace: namespace, Name: dataset})...)
 		}
 	}
-	patch, changed := preferencePatch(&pod, labels)
-	if !changed {
+	patch = append(patch, preferencePatch(&pod, labels)...)
+	if len(patch) == 0 {
 		return admission.Allowed("").WithWarnings(warnings...)
 	}
 	return admission.Patched("", patch...).WithWarnings(warnings...)
@@ -86,10 +91,10 @@ func (p prefers) warnWriter(ctx context.Context, r admission.Request, pod *corev
 }
 
 // preferencePatch adds the preferences and touches nothing else: the pod may have fields that this program does not know.
-func preferencePatch(pod *corev1.Pod, labels []string) (patch []webhook.JSONPatchOp, changed bool) {
+func preferencePatch(pod *corev1.Pod, labels []string) (patch []webhook.JSONPatchOp) {
 	old := pod.Spec.Affinity.DeepCopy()
 	if !plan.Prefer(pod, labels) {
-		return nil, false
+		return nil
 	}
 	const nodes, preferred = "/spec/affinity/nodeAffinity", "/preferredDuringSchedulingIgnoredDuringExecution"
 	add := func(path string, value any) {
@@ -109,7 +114,7 @@ func preferencePatch(pod *corev1.Pod, labels []string) (patch []webhook.JSONPatc
 			add(nodes+preferred+"/-", term)
 		}
 	}
-	return patch, true
+	return patch
 }
 
 const (

@@ -17,7 +17,6 @@ import (
 	"goosefs/kubernetes/internal/prestop"
 	"goosefs/kubernetes/plan"
 	"goosefs/manifest"
-	"goosefs/roles/apply"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -39,8 +38,6 @@ const (
 	// finalizer keeps a GooseFSRuntime until its processes and volumes are gone. Fluid has the other one.
 	finalizer      = "goosefs.io/operator"
 	fluidFinalizer = "goosefs-runtime-controller-finalizer"
-	// mountedBy remembers what the operator has mounted, so that it can take away what is no longer in the Dataset.
-	mountedBy = "goosefs.io/mounts"
 
 	soon  = 2 * time.Second  // until the next look at a cluster that is not complete
 	later = 20 * time.Second // and at one that is: numbers change
@@ -73,10 +70,13 @@ type Operator struct {
 // Start has the manager call the operator.
 func (o *Operator) Start(m ctrl.Manager) error {
 	o.started = time.Now()
+	referrers := handler.EnqueueRequestsFromMapFunc(referrersOf(m.GetCache()))
 	err := ctrl.NewControllerManagedBy(m).Named("goosefsruntime").For(object("GooseFSRuntime")).
 		Owns(&appsv1.StatefulSet{}).Owns(&appsv1.DaemonSet{}).
 		WithOptions(controller.Options{MaxConcurrentReconciles: 8}).    // masters that do not answer hold up their own cluster only
 		Watches(object("Dataset"), &handler.EnqueueRequestForObject{}). // it has the name of its runtime
+		Watches(object("Dataset"), referrers).Watches(object("GooseFSRuntime"), referrers).
+		Watches(&corev1.PersistentVolume{}, handler.EnqueueRequestsFromMapFunc(referrerOfVolume)).
 		Complete(o)
 	return errors.Join(err,
 		ctrl.NewControllerManagedBy(m).Named("guard").For(object("GooseFSRuntime")).Owns(&appsv1.StatefulSet{}).
@@ -98,6 +98,12 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 			return ctrl.Result{}, err
 		}
 		datasetErr = apierrors.NewNotFound(schema.GroupResource{}, r.Name)
+	}
+	if runtimeErr != nil && datasetErr == nil && plan.ReferenceURI(dataset) != "" && !servedByOthers(dataset) {
+		return o.serveReference(ctx, dataset)
+	}
+	if _, err := o.withdrawReference(ctx, r.NamespacedName); err != nil {
+		return ctrl.Result{}, err
 	}
 	if runtimeErr == nil {
 		fluid, err := o.deployed(ctx, "goosefsruntime-controller")
@@ -131,8 +137,13 @@ func (o *Operator) Reconcile(ctx context.Context, r ctrl.Request) (ctrl.Result, 
 	if servedByOthers(dataset) {
 		const why = "the Dataset is bound to another kind of runtime, so it stays as it is: delete that runtime, or use a Dataset of another name"
 		o.warn(runtime, "Refused", why)
+		seen, err := o.look(ctx, runtime)
+		if err != nil {
+			return ctrl.Result{}, err
+		}
+		seen.Problem = why
 		before, _ := runtime.Object["status"].(map[string]any)
-		return ctrl.Result{}, o.writeStatus(ctx, runtime, plan.RuntimeStatus(r.Name, before, plan.Seen{Problem: why}, time.Now()))
+		return ctrl.Result{}, o.writeStatus(ctx, runtime, plan.RuntimeStatus(r.Name, before, seen, time.Now()))
 	}
 	return o.serve(ctx, runtime, dataset)
 }
@@ -155,7 +166,7 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err := o.protect(ctx, runtime, &cluster); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
-	objects, err := o.admitAndScale(ctx, runtime, &cluster)
+	objects, scaling, err := o.admitAndScale(ctx, runtime, &cluster)
 	if err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
@@ -177,10 +188,16 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	if seen.NoQuorum = noQuorum; noQuorum == "" && seen.Masters.Ready > 0 {
+	seen.NoQuorum, seen.Scaling = noQuorum, scaling
+	if noQuorum == "" && seen.Masters.Ready > 0 {
 		if err := o.mount(ctx, cluster, runtime, dataset, &seen); err != nil {
-			o.warn(dataset, "NotMounted", "%s", err.Error())
+			_, seen.Updating = errors.AsType[plan.AwaitsPods](err)
 			seen.NotMounted = err.Error()
+			if seen.Updating {
+				o.note(dataset, "Updating", "%s", seen.NotMounted)
+			} else {
+				o.warn(dataset, "NotMounted", "%s", seen.NotMounted)
+			}
 		}
 	}
 	noPods, err := o.explainPods(ctx, runtime, objects)
@@ -188,7 +205,11 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 		return ctrl.Result{}, err
 	}
 	if !seen.Bound() {
-		seen.Problem = cmp.Or(seen.Problem, noPods)
+		pods, err := o.podsOf(ctx, runtime)
+		if err != nil {
+			return ctrl.Result{}, err
+		}
+		seen.Problem, seen.PendingPod = cmp.Or(seen.Problem, noPods), cluster.WhyPending(slices.Concat(pods["master"], pods["worker"]))
 	} else if replaced, err = o.show(ctx, runtime, cluster); err != nil {
 		return o.stopAt(ctx, runtime, dataset, cluster, err)
 	}
@@ -200,30 +221,46 @@ func (o *Operator) serve(ctx context.Context, runtime, dataset *unstructured.Uns
 	return ctrl.Result{RequeueAfter: next}, o.tell(ctx, runtime, dataset, cluster.Dataset, seen)
 }
 
-// admitAndScale returns the objects that are to run the cluster now. No master or worker is sent away for an edit that is refused.
-func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) ([]plan.Object, error) {
-	now, _, err := o.sets(ctx, runtime)
+// admitAndScale returns the objects that are to run the cluster now, and why workers stay that are to go. No master or worker is sent
+// away for an edit that is refused.
+func (o *Operator) admitAndScale(ctx context.Context, runtime *unstructured.Unstructured, c *plan.Cluster) (objects []plan.Object, scaling string, err error) {
+	now, serving, err := o.sets(ctx, runtime)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	c.Now = plan.Sets{Masters: max(now.Masters, c.Runtime.Master.Replicas), Workers: max(now.Workers, c.Runtime.Replicas)}
-	objects, err := c.Processes()
-	if err != nil {
-		return nil, refusal(err.Error())
+	if objects, err = c.Processes(); err != nil {
+		return nil, "", refusal(err.Error())
 	}
 	if err := o.admit(ctx, runtime, c, objects); err != nil {
-		return nil, err
+		return nil, "", err
+	}
+	var s *session
+	if serving {
+		if s, err = o.sessionOf(*c); err == nil {
+			err = o.prepareMounts(ctx, s.fs, *c, runtime)
+		}
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	c.Record = c.Recorded()
+	if _, err := o.keepRecord(ctx, runtime, c.Record); err != nil {
+		return nil, "", err
 	}
 	if err := o.certify(ctx, runtime, *c, time.Now()); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if err := o.keepKey(ctx, *c); err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	if c.Now, err = o.scale(ctx, *c, runtime); err != nil {
-		return nil, err
+	if serving {
+		if c.Now, scaling, err = o.scale(ctx, s, *c, now, runtime); err != nil {
+			return nil, "", err
+		}
 	}
-	return c.Processes()
+	objects, err = c.Processes()
+	return objects, scaling, err
 }
 
 // stopAt ends a round with an error. A refusal goes into an event and the status of both objects; what runs goes on running.
@@ -244,28 +281,27 @@ func (o *Operator) stopAt(ctx context.Context, runtime, dataset *unstructured.Un
 
 // read understands the two objects, and the Secrets that the Dataset refers to.
 func (o *Operator) read(ctx context.Context, runtime, dataset *unstructured.Unstructured) (plan.Cluster, error) {
-	var docs []manifest.Document
-	var ignored []string
-	for _, u := range []*unstructured.Unstructured{dataset, runtime} {
-		text, err := json.Marshal(map[string]any{
-			"apiVersion": u.GetAPIVersion(), "kind": u.GetKind(), "spec": u.Object["spec"],
-			"metadata": map[string]any{"name": u.GetName(), "namespace": u.GetNamespace()},
-		})
-		if err != nil {
-			return plan.Cluster{}, err
-		}
-		parsed, warnings, err := manifest.Parse(u.GetKind()+" "+u.GetName(), bytes.NewReader(text))
-		if err != nil {
-			return plan.Cluster{}, plainly(err)
-		}
-		docs = append(docs, parsed...)
-		ignored = append(ignored, plan.Ignored(parsed[0], warnings)...)
+	if uri := plan.ReferenceURI(dataset); uri != "" {
+		return plan.Cluster{}, fmt.Errorf("a Dataset that mounts %s uses the runtime of that Dataset: delete the GooseFSRuntime %s", uri, runtime.GetName())
 	}
+	datasetDoc, ignored, err := parse(dataset, dataset.Object["spec"])
+	if err != nil {
+		return plan.Cluster{}, err
+	}
+	spec, noWorkers := plan.WithoutZeroReplicas(runtime.Object["spec"])
+	runtimeDoc, ignoredOfRuntime, err := parse(runtime, spec)
+	if err != nil {
+		return plan.Cluster{}, err
+	}
+	if noWorkers {
+		runtimeDoc.Runtime.Replicas = 0
+	}
+	ignored = append(ignored, ignoredOfRuntime...)
 	secrets, err := o.secrets(ctx, dataset)
 	if err != nil {
 		return plan.Cluster{}, err
 	}
-	d, r, _, err := manifest.Bind(append(docs, secrets...), "")
+	d, r, _, err := manifest.Bind(append(secrets, datasetDoc, runtimeDoc), "")
 	if err != nil {
 		return plan.Cluster{}, plainly(err)
 	}
@@ -279,6 +315,22 @@ func (o *Operator) read(ctx context.Context, runtime, dataset *unstructured.Unst
 		Dataset: d, Runtime: r, Pods: pods, Native: native, Options: o.Options,
 		Owner: *metav1.NewControllerRef(runtime, runtime.GroupVersionKind()),
 	}, err
+}
+
+// parse reads an object with the given spec as a manifest. ignored are its fields that have no effect.
+func parse(u *unstructured.Unstructured, spec any) (doc manifest.Document, ignored []string, err error) {
+	text, err := json.Marshal(map[string]any{
+		"apiVersion": u.GetAPIVersion(), "kind": u.GetKind(), "spec": spec,
+		"metadata": map[string]any{"name": u.GetName(), "namespace": u.GetNamespace()},
+	})
+	if err != nil {
+		return doc, nil, err
+	}
+	docs, warnings, err := manifest.Parse(u.GetKind()+" "+u.GetName(), bytes.NewReader(text))
+	if err != nil {
+		return doc, nil, plainly(err)
+	}
+	return docs[0], plan.Ignored(docs[0], warnings), nil
 }
 
 // plainly is an error of a manifest without lines and columns: the object has none.
@@ -312,22 +364,25 @@ func (o *Operator) secrets(ctx context.Context, dataset *unstructured.Unstructur
 	return docs, nil
 }
 
-// look counts the pods that do their job.
+// look counts the pods that do their job. A set that is missing, or that only has the name of the runtime's, counts as one missing pod.
 func (o *Operator) look(ctx context.Context, runtime client.Object) (seen plan.Seen, err error) {
-	key := client.ObjectKeyFromObject(runtime)
+	missing := plan.Count{Desired: 1}
+	seen.Masters, seen.Workers, seen.Mounts = missing, missing, missing
 	for suffix, into := range map[string]*plan.Count{"-master": &seen.Masters, "-worker": &seen.Workers} {
 		var set appsv1.StatefulSet
-		if err := o.Get(ctx, client.ObjectKey{Namespace: key.Namespace, Name: key.Name + suffix}, &set); client.IgnoreNotFound(err) != nil {
+		own, err := o.getOwn(ctx, runtime, suffix, &set)
+		if err != nil {
 			return seen, err
 		}
-		into.Ready, into.Desired = int64(set.Status.ReadyReplicas), 1
-		if set.Spec.Replicas != nil {
-			into.Desired = int64(*set.Spec.Replicas)
+		if own && set.Spec.Replicas != nil {
+			*into = plan.Count{Desired: int64(*set.Spec.Replicas), Ready: int64(set.Status.ReadyReplicas)}
 		}
 	}
 	var mounts appsv1.DaemonSet
-	err = client.IgnoreNotFound(o.Get(ctx, client.ObjectKey{Namespace: key.Namespace, Name: key.Name + "-fuse"}, &mounts))
-	seen.Mounts = plan.Count{Desired: int64(mounts.Status.DesiredNumberScheduled), Ready: int64(mounts.Status.NumberReady)}
+	own, err := o.getOwn(ctx, runtime, "-fuse", &mounts)
+	if own && mounts.Status.ObservedGeneration > 0 {
+		seen.Mounts = plan.Count{Desired: int64(mounts.Status.DesiredNumberScheduled), Ready: int64(mounts.Status.NumberReady)}
+	}
 	return seen, err
 }
 
@@ -338,62 +393,6 @@ func (o *Operator) sessionOf(c plan.Cluster) (*session, error) {
 		return nil, err
 	}
 	return o.sessions.of(c.Runtime.Namespace+"/"+c.Runtime.Name, o.networkOf(&metav1.ObjectMeta{Namespace: c.Runtime.Namespace, UID: c.Owner.UID}), masters)
-}
-
-// mount has the masters mount the dataset, and asks them for numbers. They tell those also if a mount fails.
-func (o *Operator) mount(ctx context.Context, c plan.Cluster, runtime, dataset *unstructured.Unstructured, seen *plan.Seen) error {
-	s, err := o.sessionOf(c)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
-	defer cancel()
-	if err := o.noteHistory(ctx, s.fs, c, runtime); err != nil {
-		return err
-	}
-	workers, err := s.fs.Workers(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { seen.Facts = s.facts(workers) }()
-	var earlier []apply.Record
-	if text := runtime.GetAnnotations()[mountedBy]; text != "" {
-		if err := json.Unmarshal([]byte(text), &earlier); err != nil {
-			return fmt.Errorf("annotation %s: %w", mountedBy, err)
-		}
-	}
-	now := apply.Records(c.Dataset.Mounts)
-	if err := o.remember(ctx, runtime, apply.Union(earlier, now)); err != nil { // until all is done, both may be there
-		return err
-	}
-	say := func(format string, args ...any) {
-		o.note(dataset, "Mounted", format, args...)
-	}
-	if err := s.mount(ctx, c.Dataset, earlier, say); err != nil {
-		return err
-	}
-	seen.Mounted = true
-	if err := o.remember(ctx, runtime, now); err != nil {
-		return err
-	}
-	s.count(c.Dataset.Mounts)
-	return o.labelNodes(ctx, runtime.GetNamespace(), runtime.GetName(), workers)
-}
-
-// remember writes down which mounts are the operator's.
-func (o *Operator) remember(ctx context.Context, runtime *unstructured.Unstructured, mounts []apply.Record) error {
-	text, err := json.Marshal(mounts)
-	if err != nil || runtime.GetAnnotations()[mountedBy] == string(text) {
-		return err
-	}
-	before := runtime.DeepCopy()
-	annotations := maps.Clone(runtime.GetAnnotations())
-	if annotations == nil {
-		annotations = map[string]string{}
-	}
-	annotations[mountedBy] = string(text)
-	runtime.SetAnnotations(annotations)
-	return o.Patch(ctx, runtime, client.MergeFrom(before))
 }
 
 // tell writes the status of both objects, if it has changed.
@@ -408,13 +407,22 @@ func (o *Operator) tell(ctx context.Context, runtime, dataset *unstructured.Unst
 
 // unbound tells that a dataset has no runtime.
 func (o *Operator) unbound(ctx context.Context, dataset *unstructured.Unstructured) error {
-	if phase, _, _ := unstructured.NestedString(dataset.Object, "status", "phase"); phase == "NotBound" {
+	if phase, _, _ := unstructured.NestedString(dataset.Object, "status", "phase"); phase == "NotBound" && !hasOwnCondition(dataset) {
 		return nil
 	}
 	if servedByOthers(dataset) {
 		return nil
 	}
-	return o.writeStatus(ctx, dataset, map[string]any{"phase": "NotBound", "runtimes": nil, "cacheStates": nil, "ufsTotal": nil})
+	return o.writeStatus(ctx, dataset, map[string]any{"phase": "NotBound", "runtimes": nil, "cacheStates": nil, "ufsTotal": nil, "conditions": nil})
+}
+
+// hasOwnCondition reports whether a dataset has a condition Ready that the operator wrote. Those of Fluid also have a time of update.
+func hasOwnCondition(dataset *unstructured.Unstructured) bool {
+	conditions, _, _ := unstructured.NestedSlice(dataset.Object, "status", "conditions")
+	return slices.ContainsFunc(conditions, func(c any) bool {
+		fields, _ := c.(map[string]any)
+		return fields["type"] == "Ready" && fields["lastUpdateTime"] == nil
+	})
 }
 
 // servedByOthers says whether a dataset is that of another kind of runtime, which Fluid serves.
@@ -436,6 +444,7 @@ func (o *Operator) writeStatus(ctx context.Context, u *unstructured.Unstructured
 		merged = map[string]any{}
 	}
 	maps.Copy(merged, status)
+	maps.DeleteFunc(merged, func(_ string, value any) bool { return value == nil }) // as the patch does
 	if now, _ := json.Marshal(merged); string(now) == string(before) {
 		return nil
 	}

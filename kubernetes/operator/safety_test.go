@@ -32,6 +32,10 @@ func TestSafety(t *testing.T) {
 		{"EarlierRuntime", earlierRuntime}, {"DeletedNamespace", deletedNamespace}, {"JournalOnVolume", journalOnVolume}, {"Bounds", bounds},
 		{"Isolation", isolation}, {"LateIsolation", lateIsolation}, {"PolicyOfOthers", policyOfOthers},
 		{"LateRound", lateRound}, {"QuietRounds", quietRounds}, {"ClaimInUse", claimInUse}, {"SourceWithPendingChanges", sourceWithPendingChanges},
+		{"StartWithoutWorkers", startWithoutWorkers},
+		{"LoadWithWrongTarget", loadWithWrongTarget}, {"LoadAcrossEmptyJournal", loadAcrossEmptyJournal}, {"LoadWithWrongDataset", loadWithWrongDataset},
+		{"ReferenceFollowsOwner", referenceFollowsOwner}, {"ReferenceRevokedInUse", referenceRevokedInUse}, {"ReferenceEdited", referenceEdited},
+		{"ReferenceDeleted", referenceDeleted}, {"ReferenceWithTakenName", referenceWithTakenName}, {"ReferenceIsMadeReadOnly", referenceIsMadeReadOnly},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

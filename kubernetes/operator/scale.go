@@ -1,8 +1,10 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -20,35 +22,25 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// scale brings the numbers of masters and workers a step nearer to what the runtime says, and returns how many of each run now.
-func (o *Operator) scale(ctx context.Context, c plan.Cluster, runtime *unstructured.Unstructured) (plan.Sets, error) {
-	now, serve, err := o.sets(ctx, runtime)
-	if err != nil || !serve {
-		return plan.Sets{Masters: max(now.Masters, c.Runtime.Master.Replicas), Workers: max(now.Workers, c.Runtime.Replicas)}, err
-	}
-	masters, err := c.Masters()
-	if err != nil {
-		return now, nil // whoever makes the objects says what is wrong
-	}
-	s, err := o.sessions.of(runtime.GetNamespace()+"/"+runtime.GetName(), o.networkOf(runtime), masters)
-	if err != nil {
-		return now, err
-	}
+// scale brings the numbers of masters and workers a step nearer to what the runtime says. It returns how many of each run now, and why
+// workers stay that are to go.
+func (o *Operator) scale(ctx context.Context, s *session, c plan.Cluster, now plan.Sets, runtime *unstructured.Unstructured) (next plan.Sets, waits string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 4*answerWithin)
 	defer cancel()
-	now.Masters = o.scaleMasters(ctx, s, c.Runtime.Master.Replicas, now.Masters, runtime)
-	now.Workers, err = o.scaleWorkers(ctx, s, c.Runtime.Replicas, now.Workers, runtime)
-	return now, err
+	next.Masters = o.scaleMasters(ctx, s, c.Runtime.Master.Replicas, now.Masters, runtime)
+	next.Workers, waits, err = o.scaleWorkers(ctx, s, c.Runtime.Replicas, now.Workers, runtime)
+	return next, waits, err
 }
 
 // sets are the sizes of the sets that are there, and whether any master is ready. Those of Fluid are made anew, so they do not count.
 func (o *Operator) sets(ctx context.Context, runtime *unstructured.Unstructured) (now plan.Sets, serve bool, err error) {
 	for suffix, into := range map[string]*int{"-master": &now.Masters, "-worker": &now.Workers} {
 		var set appsv1.StatefulSet
-		if err := o.Get(ctx, client.ObjectKey{Namespace: runtime.GetNamespace(), Name: runtime.GetName() + suffix}, &set); client.IgnoreNotFound(err) != nil {
+		own, err := o.getOwn(ctx, runtime, suffix, &set)
+		if err != nil {
 			return now, false, err
 		}
-		if set.Labels[plan.ManagedBy] == owner && set.Spec.Replicas != nil {
+		if own && set.Labels[plan.ManagedBy] == owner && set.Spec.Replicas != nil {
 			*into = int(*set.Spec.Replicas)
 			serve = serve || suffix == "-master" && set.Status.ReadyReplicas > 0
 		}
@@ -98,18 +90,46 @@ func (o *Operator) scaleMasters(ctx context.Context, s *session, wanted, running
 // deadAfter is how long a worker that runs and does not report is waited for before its pod goes.
 const deadAfter = 2 * time.Minute
 
-func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) (int, error) {
+// whyLastWorkerStays is empty if nothing is pending. Some changes cannot be stored without a worker, even if none holds their bytes.
+func whyLastWorkerStays(ctx context.Context, s *session, runtime client.Object) string {
+	left := backlog(ctx, s.fs, true)
+	switch {
+	case left == nil:
+		return "the last worker stays until the masters tell what is pending"
+	case left.Changes == 0:
+		return ""
+	}
+	why := fmt.Sprintf("the last worker stays until %d pending change(s) with %.1f MiB are stored", left.Changes, float64(left.Bytes)/(1<<20))
+	if stuck := stuckBy(left); stuck != "" {
+		why += ": " + stuck
+	}
+	return why + "; " + discardHint(runtime)
+}
+
+// scaleWorkers returns how many workers run now, and why some stay that are to go.
+func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running int, runtime *unstructured.Unstructured) (size int, waits string, err error) {
+	discard := runtime.GetAnnotations()[discardPending] == "true"
+	if wanted == 0 && running > 0 && !discard {
+		waits = whyLastWorkerStays(ctx, s, runtime)
+	}
+	if waits != "" {
+		wanted = 1
+	}
 	workers, err := s.fs.Workers(ctx)
 	leaves := slices.ContainsFunc(workers, func(w goosefs.Worker) bool { return w.Leaves })
 	switch {
 	case running <= wanted && !leaves:
-		return max(wanted, running), nil
+		return max(wanted, running), waits, nil
 	case err != nil:
-		return running, nil // the masters are asked again
+		return running, waits, nil // the masters are asked again
 	}
 	var pods corev1.PodList
 	if err := o.Fresh.List(ctx, &pods, client.InNamespace(runtime.GetNamespace()), client.MatchingLabels{"release": runtime.GetName(), "role": "goosefs-worker"}); err != nil {
-		return running, err
+		return running, "", err
+	}
+	cannotLeave := func(format string, args ...any) {
+		o.warn(runtime, "WorkerCannotLeave", format, args...)
+		waits = cmp.Or(waits, fmt.Sprintf(format, args...))
 	}
 	known, at := map[int]plan.Leaver{}, map[int]string{}
 	for _, p := range pods.Items {
@@ -128,16 +148,22 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 		}
 		w := workers[i]
 		known[n], at[n] = plan.Leaver{Lives: true, Leaves: w.Leaves, Left: w.Left}, net.JoinHostPort(w.Host, strconv.Itoa(w.Port))
-		if w.Stuck != "" {
-			o.warn(runtime, "WorkerCannotLeave", "%s has %d blocks that no other worker has: %s", p.Name, w.OnlyHere, w.Stuck)
+		switch {
+		case w.Stuck == "" || n < wanted:
+		case wanted == 0 && discard: // no worker will ever take its blocks
+			known[n] = plan.Leaver{Lives: true, Leaves: true, Left: true}
+		case wanted == 0:
+			cannotLeave("%s has %d blocks of files that are only in the cache: store them with goosefs fs persist, or remove them; %s", p.Name, w.OnlyHere, discardHint(runtime))
+		default:
+			cannotLeave("%s has %d blocks that no other worker has: %s", p.Name, w.OnlyHere, w.Stuck)
 		}
 	}
 	holds, _ := holdsOf(runtime)
 	away := slices.ContainsFunc(workers, func(w goosefs.Worker) bool { return !w.Live && w.Blocks > 0 })
-	for n := wanted; n < running && away && holds.Pending && runtime.GetAnnotations()[discardPending] != "true"; n++ {
+	for n := wanted; n < running && away && holds.Pending && !discard; n++ {
 		if !known[n].Lives { // its folders may have the only copy, and its claims would go
 			known[n] = plan.Leaver{Lives: true, Leaves: true}
-			o.warn(runtime, "WorkerCannotLeave", "%s-worker-%d does not run, and stays while changes are pending; %s", runtime.GetName(), n, discardHint(runtime))
+			cannotLeave("%s-worker-%d does not run, and stays while changes are pending; %s", runtime.GetName(), n, discardHint(runtime))
 		}
 	}
 	step := plan.NextWorkers(wanted, running, known)
@@ -153,7 +179,7 @@ func (o *Operator) scaleWorkers(ctx context.Context, s *session, wanted, running
 	if err != nil {
 		o.warn(runtime, "WorkersNotScaled", "%s", err.Error())
 	}
-	return step.Size, nil
+	return step.Size, waits, nil
 }
 
 // numberOf is the number at the end of the name of a pod.

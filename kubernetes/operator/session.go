@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -105,28 +105,6 @@ func (n services) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.TCP.Dial(ctx, address)
 }
 
-// mount makes the mount table into what the dataset says, and tells what was done.
-func (s *session) mount(ctx context.Context, d manifest.Dataset, earlier []apply.Record, say func(format string, args ...any)) error {
-	have, err := s.fs.Mounts(ctx)
-	if err != nil {
-		return err
-	}
-	_, mounts := plan.RootOf(d.Mounts)
-	steps := apply.Decide(have, mounts, earlier)
-	sum := sha256.Sum256(fmt.Append(nil, mounts))
-	if apply.Unchanged(steps, earlier, apply.Records(d.Mounts)) {
-		if sum == s.told {
-			return nil
-		}
-		say = func(string, ...any) {}
-	}
-	if err := apply.Perform(ctx, s.fs, steps, say); err != nil {
-		return err
-	}
-	s.told = sum
-	return nil
-}
-
 // facts are what is known of the dataset, and of the workers.
 func (s *session) facts(workers []client.Worker) *plan.Facts {
 	s.countLost()
@@ -149,7 +127,9 @@ func (s *session) count(mounts []manifest.Mount) {
 	now := apply.Records(mounts)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	same := slices.EqualFunc(s.of, now, func(a, b apply.Record) bool { return a.Path == b.Path && a.UFS == b.UFS })
+	same := slices.EqualFunc(s.of, now, func(a, b apply.Record) bool {
+		return a.Path == b.Path && a.UFS == b.UFS && maps.Equal(a.Options, b.Options)
+	})
 	if s.counting || same && time.Since(s.at) < countEvery {
 		return
 	}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,15 @@ type parkedMaster struct {
 	clusterpb.UnimplementedClusterServer
 	parked atomic.Int64
 	old    atomic.Bool // it has no write-back log
+
+	clusterpb.UnimplementedAdminServer
+	worker    atomic.Pointer[clusterpb.WorkerStatus] // nil: it is down
+	dismissed atomic.Bool
+}
+
+func (m *parkedMaster) Decommission(_ context.Context, req *clusterpb.DecommissionRequest) (*clusterpb.DecommissionReply, error) {
+	m.dismissed.Store(!req.GetStay())
+	return &clusterpb.DecommissionReply{}, nil
 }
 
 func (m *parkedMaster) CheckPersistenceDone(context.Context, *pb.CheckPersistenceDonePRequest) (*pb.CheckPersistenceDonePResponse, error) {
@@ -48,9 +58,9 @@ func (m *parkedMaster) Backlog(ctx context.Context, req *clusterpb.BacklogReques
 	return &clusterpb.BacklogReport{Mounts: []*clusterpb.MountBacklog{{Path: "/data", Changes: n, Bytes: n << 20, Parked: n, Reason: "a conflict"}}}, nil
 }
 
-// ListWorkers tells of one that is down, and has a block.
+// ListWorkers tells of the test's worker, or else of one that is down and has a block.
 func (m *parkedMaster) ListWorkers(context.Context, *clusterpb.ListWorkersRequest) (*clusterpb.WorkerList, error) {
-	return &clusterpb.WorkerList{Workers: []*clusterpb.WorkerStatus{{Host: "down", Blocks: 1}}}, nil
+	return &clusterpb.WorkerList{Workers: []*clusterpb.WorkerStatus{cmp.Or(m.worker.Load(), &clusterpb.WorkerStatus{Host: "down", Blocks: 1})}}, nil
 }
 
 // writing is a bench whose dataset is writable.
@@ -116,6 +126,7 @@ func withParked(t *testing.T) (w *writing, master *corev1.Pod) {
 	clusterpb.RegisterWritebackServer(server, &w.master)
 	pb.RegisterFileSystemMasterClientServiceServer(server, &w.master)
 	clusterpb.RegisterClusterServer(server, &w.master)
+	clusterpb.RegisterAdminServer(server, &w.master)
 	go server.Serve(l)
 	t.Cleanup(server.Stop)
 	fs, err := goosefs.New(goosefs.Config{Masters: masters, Network: net.Host("operator")})
@@ -311,7 +322,7 @@ func TestScalingKeepsAWorkerThatIsDown(t *testing.T) {
 	for parked, want := range map[int64]int{1: 2, 0: 1} {
 		w.master.parked.Store(parked)
 		w.guardRound()
-		if size, err := w.scaleWorkers(t.Context(), w.sessions.all[podsKey("ns", "d")], 1, 2, w.runtime); size != want || err != nil {
+		if size, _, err := w.scaleWorkers(t.Context(), w.sessions.all[podsKey("ns", "d")], 1, 2, w.runtime); size != want || err != nil {
 			t.Errorf("%d pending: %d workers stay: %v", parked, size, err)
 		}
 	}

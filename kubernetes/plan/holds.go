@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -94,13 +95,17 @@ func (e Exposure) MayStop(pod *corev1.Pod, drained bool, now time.Time) bool {
 // Serving counts the pods that are ready and stay.
 func Serving(pods []corev1.Pod) (n int) {
 	for _, p := range pods {
-		for _, c := range p.Status.Conditions {
-			if c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue && p.DeletionTimestamp.IsZero() {
-				n++
-			}
+		if isReady(p) && p.DeletionTimestamp.IsZero() {
+			n++
 		}
 	}
 	return n
+}
+
+func isReady(pod corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
 }
 
 // journalOutlives says whether a master's pod has its work folder on a claim.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"goosefs/manifest"
+	"goosefs/roles/apply"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +21,8 @@ const nativeFolder = "/underFSStorage"
 type Native struct {
 	Volumes []corev1.Volume
 	Mounts  []corev1.VolumeMount
+
+	paths map[string]string // where the pods have the volume of each mount, by its path in the namespace
 }
 
 // SourcesOf is [NativeOf] for a dataset. If pods cannot write to it, its volumes are read-only.
@@ -36,6 +39,7 @@ func SourcesOf(d manifest.Dataset, r manifest.Runtime) ([]manifest.Mount, Native
 
 // NativeOf finds the mounts that are volumes of Kubernetes, pvc://CLAIM/FOLDER and local:///FOLDER, and names them as masters see them.
 func NativeOf(mounts []manifest.Mount) (named []manifest.Mount, n Native) {
+	n.paths = map[string]string{}
 	for _, m := range mounts {
 		scheme, rest, _ := strings.Cut(m.MountPoint, "://")
 		volume := corev1.Volume{Name: fmt.Sprintf("native-%d", len(n.Volumes))}
@@ -52,10 +56,10 @@ func NativeOf(mounts []manifest.Mount) (named []manifest.Mount, n Native) {
 			volume.HostPath = &corev1.HostPathVolumeSource{Path: path.Clean("/" + rest), Type: new(corev1.HostPathDirectory)}
 			m.MountPoint = "file://" + at
 		default:
-			named = append(named, m)
+			named = append(named, withSecretSource(m))
 			continue
 		}
-		named = append(named, m)
+		named, n.paths[m.AlluxioPath()] = append(named, withSource(m, volumeSource(volume, ""))), at
 		n.Mounts = append(n.Mounts, corev1.VolumeMount{Name: n.include(volume), MountPath: at, ReadOnly: m.ReadOnly})
 	}
 	return named, n
@@ -68,8 +72,7 @@ func isNative(m manifest.Mount) bool {
 // mustStayOut says whether a volume cannot lie in that of a mount above it: the kubelet would make a folder in a read-only source, or
 // the masters would refuse the two as overlapping.
 func mustStayOut(m, outer manifest.Mount) bool {
-	above := outer.AlluxioPath() != m.AlluxioPath() && strings.HasPrefix(m.AlluxioPath(), strings.TrimSuffix(outer.AlluxioPath(), "/")+"/")
-	return above && isNative(outer) && (outer.ReadOnly || !m.Shared)
+	return apply.IsBelow(m.AlluxioPath(), outer.AlluxioPath()) && isNative(outer) && (outer.ReadOnly || !m.Shared)
 }
 
 // include adds a volume and returns its name. A claim is added once: a pod that names one twice may never start.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
@@ -38,7 +39,8 @@ func (c Cluster) Processes() ([]Object, error) {
 		objects = append(objects, c.proxyService(p))
 	}
 	return append(append(objects, c.Budgets()...),
-		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse."))), c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
+		sparingSources(c.masterSet(p, sumOf(site, "goosefs.worker.", "goosefs.fuse.")+c.rootSum())),
+		c.workerSet(p, sumOf(site, "goosefs.fuse.")), c.mountSet(p, sumOf(site))), nil
 }
 
 // service gives a master its name.
@@ -77,22 +79,29 @@ func (c Cluster) Volume() (*corev1.PersistentVolume, *corev1.PersistentVolumeCla
 	for _, mode := range slices.Sorted(slices.Values(c.Dataset.AccessModes)) {
 		modes = append(modes, corev1.PersistentVolumeAccessMode(mode))
 	}
-	size := corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(capacity)}
 	name := cmp.Or(c.Record.Volume, UniqueVolumeName(c.namespace(), c.name()))
+	volume, claim := boundPair(name, types.NamespacedName{Namespace: c.namespace(), Name: c.name()}, modes, map[string]string{"namespace": c.namespace(), "dataset": c.name()})
+	volume.Labels, claim.ObjectMeta = c.labels(""), c.meta(c.name(), "")
+	return volume, claim
+}
+
+// boundPair returns a volume of the driver, and the only claim that can be bound to it.
+func boundPair(name string, claimKey types.NamespacedName, modes []corev1.PersistentVolumeAccessMode, attributes map[string]string) (*corev1.PersistentVolume, *corev1.PersistentVolumeClaim) {
+	size := corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(capacity)}
 	volume := &corev1.PersistentVolume{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolume"},
-		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: c.labels("")},
+		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity: size, AccessModes: modes, StorageClassName: storageClass, PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain,
-			ClaimRef: &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: c.namespace(), Name: c.name()},
+			ClaimRef: &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claimKey.Namespace, Name: claimKey.Name},
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{
-				Driver: driverName, VolumeHandle: name, VolumeAttributes: map[string]string{"namespace": c.namespace(), "dataset": c.name()},
+				Driver: driverName, VolumeHandle: name, VolumeAttributes: attributes,
 			}},
 		},
 	}
 	claim := &corev1.PersistentVolumeClaim{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"},
-		ObjectMeta: c.meta(c.name(), ""),
+		ObjectMeta: metav1.ObjectMeta{Namespace: claimKey.Namespace, Name: claimKey.Name},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			AccessModes: modes, StorageClassName: new(storageClass), VolumeName: name, Resources: corev1.VolumeResourceRequirements{Requests: size},
 		},

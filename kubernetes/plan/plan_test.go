@@ -190,7 +190,13 @@ func TestStatus(t *testing.T) {
 		{"not counted", "", Seen{Masters: Count{3, 2}, Workers: Count{3, 1}, Mounted: true, Facts: &Facts{}}, "PartialReady", "Bound", "programs can use the dataset", "[Calculating]", nil},
 		{"complete", "NotBound", Seen{Masters: all, Workers: all, Mounted: true, Facts: full}, "Ready", "Bound", "programs can use the dataset", "2.00GiB", "25.0%"},
 		{"masters gone for a moment", "Bound", Seen{Masters: Count{3, 1}, Workers: all}, "PartialReady", "Bound", "waits for the masters: 1 of 3 are ready", "[Calculating]", nil},
-		{"refused", "Bound", Seen{Problem: "spec.replicas: 0"}, "Ready", "Failed", "spec.replicas: 0", "[Calculating]", nil},
+		{"refused", "Bound", Seen{Masters: Count{3, 0}, Problem: "spec.replicas: -1"}, "NotReady", "Failed", "spec.replicas: -1", "[Calculating]", nil},
+		{"refused without workers", "Bound", Seen{Masters: all, Problem: "a typo"}, "Ready", "Bound", "a typo", "[Calculating]", nil},
+		{"an edit replaces pods", "Bound", Seen{Masters: all, Workers: all, Facts: &Facts{}, NotMounted: "waits", Updating: true}, "Ready", "Updating", "waits", "[Calculating]", nil},
+		{"an election meanwhile", "Updating", Seen{Masters: Count{3, 2}, Workers: all}, "PartialReady", "Updating", "waits for the masters: 2 of 3 are ready", "[Calculating]", nil},
+		{"the edit is done", "Updating", Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{}}, "Ready", "Bound", "programs can use the dataset", "[Calculating]", nil},
+		{"scaled to 0", "Bound", Seen{Masters: all, Mounted: true, Facts: &Facts{}}, "Ready", "Bound", "the runtime is scaled to 0 workers, so programs cannot read files: raise spec.replicas", "[Calculating]", nil},
+		{"a pod does not start", "Bound", Seen{Masters: Count{1, 0}, Workers: all, PendingPod: "no folder"}, "NotReady", "Bound", "waits for the masters: 0 of 1 are ready; no folder", "[Calculating]", nil},
 		{"empty dataset", "", Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{Counted: true}}, "Ready", "Bound", "programs can use the dataset", "0.00B", "0.0%"},
 	} {
 		runtime := RuntimeStatus("hbase", nil, c.seen, now)
@@ -211,7 +217,7 @@ func TestConditionTime(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	first := RuntimeStatus("hbase", nil, Seen{Problem: "one"}, start)
 	second := RuntimeStatus("hbase", first, Seen{Problem: "two"}, start.Add(time.Hour))
-	third := RuntimeStatus("hbase", second, Seen{Mounted: true, Facts: &Facts{}, Masters: Count{1, 1}}, start.Add(2*time.Hour))
+	third := RuntimeStatus("hbase", second, Seen{Mounted: true, Facts: &Facts{}, Masters: Count{1, 1}, Workers: Count{1, 1}}, start.Add(2*time.Hour))
 	if since(first) != since(second) || since(third) != "2026-01-02T05:04:05Z" {
 		t.Errorf("%v, %v, %v", since(first), since(second), since(third))
 	}

@@ -86,13 +86,13 @@ func TestStatusOfQuorumAndLoss(t *testing.T) {
 		seen Seen
 		want string // the phases of masters and Dataset, and the conditions
 	}{
-		"well":         {Seen{Masters: all, Mounted: true, Facts: &Facts{}}, "Ready Bound Ready=True/Serving Quorum=True/Leading FilesIntact=True/NoneLost"},
+		"well":         {Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{}}, "Ready Bound Ready=True/Serving Quorum=True/Leading FilesIntact=True/NoneLost"},
 		"an election":  {Seen{Masters: Count{3, 2}}, "PartialReady Bound Ready=False/Starting Quorum=Unknown/NoAnswer FilesIntact=Unknown/NoAnswer"},
 		"no quorum":    {Seen{Masters: Count{3, 1}, NoQuorum: "why"}, "NotReady Failed Ready=False/NoQuorum Quorum=False/NoQuorum FilesIntact=Unknown/NoAnswer"},
 		"lost files":   {Seen{Masters: all, Mounted: true, Facts: &Facts{Lost: 2}}, "Ready Failed Ready=False/FilesLost Quorum=True/Leading FilesIntact=False/FilesLost"},
 		"a bad mount":  {Seen{Masters: all, NotMounted: "why", Facts: &Facts{}}, "Ready Bound Ready=False/NotMounted Quorum=True/Leading FilesIntact=True/NoneLost"},
 		"a bad edit":   {Seen{Masters: all, Workers: all, Problem: "why"}, "Ready Bound Ready=False/Refused Quorum=Unknown/NoAnswer FilesIntact=Unknown/NoAnswer"},
-		"it recovered": {Seen{Masters: all, Mounted: true, Facts: &Facts{}, Loss: "what"}, "Ready Bound Ready=True/Serving Quorum=True/Leading FilesIntact=False/JournalsLost"},
+		"it recovered": {Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{}, Loss: "what"}, "Ready Bound Ready=True/Serving Quorum=True/Leading FilesIntact=False/JournalsLost"},
 	} {
 		dataset := DatasetStatus(manifest.Dataset{}, map[string]any{"phase": "Bound"}, c.seen, time.Time{})
 		got := fmt.Sprint(RuntimeStatus("d", nil, c.seen, time.Time{})["masterPhase"], " ", dataset["phase"])

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 )
 
@@ -82,4 +83,16 @@ func NextWorkers(wanted, running int, workers map[int]Leaver) WorkerStep {
 		step.Size = wanted
 	}
 	return step
+}
+
+// WithoutZeroReplicas returns the spec of a GooseFSRuntime without replicas: 0, and reports whether it had that. Only the operator can
+// bring workers back, so manifests refuse it.
+func WithoutZeroReplicas(spec any) (rest any, zero bool) {
+	fields, _ := spec.(map[string]any)
+	if fields["replicas"] != int64(0) {
+		return spec, false
+	}
+	fields = maps.Clone(fields)
+	delete(fields, "replicas")
+	return fields, true
 }

@@ -16,6 +16,9 @@ type Seen struct {
 	Problem                  string // why it does not go on; empty: it does
 	NoQuorum                 string // why the masters cannot elect a leader; empty: they can, or are only starting
 	Loss                     string // what may have been lost with journals, until people have taken note
+	Updating                 bool   // a mount waits for pods with its volume
+	PendingPod               string // why a pod has not started
+	Scaling                  string // why workers stay that are to go
 }
 
 // Count says how many pods of a role there are to be, and how many do their job.
@@ -40,7 +43,7 @@ type Facts struct {
 	Lost             int64 // files that only the cache held, and of which no worker has all bytes
 }
 
-// Bound says whether programs can use the dataset.
+// Bound says whether programs can use the dataset, or could if it were not scaled to no workers.
 func (s Seen) Bound() bool {
 	return s.Problem == "" && s.NoQuorum == "" && s.Mounted && s.Facts != nil && s.Masters.Ready > 0 && (s.Workers.Ready > 0 || s.Workers.Desired == 0)
 }
@@ -92,18 +95,21 @@ func RuntimeStatus(name string, before map[string]any, s Seen, now time.Time) ma
 		status["masterPhase"] = "NotReady" // a pod counts as ready for some seconds after its leader is gone
 	}
 	status["workerNumberAvailable"], status["fuseNumberAvailable"] = s.Workers.Ready, s.Mounts.Ready
-	status["workerNumberUnavailable"], status["fuseNumberUnavailable"] = s.Workers.Desired-s.Workers.Ready, s.Mounts.Desired-s.Mounts.Ready
+	status["workerNumberUnavailable"], status["fuseNumberUnavailable"] = max(0, s.Workers.Desired-s.Workers.Ready), max(0, s.Mounts.Desired-s.Mounts.Ready)
 	return status
 }
 
 // DatasetStatus is the status of the Dataset. Once bound, it stays so while processes come and go, or go on without an edit
-// that is refused, unless the masters lose their quorum or files are lost.
+// that is refused, unless the masters lose their quorum or files are lost. It is Updating, as in Fluid, while an edit of the mounts
+// replaces the pods.
 func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.Time) map[string]any {
 	states, total, files := cacheStates(s.Facts)
 	phase := "NotBound"
 	switch was, _ := before["phase"].(string); {
-	case s.NoQuorum != "" || s.lostFiles() != "", s.Problem != "" && (was != "Bound" || s.Masters.Ready == 0 || s.Workers.Ready == 0):
+	case s.NoQuorum != "" || s.lostFiles() != "", s.Problem != "" && (was != "Bound" || s.Masters.Ready == 0 || s.Workers.Ready == 0 && s.Workers.Desired > 0):
 		phase = "Failed"
+	case was == "Bound" && s.Updating, was == "Updating" && !s.Bound():
+		phase = "Updating"
 	case s.Bound() || was == "Bound":
 		phase = "Bound"
 	}
@@ -122,10 +128,23 @@ func DatasetStatus(d manifest.Dataset, before map[string]any, s Seen, now time.T
 // condition is one of a status, without its time.
 type condition struct{ kind, status, reason, message string }
 
-// conditions are Ready, Quorum and FilesIntact. The time of each is that of its last change.
-func conditions(before map[string]any, s Seen, now time.Time) (all []any) {
+// conditions are Ready, Quorum and FilesIntact, and WorkersScaled while that is False.
+func conditions(before map[string]any, s Seen, now time.Time) []any {
+	ready := s.ready()
+	if ready.status == "False" && ready.reason != "Refused" && s.PendingPod != "" {
+		ready.message += "; " + s.PendingPod
+	}
+	all := []condition{ready, s.quorum(), s.filesIntact()}
+	if s.Scaling != "" {
+		all = append(all, condition{"WorkersScaled", "False", "HandingOver", s.Scaling})
+	}
+	return stamp(before, now, all...)
+}
+
+// stamp gives each condition the time of its last change.
+func stamp(before map[string]any, now time.Time, conditions ...condition) (all []any) {
 	old, _ := before["conditions"].([]any)
-	for _, c := range []condition{s.ready(), s.quorum(), s.filesIntact()} {
+	for _, c := range conditions {
 		at := now.UTC().Format(time.RFC3339)
 		for _, o := range old {
 			if o, _ := o.(map[string]any); o["type"] == c.kind && o["status"] == c.status && o["lastTransitionTime"] != nil {
@@ -149,6 +168,8 @@ func (s Seen) ready() condition {
 		return condition{"Ready", "False", "Starting", s.waitsFor()}
 	case s.lostFiles() != "":
 		return condition{"Ready", "False", "FilesLost", s.lostFiles()}
+	case s.Workers.Desired == 0:
+		return condition{"Ready", "False", "NoWorkers", "the runtime is scaled to 0 workers, so programs cannot read files: raise spec.replicas"}
 	}
 	return condition{"Ready", "True", "Serving", "programs can use the dataset"}
 }

@@ -69,6 +69,7 @@ func TestOperator(t *testing.T) {
 			{"DiscardPending", func(_ *testing.T, n node) { discardPending(n) }},
 			{"Tenant", tenant},
 			{"Links", links},
+			{"SharedDataset", sharedDataset},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {
 			t.Run(part.name, func(t *testing.T) {

@@ -1,4 +1,5 @@
-# New pods prefer the nodes that cache the datasets which they use. Without an answer within a second they are made as they are.
+# New pods prefer the nodes that cache the datasets which they use, and get the claims of dataset:// mounts read-only.
+# Without an answer within a second they are made as they are.
 # The operator adds its certificate, and a condition that limits the calls to pods with claims.
 apiVersion: v1
 kind: Service

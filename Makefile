@@ -91,8 +91,11 @@ short-modules:
 
 # long and long-modules run the tests that those have skipped, but not in the packages that have a stage of their own.
 OWN_STAGE = ^goosefs/(test/(clients|hosts|sim|upgrade)|kubernetes/test(/sanity)?)$$
-long long-modules:
-	@tools/skipped $(RESULTS)/$(@:long%=short%).skipped '$(OWN_STAGE)' $(GOTEST) -timeout 20m $(AT_ONCE)
+long:
+	@START_WITH='^goosefs/(test/(e2e|chaos|mount)|ufs/(hdfs|s3))$$' tools/skipped $(RESULTS)/short.skipped '$(OWN_STAGE)' $(GOTEST) -timeout 20m -p 3 -parallel 8
+
+long-modules:
+	@tools/skipped $(RESULTS)/short-modules.skipped '$(OWN_STAGE)' $(GOTEST) -timeout 20m
 
 # quick is the loop of a contributor: gofmt and the short tests, without root and installations. It leaves out the packages whose tests are
 # mostly whole clusters. Go runs only those packages again that a change touches.

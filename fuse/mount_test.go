@@ -432,6 +432,15 @@ func needHelper(t *testing.T) {
 	if findHelper() == "" {
 		missing(t, "no fusermount3")
 	}
+	// These tests run in processes of their own. The lock keeps one from restoring the mode while another needs it.
+	device, err := os.Open("/dev/fuse")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { device.Close() })
+	if err := unix.Flock(int(device.Fd()), unix.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
 	if info, err := os.Stat("/dev/fuse"); err != nil || info.Mode().Perm()&0o006 != 0o006 {
 		// The usual mode is 0666. Without it users cannot mount, and the test cannot change that safely.
 		if os.Chmod("/dev/fuse", 0o666) != nil {

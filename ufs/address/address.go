@@ -14,24 +14,35 @@ import (
 // resolves differently the second time gets around it.
 type Rule struct {
 	Allow, Deny []netip.Prefix
+
+	// Configured is true for an endpoint that an administrator has named, as opposed to one that a server has led to. It may be
+	// link-local: inside Tencent's cloud, COS and STS are. The addresses of metadata services stay reserved.
+	Configured bool
 }
 
-// reserved are the addresses that no dataset lives at and that are dangerous to
-// ask on behalf of others: they answer with a host's credentials.
+// reserved are the addresses at which no dataset lives: those of metadata services, which answer with a host's credentials, and
+// those that name no single host.
 func reserved() []netip.Prefix {
 	return []netip.Prefix{
-		netip.MustParsePrefix("0.0.0.0/8"),          // "this host"
-		netip.MustParsePrefix("169.254.0.0/16"),     // link-local, AWS and most clouds' metadata
-		netip.MustParsePrefix("100.100.100.200/32"), // Alibaba's metadata
-		netip.MustParsePrefix("168.63.129.16/32"),   // Azure's
-		netip.MustParsePrefix("192.0.0.192/32"),     // Oracle's
-		netip.MustParsePrefix("224.0.0.0/4"),        // multicast
-		netip.MustParsePrefix("255.255.255.255/32"), // broadcast
-		netip.MustParsePrefix("::/128"),             // unspecified
-		netip.MustParsePrefix("fe80::/10"),          // link-local
-		netip.MustParsePrefix("fd00:ec2::254/128"),  // AWS's metadata
-		netip.MustParsePrefix("fd20:ce::254/128"),   // Google's metadata
-		netip.MustParsePrefix("ff00::/8"),           // multicast
+		netip.MustParsePrefix("169.254.169.254/32"),  // the metadata service of most clouds
+		netip.MustParsePrefix("169.254.169.252/32"),  // GKE's
+		netip.MustParsePrefix("169.254.170.2/32"),    // the agent of ECS
+		netip.MustParsePrefix("169.254.170.23/32"),   // EKS Pod Identity
+		netip.MustParsePrefix("169.254.0.23/32"),     // Tencent's
+		netip.MustParsePrefix("169.254.10.10/32"),    // Tencent's
+		netip.MustParsePrefix("169.254.42.42/32"),    // Scaleway's
+		netip.MustParsePrefix("100.100.100.200/32"),  // Alibaba's
+		netip.MustParsePrefix("168.63.129.16/32"),    // Azure's
+		netip.MustParsePrefix("192.0.0.192/32"),      // Oracle's
+		netip.MustParsePrefix("fd00:ec2::254/128"),   // Amazon's
+		netip.MustParsePrefix("fd00:ec2::23/128"),    // EKS Pod Identity
+		netip.MustParsePrefix("fd20:ce::254/128"),    // Google's
+		netip.MustParsePrefix("fe80::a9fe:a9fe/128"), // OpenStack's
+		netip.MustParsePrefix("0.0.0.0/8"),           // "this host"
+		netip.MustParsePrefix("224.0.0.0/4"),         // multicast
+		netip.MustParsePrefix("255.255.255.255/32"),  // broadcast
+		netip.MustParsePrefix("::/128"),              // unspecified
+		netip.MustParsePrefix("ff00::/8"),            // multicast
 	}
 }
 
@@ -60,7 +71,7 @@ func (r Rule) Permit(ip netip.Addr) error {
 		if contains(r.Allow, form) {
 			return nil
 		}
-		if contains(r.Deny, form) || contains(reserved(), form) {
+		if contains(r.Deny, form) || contains(reserved(), form) || form.IsLinkLocalUnicast() && !r.Configured {
 			return &Denied{ip}
 		}
 	}

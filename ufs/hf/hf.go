@@ -75,7 +75,7 @@ func New(uri string, options map[string]string, rule address.Rule) (*UFS, error)
 	}
 	u.listings.room = listingsRoom
 	isListing := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, u.endpoint.Path+"/api/") }
-	line := limit.NewLine(fetch.NewTransport(rule, dialTimeout, u.limits.Connections), u.limits, 0, isListing)
+	line := limit.NewLine(fetch.NewTransport(rule, u.endpoint, dialTimeout, u.limits.Connections), u.limits, 0, isListing)
 	u.client = fetch.Client{Line: line, Idle: idleTimeout, Authorize: u.authorize}
 	return u, nil
 }

@@ -58,7 +58,7 @@ type transport struct {
 }
 
 func newTransport(opt Options) *transport {
-	dialer := &net.Dialer{Timeout: opt.DialTimeout, Control: address.Rule{Allow: opt.Allow, Deny: opt.Deny}.Control}
+	dialer := &net.Dialer{Timeout: opt.DialTimeout, Control: address.Rule{Allow: opt.Allow, Deny: opt.Deny, Configured: true}.Control}
 	base := &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {

@@ -71,7 +71,7 @@ func libraryOptions() []func(*config.LoadOptions) error {
 // remote is the client for STS and SSO. It connects to no reserved address.
 func remote() *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().
-		WithDialerOptions(func(d *net.Dialer) { d.Control = address.Rule{}.Control }).
+		WithDialerOptions(func(d *net.Dialer) { d.Control = address.Rule{Configured: true}.Control }).
 		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
 }
 

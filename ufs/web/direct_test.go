@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -69,7 +70,7 @@ func say(w net.Conn, text string) {
 func client(t *testing.T, most int) (*http.Transport, *direct) {
 	o := Options{}.withDefaults()
 	o.Limits.Connections = most
-	transport, d := newTransport(o)
+	transport, d := newTransport(&url.URL{}, o)
 	t.Cleanup(func() {
 		d.closeIdle(0)
 		if len(d.places) > 0 {

@@ -13,8 +13,8 @@ import (
 )
 
 // newTransport makes the connection pools of one mount.
-func newTransport(opt Options) (*http.Transport, *direct) {
-	t := fetch.NewTransport(address.Rule{Allow: opt.Allow, Deny: opt.Deny}, opt.DialTimeout, opt.Limits.Connections)
+func newTransport(base *url.URL, opt Options) (*http.Transport, *direct) {
+	t := fetch.NewTransport(address.Rule{Allow: opt.Allow, Deny: opt.Deny}, base, opt.DialTimeout, opt.Limits.Connections)
 	d := newDirect(t, opt.Limits.Connections)
 	t.RegisterProtocol("http", d)
 	return t, d

@@ -164,7 +164,7 @@ func New(base string, opt Options) (*UFS, error) {
 			m.base.RawPath += "/"
 		}
 	}
-	transport, direct := newTransport(opt)
+	transport, direct := newTransport(m.base, opt)
 	m.direct = direct
 	m.line = limit.NewLine(transport, opt.Limits, opt.Retry.Base, isListing)
 	m.client = fetch.Client{Line: m.line, Idle: opt.IdleTimeout, Authorize: m.authorize}

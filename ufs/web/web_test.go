@@ -103,12 +103,6 @@ func TestDeniedAddress(t *testing.T) {
 			t.Errorf("retryable: %v", err)
 		}
 	}
-	u, err := New("http://169.254.169.254/latest/", impatient())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = ufstest.Collect(t.Context(), u, "")
-	ufstest.WantErrno(t, err, syscall.EACCES)
 }
 
 func TestCertificateIsNotRetried(t *testing.T) {

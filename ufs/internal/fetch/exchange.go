@@ -3,6 +3,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,12 +37,15 @@ var (
 	errRedirects = errors.New("more than 5 redirects")
 )
 
-// NewTransport makes the connection pool of one mount.
-func NewTransport(rule address.Rule, dial time.Duration, connections int) *http.Transport {
-	dialer := &net.Dialer{Timeout: dial, Control: rule.Control}
+// NewTransport makes the connection pool of one mount. endpoint is the URL that the mount names.
+func NewTransport(rule address.Rule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
+	connect := func(ctx context.Context, network, to string) (net.Conn, error) {
+		dialer := net.Dialer{Timeout: dial, Control: ruleFor(rule, endpoint, to).Control}
+		return dialer.DialContext(ctx, network, to)
+	}
 	return &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
-		DialContext:            dialer.DialContext,
+		DialContext:            connect,
 		TLSHandshakeTimeout:    dial,
 		MaxResponseHeaderBytes: MaxHeader,
 		MaxIdleConnsPerHost:    connections,
@@ -48,6 +53,13 @@ func NewTransport(rule address.Rule, dial time.Duration, connections int) *http.
 		DisableCompression:     true, // what is asked for is what is counted
 		ReadBufferSize:         BufferSize,
 	}
+}
+
+// ruleFor is the rule for a connection to host:port. Only the mount's own endpoint counts as configured, not where a redirect leads.
+func ruleFor(rule address.Rule, endpoint *url.URL, to string) address.Rule {
+	port := cmp.Or(endpoint.Port(), map[string]string{"http": "80", "https": "443"}[endpoint.Scheme])
+	rule.Configured = strings.EqualFold(to, net.JoinHostPort(endpoint.Hostname(), port))
+	return rule
 }
 
 // Client sends the requests of one mount.

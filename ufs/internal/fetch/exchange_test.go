@@ -25,7 +25,7 @@ func TestRedirectKeepsConnection(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	line := limit.NewLine(NewTransport(address.Rule{}, time.Minute, 1), limit.Limits{Connections: 1, Bandwidth: 1}, 0, func(*http.Request) bool { return false })
+	line := limit.NewLine(NewTransport(address.Rule{}, &url.URL{}, time.Minute, 1), limit.Limits{Connections: 1, Bandwidth: 1}, 0, func(*http.Request) bool { return false })
 	defer line.CloseIdleConnections()
 	c := Client{Line: line, Idle: time.Minute, Authorize: func(*http.Request) {}}
 	at, _ := url.Parse(s.URL + "/a")

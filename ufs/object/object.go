@@ -1,5 +1,5 @@
 // Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
-// their addresses, credentials and options, which are in s3 and cosn.
+// their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
 //
 // # Keys and names
 //

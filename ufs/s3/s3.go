@@ -30,7 +30,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*object.UFS, er
 
 // configure reads the URI and the options of a mount.
 func configure(uri string, given map[string]string, log *slog.Logger) (opt object.Options, err error) {
-	opt = object.Options{URI: uri, Conditional: true, CRC32C: true, Logger: log}
+	opt = object.Options{URI: uri, Logger: log}
 	if opt.URI, opt.Bucket, opt.Prefix, err = object.ParseURI(uri); err != nil {
 		return opt, err
 	}
@@ -63,7 +63,14 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 		return opt, err
 	}
 	err = access(&opt, v, keys.CloudOf(os.DirFS("/sys")), log)
-	return opt, err
+	return withProfile(opt), err
+}
+
+// withProfile adds what the store at the mount's endpoint can do.
+func withProfile(opt object.Options) object.Options {
+	store := object.ProfileAt(opt.Endpoint)
+	store.Forbids = store.Forbids && store.Name == "cos" // other stores need the dialect of their own kind for it
+	return store.Apply(opt)
 }
 
 // ofBucket has what Hadoop's users set for one bucket, fs.s3a.bucket.NAME.access.key, win over what they set for all.

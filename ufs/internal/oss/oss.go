@@ -32,7 +32,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*object.UFS, er
 
 // configure reads the URI and the options of a mount.
 func configure(uri string, given map[string]string, log *slog.Logger) (opt object.Options, err error) {
-	opt = object.Options{Lookup: minio.BucketLookupDNS, ListV1: true, Forbids: true, LongestKey: 1023, MostCopy: 1 << 30, Dialect: dialect{}, Logger: log}
+	opt = object.ProfileNamed("oss").Apply(object.Options{Lookup: minio.BucketLookupDNS, Dialect: dialect{}, Logger: log})
 	if opt.URI, opt.Bucket, opt.Prefix, err = object.ParseURI(uri); err != nil {
 		return opt, err
 	}

@@ -1,0 +1,23 @@
+package s3
+
+import "testing"
+
+func TestProfileFollowsTheEndpoint(t *testing.T) {
+	alone(t)
+	type abilities struct {
+		conditional, forbids, singleRemovals bool
+		longestKey                           int
+	}
+	for at, want := range map[string]abilities{
+		"":                              {true, false, false, 1024},
+		"https://minio.example":         {true, false, false, 1024},
+		"cos.ap-guangzhou.myqcloud.com": {false, true, false, 850},
+		"oss-cn-hangzhou.aliyuncs.com":  {false, false, false, 1023},
+		"storage.googleapis.com":        {false, false, true, 1024},
+	} {
+		opt, err := configure("s3://data", map[string]string{endpoint: at, accessKey: "a", secretKey: "b"}, nil)
+		if got := (abilities{opt.Conditional, opt.Forbids, opt.SingleRemovals, opt.LongestKey}); err != nil || got != want {
+			t.Errorf("%q: %+v, %v; want %+v", at, got, err, want)
+		}
+	}
+}

@@ -34,6 +34,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/http"
 	"net/netip"
 	"strings"
 	"sync"
@@ -93,6 +94,8 @@ type Options struct {
 
 	Allow []netip.Prefix // addresses to connect to although they are reserved
 	Deny  []netip.Prefix // addresses not to connect to
+
+	Transport http.RoundTripper // carries the requests of a Plain mount in place of connections, as to a store in memory; nil: none
 
 	Logger *slog.Logger // nil: none
 }

@@ -78,6 +78,9 @@ func newTransport(opt Options) *transport {
 	if opt.Authorities != nil {
 		base.TLSClientConfig = &tls.Config{RootCAs: opt.Authorities}
 	}
+	if opt.Transport != nil {
+		base.RegisterProtocol("http", opt.Transport)
+	}
 	return &transport{
 		idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing),
 		keys: opt.Credentials, pays: opt.RequesterPays, acl: opt.ACL, noKeys: opt.NoKeys, dialect: opt.Dialect,

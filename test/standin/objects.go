@@ -1,0 +1,138 @@
+package standin
+
+import (
+	"bytes"
+	"encoding/xml"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+const (
+	copySource   = "X-Amz-Copy-Source"
+	storageClass = "X-Amz-Storage-Class"
+)
+
+// shown reports whether a HEAD repeats a header of the request that made the object.
+func shown(name string) bool {
+	switch name {
+	case "Content-Type", storageClass, "X-Amz-Archive-Status", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id":
+		return true
+	}
+	return strings.HasPrefix(name, "X-Amz-Meta-")
+}
+
+func (b *Bucket) get(w http.ResponseWriter, r Request) *Refusal {
+	o := b.mu.objects[r.Key]
+	switch {
+	case o == nil:
+		return &Refusal{http.StatusNotFound, "NoSuchKey"}
+	case !matches(o, r.Header.Get("If-Match")):
+		return &Refusal{http.StatusPreconditionFailed, "PreconditionFailed"}
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	for name, values := range o.Header {
+		if shown(name) {
+			w.Header()[name] = values
+		}
+	}
+	w.Header().Set("ETag", quoted(o.ETag))
+	http.ServeContent(w, r.Request, "", o.Modified, bytes.NewReader(o.Data))
+	return nil
+}
+
+// admit checks a request that gives a key an object.
+func (b *Bucket) admit(r Request) *Refusal {
+	if time.Since(b.mu.written[r.Key]) < b.rules.WriteInterval {
+		b.mu.throttled++
+		return &Refusal{http.StatusTooManyRequests, "TooManyRequests"}
+	}
+	switch old, match := b.mu.objects[r.Key], r.Header.Get("If-Match"); {
+	case b.rules.Forbid && !b.mu.versioned && old != nil && r.Header.Get("X-Cos-Forbid-Overwrite") == "true":
+		return &Refusal{http.StatusConflict, "FileAlreadyExists"}
+	case !b.rules.Conditions:
+	case old == nil && match != "":
+		return &Refusal{http.StatusNotFound, "NoSuchKey"}
+	case old != nil && (r.Header.Get("If-None-Match") == "*" || !matches(old, match)):
+		return &Refusal{http.StatusPreconditionFailed, "PreconditionFailed"}
+	}
+	return nil
+}
+
+func (b *Bucket) write(key string, o *Object) {
+	b.set(key, o)
+	b.mu.written[key] = time.Now()
+}
+
+// copied returns the bytes that a request wants copied.
+func (b *Bucket) copied(r Request) ([]byte, *Refusal) {
+	name, _ := url.PathUnescape(r.Header.Get(copySource)) // a bad one is not found
+	_, key, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
+	o := b.mu.objects[key]
+	switch {
+	case o == nil:
+		return nil, &Refusal{http.StatusNotFound, "NoSuchKey"}
+	case o.Header.Get("X-Amz-Archive-Status") != "":
+		return nil, &Refusal{http.StatusForbidden, "InvalidObjectState"}
+	case !matches(o, r.Header.Get(copySource+"-If-Match")):
+		return nil, &Refusal{http.StatusPreconditionFailed, "PreconditionFailed"}
+	case r.Header.Get(copySource+"-Range") == "":
+		return o.Data, nil
+	}
+	var first, last int
+	if _, err := fmt.Sscanf(r.Header.Get(copySource+"-Range"), "bytes=%d-%d", &first, &last); err != nil || last >= len(o.Data) {
+		return nil, &Refusal{http.StatusBadRequest, "InvalidArgument"}
+	}
+	return o.Data[first : last+1], nil
+}
+
+func (b *Bucket) put(w http.ResponseWriter, r Request, body []byte) (no *Refusal) {
+	if r.Op == Copy {
+		body, no = b.copied(r)
+	}
+	if no == nil {
+		no = b.admit(r)
+	}
+	if no != nil {
+		return no
+	}
+	o := newObject(body, r.Header.Clone())
+	b.write(r.Key, o)
+	answerWrite(w, r, o)
+	return nil
+}
+
+// answerWrite describes an object or a part that was sent or copied.
+func answerWrite(w http.ResponseWriter, r Request, o *Object) {
+	w.Header().Set("ETag", quoted(o.ETag))
+	if r.Header.Get(copySource) != "" {
+		writeXML(w, "CopyObjectResult", struct{ ETag, LastModified string }{quoted(o.ETag), o.Modified.Format(time.RFC3339)})
+	}
+}
+
+func (b *Bucket) deleteMany(w http.ResponseWriter, r Request, body []byte) *Refusal {
+	var wanted struct{ Object []struct{ Key, ETag string } }
+	if b.rules.NoBatchDelete {
+		return &Refusal{http.StatusBadRequest, "NotImplemented"}
+	}
+	if err := xml.Unmarshal(body, &wanted); err != nil || len(wanted.Object) > 1000 {
+		return &Refusal{http.StatusBadRequest, "MalformedXML"}
+	}
+	type failure struct{ Key, Code string }
+	var result struct{ Error []failure }
+	for _, doomed := range wanted.Object {
+		no := b.refusal(Request{r.Request, Delete, doomed.Key})
+		if o := b.mu.objects[doomed.Key]; no == nil && o != nil && b.rules.DeleteByETag && !matches(o, doomed.ETag) {
+			no = &Refusal{Code: "PreconditionFailed"}
+		}
+		if no != nil {
+			result.Error = append(result.Error, failure{doomed.Key, no.Code})
+		} else {
+			b.set(doomed.Key, nil)
+		}
+	}
+	writeXML(w, "DeleteResult", result)
+	return nil
+}

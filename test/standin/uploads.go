@@ -1,0 +1,102 @@
+package standin
+
+import (
+	"encoding/xml"
+	"fmt"
+	"net/http"
+	"strconv"
+)
+
+// LeastPart is the length of the shortest part but the last. Real stores want up to 5 MiB, which would make tests slow.
+const LeastPart = 1 << 20
+
+type upload struct {
+	key       string
+	header    http.Header
+	parts     map[int]*Object
+	overtaken bool // its key was deleted after it began
+}
+
+func (b *Bucket) begin(w http.ResponseWriter, r Request) *Refusal {
+	b.mu.begun++
+	id := strconv.Itoa(b.mu.begun)
+	b.mu.uploads[id] = &upload{key: r.Key, header: r.Header.Clone(), parts: map[int]*Object{}}
+	writeXML(w, "InitiateMultipartUploadResult", struct {
+		ID string `xml:"UploadId"`
+	}{id})
+	return nil
+}
+
+func (b *Bucket) serveUpload(w http.ResponseWriter, r Request, body []byte) *Refusal {
+	id := r.URL.Query().Get("uploadId")
+	u := b.mu.uploads[id]
+	switch {
+	case u == nil || u.key != r.Key:
+		return &Refusal{http.StatusNotFound, "NoSuchUpload"}
+	case r.Op == Part:
+		return b.putPart(w, r, u, body)
+	case r.Op == Abort:
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		if no := b.complete(w, r, u, body); no != nil {
+			return no
+		}
+	}
+	delete(b.mu.uploads, id)
+	return nil
+}
+
+func (b *Bucket) putPart(w http.ResponseWriter, r Request, u *upload, body []byte) (no *Refusal) {
+	number, err := strconv.Atoi(r.URL.Query().Get("partNumber"))
+	switch {
+	case err != nil || number < 1 || number > 10_000:
+		no = &Refusal{http.StatusBadRequest, "InvalidArgument"}
+	case r.Header.Get(copySource) == "":
+	case b.rules.NoPartCopies, b.rules.PlainPartCopies && r.Header.Get(copySource+"-If-Match") != "":
+		no = &Refusal{http.StatusNotImplemented, "NotImplemented"}
+	default:
+		body, no = b.copied(r)
+	}
+	if no != nil {
+		return no
+	}
+	u.parts[number] = newObject(body, nil)
+	answerWrite(w, r, u.parts[number])
+	return nil
+}
+
+func (b *Bucket) complete(w http.ResponseWriter, r Request, u *upload, body []byte) *Refusal {
+	var wanted struct {
+		Part []struct {
+			PartNumber int
+			ETag       string
+		}
+	}
+	if err := xml.Unmarshal(body, &wanted); err != nil || len(wanted.Part) == 0 {
+		return &Refusal{http.StatusBadRequest, "MalformedXML"}
+	}
+	if no := b.admit(r); no != nil {
+		return no
+	}
+	if b.rules.Overtaken && u.overtaken && r.Header.Get("If-None-Match") != "" {
+		return &Refusal{http.StatusConflict, "ConditionalRequestConflict"}
+	}
+	var data []byte
+	for i, p := range wanted.Part {
+		part, first, last := u.parts[p.PartNumber], u.parts[wanted.Part[0].PartNumber], i == len(wanted.Part)-1
+		switch {
+		case part == nil || !matches(part, p.ETag):
+			return &Refusal{http.StatusBadRequest, "InvalidPart"}
+		case !last && len(part.Data) < LeastPart:
+			return &Refusal{http.StatusBadRequest, "EntityTooSmall"}
+		case b.rules.EqualParts && (len(part.Data) > len(first.Data) || !last && len(part.Data) < len(first.Data)):
+			return &Refusal{http.StatusBadRequest, "InvalidPart"}
+		}
+		data = append(data, part.Data...)
+	}
+	o := newObject(data, u.header)
+	o.ETag = fmt.Sprintf("%s-%d", o.ETag, len(wanted.Part))
+	b.write(u.key, o)
+	writeXML(w, "CompleteMultipartUploadResult", struct{ Bucket, ETag string }{"bucket", quoted(o.ETag)})
+	return nil
+}

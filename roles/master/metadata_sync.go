@@ -213,6 +213,9 @@ func (l *metadataSync) trySyncPath(ctx context.Context, target string) error {
 // can have seen a listing.
 func (l *metadataSync) loadEntries(ctx context.Context, look *writeback.Look, r metastore.Resolution, c metastore.LoadEntries, paths ...string) error {
 	c.Dir, c.DirID, c.BlockSize = r.Path, r.Inode.ID, l.options.BlockSize
+	if err := look.Confirm(ctx, r, &c); err != nil {
+		return err
+	}
 	var result *metastore.Result
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(child(r.Path, e.Name)) })

@@ -78,6 +78,7 @@ func startOther(t *testing.T, change func(*object.Options)) *other {
 	opt, err := configure("cosn://"+s.Bucket, owners(s.Server), nil)
 	succeed(t, err)
 	opt.Conditional, opt.Forbids, opt.Retry = true, false, ufs.Retry{Base: time.Millisecond}
+	opt.Listings = object.UnknownListings
 	if change != nil {
 		change(&opt)
 	}

@@ -84,7 +84,11 @@ func (u *UFS) removeBatch(ctx context.Context, op string, keys []minio.ObjectInf
 	if u.opt.SingleRemovals {
 		return u.removeEach(ctx, op, keys)
 	}
-	return u.removeChecked(ctx, op, keys, u.opt.Conditional && !u.plainRemovals.Load())
+	errs := u.removeChecked(ctx, op, keys, u.opt.Conditional && !u.plainRemovals.Load())
+	for i, o := range keys {
+		u.noteRemoval(o.Key, errs[i])
+	}
+	return errs
 }
 
 func (u *UFS) removeChecked(ctx context.Context, op string, keys []minio.ObjectInfo, conditional bool) []error {

@@ -135,6 +135,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 			a.made, err = ch.send(ctx, c, a.old)
 			return err
 		})
+		u.noteWrite(ch.name, a.made.ETag, failure)
 		switch errno := ufs.Errno(failure); {
 		case failure == nil:
 			a.header = header
@@ -169,6 +170,7 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 	}
 	if done, err = ch.ours(ctx, o); done || err != nil {
 		a.made = o
+		u.noteWrite(ch.name, o.ETag, err)
 		return done, err
 	}
 	if !u.is(o, ch.over) {
@@ -186,6 +188,7 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 		again, err = ch.send(ctx, c, a.old)
 		return err
 	})
+	u.noteWrite(ch.name, again.ETag, err)
 	switch t := u.trustIn(ch.request, a.want); {
 	case err == nil:
 		a.made = again

@@ -39,10 +39,13 @@ func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo)
 		if o.Size > u.opt.MostCopy {
 			return u.copyParts(ctx, op, from, to, o, complete)
 		}
-		return u.doLong(ctx, op, from, func(ctx context.Context, c *call) error {
-			_, err := u.copyWhole(ctx, c, from, to, o)
+		var made minio.ObjectInfo
+		err := u.doLong(ctx, op, from, func(ctx context.Context, c *call) (err error) {
+			made, err = u.copyWhole(ctx, c, from, to, o)
 			return err
 		})
+		u.noteWrite(to, made.ETag, err)
+		return err
 	}, complete)
 }
 

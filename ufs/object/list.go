@@ -61,8 +61,12 @@ func (u *UFS) find(ctx context.Context, op, name string) (info ufs.Info, ok bool
 			return dir, there, err
 		}
 	}
-	if ok && u.opt.Versioned || !ok && more { // only this tells its id, and that it is not on a later page
+	// Only a HEAD tells the id of a version, that the key is not on a later page, and what a late listing does not show yet.
+	if needed := ok && u.opt.Versioned || !ok && more; needed || u.ListsLate() {
 		o, err := u.head(ctx, op, name)
+		if !needed && ok && ufs.Errno(err) == syscall.EACCES { // it may be listed, though not read
+			return info, true, nil
+		}
 		if _, marks := folderOf(o); ufs.Errno(err) != syscall.ENOENT && !marks {
 			return u.info(name, o), err == nil, err
 		}

@@ -24,11 +24,19 @@ type pair struct {
 
 func (p pair) marker() bool { return p.source.Size == 0 && strings.HasSuffix(p.source.Key, "/") }
 
+// side is one of the two directories of a move.
+type side int
+
+const (
+	sourceSide side = iota
+	targetSide
+)
+
 // eachPair calls f for each key below from, for several at a time. After each thousand it waits for them, and calls page with the
-// number of keys so far.
-func (u *UFS) eachPair(ctx context.Context, op, from, to string, f func(context.Context, pair) error, page func(done int) error) (count int, err error) {
+// number of keys so far. At a store that lists late, HEADs confirm the keys of one side.
+func (u *UFS) eachPair(ctx context.Context, op, from, to string, confirmed side, f func(context.Context, pair) error, page func(done int) error) (count int, err error) {
 	old, fresh := u.folder(from), u.folder(to)
-	targets, stop := iter.Pull2(u.keys(ctx, op, to, fresh))
+	targets, stop := iter.Pull2(u.confirmedKeys(ctx, op, to, fresh, confirmed == targetSide))
 	defer stop()
 	target, err, more := targets()
 	var pairs []pair
@@ -39,7 +47,7 @@ func (u *UFS) eachPair(ctx context.Context, op, from, to string, f func(context.
 		count, pairs = count+len(pairs), pairs[:0]
 		return page(count)
 	}
-	for o, listErr := range u.keys(ctx, op, from, old) {
+	for o, listErr := range u.confirmedKeys(ctx, op, from, old, confirmed == sourceSide) {
 		if listErr != nil {
 			return count, listErr
 		}
@@ -106,7 +114,7 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 		return err
 	}
 	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
-	count, err := u.eachPair(ctx, op, from, to, check, func(int) error { return step.Report(0) })
+	count, err := u.eachPair(ctx, op, from, to, targetSide, check, func(int) error { return step.Report(0) })
 	var marker minio.ObjectInfo
 	if err == nil && count == 0 {
 		marker, err = u.folderMarker(ctx, op, from)
@@ -123,7 +131,7 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	}
 	var mu sync.Mutex
 	last := map[int][]pair{} // the files called ufs.Marker, by their depth
-	_, err = u.eachPair(ctx, op, from, to, func(ctx context.Context, p pair) error {
+	_, err = u.eachPair(ctx, op, from, to, targetSide, func(ctx context.Context, p pair) error {
 		if ufs.Base(p.rest) != ufs.Marker {
 			return u.copyPair(ctx, op, from, to, p)
 		}
@@ -213,7 +221,7 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 	keepParent := sync.OnceValue(func() error {
 		return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from), u.folderKey(from)}, shared)
 	})
-	count, err := u.eachPair(ctx, op, from, to, func(ctx context.Context, p pair) error {
+	count, err := u.eachPair(ctx, op, from, to, sourceSide, func(ctx context.Context, p pair) error {
 		if p.marker() {
 			return nil
 		}
@@ -234,6 +242,7 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 		if err := keepParent(); err != nil {
 			return err
 		}
+		u.noteVacated(from, proved...)
 		for _, err := range u.removeBatch(ctx, op, proved) {
 			if err != nil && ufs.Errno(err) != syscall.ESTALE {
 				return err
@@ -254,7 +263,7 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 	if err != nil || count == 0 {
 		return 0, err
 	}
-	r := &removals{u: u, ctx: ctx, op: op, next: func(int) error { return step.Report(count) }}
+	r := &removals{u: u, ctx: ctx, op: op, dir: from, next: func(int) error { return step.Report(count) }}
 	if kept, err = u.removeMarkers(ctx, op, from, r, false); kept == 0 && err == nil {
 		u.removeLeftover(ctx, op, from)
 	}

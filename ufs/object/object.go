@@ -11,7 +11,8 @@
 //   - an empty element ("a//b"), "." and "..", control characters, bytes that are not UTF-8, elements above 255 bytes;
 //   - the content of a marker.
 //
-// An empty object "d_$folder$" is a marker, too: see folder_marker.go. scan.go says how listings come into order.
+// An empty object "d_$folder$" is a marker, too: see folder_marker.go. scan.go says how listings come into order,
+// late.go how they are corrected where they lag.
 //
 // A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
 // Buckets keep no permissions; those live in the cluster's own metadata.
@@ -79,6 +80,8 @@ type Options struct {
 	Forbids       bool // the store knows x-cos-forbid-overwrite instead
 	CRC32C        bool // the store may know that checksum of parts
 
+	Listings Consistency // how soon listings show a change
+
 	LongestKey int // in bytes; default 1,024
 
 	PartSize int64         // of an upload; default 8 MiB. It grows with files of more than 1,000 parts
@@ -120,6 +123,7 @@ type UFS struct {
 	ranges   trust              // in the condition and the range of a copy into a part
 	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
 	removing removing
+	recent   recentKeys
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }

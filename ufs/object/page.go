@@ -21,18 +21,32 @@ type query struct {
 	flat   bool   // all keys; else those that continue behind the next slash count as one, which ends in it
 	most   int    // in one page; 0: mostKeys
 
+	confirm    bool        // a HEAD has to confirm each entry
+	correction *correction // nil: the listing has not begun
+
 	token  string          // where the page begins, in the store's words; "": at the beginning
 	tokens map[string]bool // that the store has given for this listing
 
 	room []minio.ObjectInfo // for the answer; may be nil
 }
 
-// page asks for the next keys. They are in the store's order, objects before common prefixes, and there are none only at the end.
+// page asks for the next keys. They are in the store's order, perhaps objects before common prefixes, and there are none only at the end.
 // next is the query for the rest; more says whether there may be any.
 func (u *UFS) page(ctx context.Context, op, name string, q query) (found []minio.ObjectInfo, next query, more bool, err error) {
+	if q.correction == nil {
+		q.correction = &correction{revision: u.recent.revision(), added: map[string]bool{}}
+	}
 	for {
-		if found, q.token, more, err = u.onePage(ctx, op, name, q); err != nil || !more {
+		found, q.token, more, err = u.onePage(ctx, op, name, q)
+		listed := len(found)
+		if err == nil {
+			found, err = u.correct(ctx, op, name, q, found, more)
+		}
+		if err != nil || !more {
 			return found, q, false, err
+		}
+		if listed > 0 && len(found) == 0 { // all were gone, and many more may be
+			q.most = min(16*q.most, mostKeys)
 		}
 		if q.token == "" || q.tokens[q.token] {
 			return nil, q, false, u.failed(op, name, syscall.EIO, "the store gives the same page of its listing again")

@@ -16,6 +16,7 @@ type Profile struct {
 	Conditional, Forbids bool
 	CRC32C               bool
 	ListV1               bool
+	Listings             Consistency
 	LongestKey           int
 	MostCopy             int64
 	WholeCopies          bool
@@ -39,7 +40,7 @@ func Profiles() []Profile {
 				"https://intl.cloud.tencent.com/document/product/436/13324",
 				"COS documentation 436/7734 (GET Bucket), 436/7749 (PUT Object)",
 			},
-			Forbids: true, ListV1: true, LongestKey: 850, MostCopy: 5 << 30,
+			Forbids: true, ListV1: true, Listings: LateListings, LongestKey: 850, MostCopy: 5 << 30,
 		},
 		{
 			Name: "oss", Domains: []string{"aliyuncs.com"},
@@ -65,7 +66,7 @@ func Profiles() []Profile {
 		{
 			Name:        "generic",
 			Sources:     []string{"Amazon's protocol and limits, without its guarantees"},
-			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: 5 << 30,
+			Conditional: true, CRC32C: true, Listings: UnknownListings, LongestKey: 1024, MostCopy: 5 << 30,
 		},
 	}
 }
@@ -94,7 +95,7 @@ func findProfile(match func(Profile) bool) Profile {
 // Apply returns the options with the store's abilities and limits. A wish to list by marker is kept.
 func (p Profile) Apply(o Options) Options {
 	o.Conditional, o.Forbids, o.CRC32C = p.Conditional, p.Forbids, p.CRC32C
-	o.ListV1 = o.ListV1 || p.ListV1
+	o.ListV1, o.Listings = o.ListV1 || p.ListV1, p.Listings
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
 	return o

@@ -191,10 +191,14 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 // doomed is the key of a file, if that is there and has its version.
 func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key minio.ObjectInfo, err error) {
 	o, listed := s.found[u.key(file.Name)]
-	if !listed && s.whole {
+	switch {
+	case u.ListsLate():
+		if o, err = u.observe(ctx, op, u.key(file.Name)); o.Key == "" {
+			return key, err
+		}
+	case !listed && s.whole:
 		return key, nil
-	}
-	if !listed || !u.is(o, file.Version) { // only a HEAD shows what a copy was
+	case !listed || !u.is(o, file.Version): // only a HEAD shows what a copy was
 		if o, err = u.head(ctx, op, file.Name); ufs.Errno(err) == syscall.ENOENT {
 			return key, nil
 		} else if err != nil {
@@ -268,6 +272,9 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 		for _, j := range inside[i] {
 			errs[i] = cmp.Or(errs[i], errs[j])
 		}
+		if errs[i] == nil {
+			u.noteVacated(all[i].name)
+		}
 	}
 	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
 		if j, goes := named[u.folder(ufs.Parent(all[i].name))]; errs[i] == nil && (!goes || errs[j] != nil) && (all[i].key.Key == "" || len(inside[i]) > 0) {
@@ -281,7 +288,10 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 // emptied lists a directory that should hold nothing but its marker, if it has one, and directories that are named.
 func (u *UFS) emptied(ctx context.Context, op, name string, named map[string]int) (marker minio.ObjectInfo, inside []int, err error) {
 	folder := u.folder(name)
-	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys)}), true; more; {
+	if u.ListsLate() {
+		u.Recheck(name + "/")
+	}
+	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys), confirm: u.ListsLate()}), true; more; {
 		var keys []minio.ObjectInfo
 		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
 			return marker, nil, err

@@ -96,6 +96,7 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 		}
 		if more && copied.Key == fresh+rest && copied.Size == o.Size {
 			gone = append(gone, minio.ObjectInfo{Key: o.Key})
+			u.noteVacated(from, o)
 		}
 		if len(gone) == mostKeys {
 			if err := u.removeKeys(ctx, op, gone); err != nil {

@@ -92,8 +92,13 @@ func (u *UFS) scan(ctx context.Context, op, name string, q query, usable orders)
 
 // keys yields all keys with a prefix, in their order.
 func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[minio.ObjectInfo, error] {
+	return u.confirmedKeys(ctx, op, name, prefix, false)
+}
+
+// confirmedKeys is keys. With confirm, a HEAD confirms each key if the store lists late.
+func (u *UFS) confirmedKeys(ctx context.Context, op, name, prefix string, confirm bool) iter.Seq2[minio.ObjectInfo, error] {
 	return func(yield func(minio.ObjectInfo, error) bool) {
-		for batch, err := range u.scan(ctx, op, name, query{prefix: prefix, flat: true}, byKey) {
+		for batch, err := range u.scan(ctx, op, name, query{prefix: prefix, flat: true, confirm: confirm && u.ListsLate()}, byKey) {
 			if err != nil {
 				yield(minio.ObjectInfo{}, err)
 				return

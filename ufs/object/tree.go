@@ -96,7 +96,7 @@ func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hid
 	if err := next(0); err != nil {
 		return err
 	}
-	r := &removals{u: u, ctx: ctx, op: op, next: next}
+	r := &removals{u: u, ctx: ctx, op: op, dir: name, next: next}
 	for o, err := range u.removable(ctx, op, name, hidden) {
 		if err == nil && (newest.IsZero() || !o.LastModified.Truncate(time.Second).After(newest)) {
 			err = r.add(o.Key)
@@ -151,7 +151,7 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, s
 		}
 		return err
 	}
-	for o, err := range u.keys(ctx, op, name, u.folder(name)) {
+	for o, err := range u.confirmedKeys(ctx, op, name, u.folder(name), true) {
 		if err == nil {
 			err = leave(o.Key)
 		}
@@ -182,6 +182,7 @@ type removals struct {
 	u    *UFS
 	ctx  context.Context
 	op   string
+	dir  string // that the keys are in
 	next func(done int) error
 
 	gone []minio.ObjectInfo
@@ -197,6 +198,7 @@ func (r *removals) add(key string) error {
 }
 
 func (r *removals) flush() error {
+	r.u.noteVacated(r.dir, r.gone...)
 	if err := r.u.removeKeys(r.ctx, r.op, r.gone); err != nil {
 		return err
 	}

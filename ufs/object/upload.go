@@ -248,6 +248,7 @@ func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request 
 			}
 		}
 		err = u.doLong(ctx, op, name, func(ctx context.Context, _ *call) error { return request(ctx, only) })
+		u.noteWrite(name, "", err)
 		if only && ufs.Errno(err) == syscall.EOPNOTSUPP {
 			u.unconditional.Store(true)
 			continue
@@ -257,7 +258,10 @@ func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request 
 	if errno := ufs.Errno(err); errno != 0 && errno != syscall.ESTALE && errno != syscall.ENOENT {
 		return info, err
 	}
-	made, headErr := u.head(ctx, op, name)
+	made, headErr := u.observe(ctx, op, u.key(name))
+	if headErr == nil && made.Key == "" {
+		headErr = u.failed(op, name, syscall.ENOENT, "")
+	}
 	switch {
 	case headErr == nil && (err == nil || token != "" && made.UserMetadata[tokenKey] == token):
 		return u.info(name, made), nil

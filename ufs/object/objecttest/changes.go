@@ -124,8 +124,12 @@ func requestsOfRemovals(t *testing.T, u *object.UFS, f ufstest.Fixture, p *Proxy
 		}
 	}
 	wait.Wait()
-	atMost(t, p, 2*dirs+1, "files", func() { check(t, u.RemoveFiles(t.Context(), files)...) })
-	atMost(t, p, dirs+4, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
+	ofFiles, ofDirs := 2*dirs+1, dirs+4
+	if u.ListsLate() { // a HEAD for each file and each marker, and a listing and HEADs for each directory in another one
+		ofFiles, ofDirs = ofFiles+len(files), ofDirs+4*dirs+1
+	}
+	atMost(t, p, ofFiles, "files", func() { check(t, u.RemoveFiles(t.Context(), files)...) })
+	atMost(t, p, ofDirs, "directories", func() { check(t, u.RemoveDirs(t.Context(), append(names, "top"))...) })
 	if left, err := ufstest.Collect(t.Context(), f.UFS, ""); len(left) > 0 || err != nil {
 		t.Errorf("left: %v, %v", left, err)
 	}

@@ -10,6 +10,7 @@
 //	put.go, move.go, remove.go, perform.go   the requests to the store
 //	doubt.go      what a failed request of a waiting caller has done
 //	late.go       removals that a store may still carry out after they have failed
+//	known_names.go, confirm_listing.go   stores whose listings lag
 //	send.go       the bytes of files, which workers send
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
@@ -107,6 +108,7 @@ type Log struct {
 		landed      map[int64]time.Time   // files that doubted records have completed, likewise
 		olderFailed map[int64]error       // by file, while the log is closed
 		older       map[int64]*olderMount // by id, likewise
+		firstUses   map[int64]firstUse    // by mount, of stores that list late
 		changed     chan struct{}         // closed and replaced when a record has come further
 	}
 }
@@ -125,6 +127,7 @@ func New(ctx context.Context, o Options) *Log {
 	l.mu.inherited = o.Store.LastRecord()
 	l.mu.looks, l.mu.refusals, l.mu.changed = map[*Look]bool{}, map[uint64]refusal{}, make(chan struct{})
 	l.mu.landed, l.mu.olderFailed, l.mu.older = map[int64]time.Time{}, map[int64]error{}, map[int64]*olderMount{}
+	l.mu.firstUses = map[int64]firstUse{}
 	return l
 }
 

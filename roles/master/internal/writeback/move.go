@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"path"
 	"syscall"
 
 	"goosefs/metastore"
@@ -9,6 +10,11 @@ import (
 )
 
 func (t *try) move(s store, k *task) error {
+	if k.Dir {
+		if err := t.recheckKnown(s, k); err != nil {
+			return err
+		}
+	}
 	switch {
 	case k.Copied:
 		kept, err := s.RemoveMoved(t.ctx, k.From, k.Name, t.progress(k))
@@ -48,7 +54,13 @@ func (t *try) moveDir(s store, k *task) error {
 
 // wantEmpty is EEXIST if the store has anything in a directory.
 func wantEmpty(ctx context.Context, u ufs.UFS, dir string) error {
-	for _, err := range u.List(ctx, dir) {
+	for info, err := range u.List(ctx, dir) {
+		if err == nil {
+			var gone bool
+			if gone, err = goneAlready(ctx, u, dir, info); gone {
+				continue
+			}
+		}
 		switch ufs.Errno(err) {
 		case 0, syscall.ENOTDIR:
 			return syscall.EEXIST
@@ -58,6 +70,16 @@ func wantEmpty(ctx context.Context, u ufs.UFS, dir string) error {
 		return err
 	}
 	return nil
+}
+
+// goneAlready reports whether an entry of a directory is listed only because the store lists late.
+func goneAlready(ctx context.Context, u ufs.UFS, dir string, info ufs.Info) (bool, error) {
+	late, able := u.(ufs.LateLister)
+	if !able || !late.ListsLate() || info.Omitted != nil {
+		return false, nil
+	}
+	there, err := late.Exists(ctx, path.Join(dir, info.Name), info.Dir)
+	return !there && err == nil, err
 }
 
 // verify is nil if a directory that a backup of an older format was about to move has nothing but the versions that the backup knows.

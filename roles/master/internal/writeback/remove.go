@@ -95,6 +95,9 @@ func (t *try) removeTree(s store, k *task) error {
 	if trees, able := s.plain.(ufs.Trees); able && k.Older { // format 7 has kept no versions, only a time
 		return trees.RemoveTree(t.ctx, k.Name, timeOf(k.Newest), k.Unchecked, t.progress(k))
 	}
+	if err := t.recheckKnown(s, k); err != nil {
+		return err
+	}
 	x := &treeRemoval{try: t, store: s, task: k, dirs: []string{k.Name}}
 	if k.Held != "" && !k.Unchecked && !k.unsure {
 		if err := x.each(func(_ ufs.Info, _ ufs.Version, why error) error { return why }); err != nil {
@@ -143,6 +146,11 @@ func (x *treeRemoval) each(do func(info ufs.Info, v ufs.Version, why error) erro
 			v = info.Version
 		case n == nil || n.Dir != info.Dir || !info.Dir && !x.same(info, v):
 			why = errUnknown(at)
+			if gone, err := goneAlready(x.ctx, x.store.plain, k.Name, info); err != nil {
+				return err
+			} else if gone {
+				continue
+			}
 		}
 		if err := do(info, v, why); err != nil {
 			return err

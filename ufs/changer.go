@@ -49,8 +49,8 @@ type Changer interface {
 	// Fill sends the bytes of an upload, once. Writing fails with ENOENT, at the latest in Finish, if the upload was canceled.
 	Fill(ctx context.Context, name, upload string) (Filler, error)
 
-	// Complete gives a filled upload its name. ENOENT says that the upload is gone and has not become the file, or was begun for
-	// another name. After EEXIST the upload is still there.
+	// Complete gives a filled upload its name. ENOENT says that the write must begin anew: the upload is gone or of no more use, and
+	// has not become the file, or it was begun for another name. After EEXIST the upload is still there.
 	Complete(ctx context.Context, d Draft, upload, receipt string) (Info, error)
 
 	// Landed describes the file that an earlier PutFile or Complete of the draft has made. ENOENT says that the name has no such file, or

@@ -15,6 +15,7 @@ type Reason struct {
 	Errno      syscall.Errno
 	Text       string        // for people; without secrets
 	Temporary  bool          // the same call may succeed later
+	Final      bool          // the source has refused the request itself, and will do so again
 	RetryAfter time.Duration // how long the source asked us to wait; 0: it did not
 	Busy       bool          // the source asked for fewer requests
 	Object     bool          // the source is well: the fault is this object's alone
@@ -62,6 +63,29 @@ func Retryable(err error) bool {
 		return true
 	}
 	return false
+}
+
+// Refused reports whether a call will fail in the same way until somebody changes its rights, its arguments or the source. An error
+// that is neither this nor [Retryable] is an answer about the name, such as ENOENT, or has a cause that is not known.
+func Refused(err error) bool {
+	if Retryable(err) {
+		return false
+	}
+	switch Errno(err) {
+	case syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.ENAMETOOLONG, syscall.EINVAL, syscall.EFBIG, syscall.EOPNOTSUPP, syscall.EXDEV:
+		return true
+	}
+	reason, ok := errors.AsType[*Reason](err)
+	return ok && reason.Final
+}
+
+// Throttled returns how long a source that limits requests has asked the caller to wait; 0 for any other error. Such a source is
+// not down, as one is that fails with EIO.
+func Throttled(err error) time.Duration {
+	if reason, ok := errors.AsType[*Reason](err); ok && reason.Temporary && reason.Errno != syscall.EIO {
+		return reason.RetryAfter
+	}
+	return 0
 }
 
 // Errno is the errno inside err: 0 for nil, EIO where there is none.

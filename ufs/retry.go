@@ -32,11 +32,7 @@ func (r Retry) Do(ctx context.Context, f func() error) error {
 		if time.Since(begin)+pause > r.Budget {
 			return err
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -16,6 +16,10 @@ const (
 	flightTries = 3 // in a row that bring nothing
 	retryPause  = 50 * time.Millisecond
 
+	// How often, and how long in all, a flight waits for a source that limits requests. The hub counts in windows of 5 minutes.
+	throttleWaits = 4
+	throttleLimit = 11 * time.Minute
+
 	keepTries = 5 // how often the cache is offered what somebody wants to be cached
 	keepPause = 50 * time.Millisecond
 )
@@ -58,7 +62,7 @@ func (f *fills) fetch(src *source, fl *flight) error {
 	defer cancel(nil)
 	silence := time.AfterFunc(f.patience, func() { cancel(errSilent) })
 	defer silence.Stop()
-	asked := false
+	asked, waits, began := false, 0, time.Now()
 	for tries := 1; ; tries++ {
 		before := fl.progress()
 		err := f.fetchOnce(ctx, src, fl, func() { silence.Reset(f.patience) })
@@ -74,6 +78,16 @@ func (f *fills) fetch(src *source, fl *flight) error {
 			tries = 0
 		}
 		switch errno := errnoOf(err); {
+		case ufs.Throttled(err) > 0 && waits < throttleWaits && time.Since(began)+ufs.Throttled(err) <= throttleLimit:
+			if fl.abandoned(abandonAfter) {
+				return errAbandoned
+			}
+			silence.Stop()
+			src.throttled.Add(1)
+			pause(ctx, ufs.Throttled(err))
+			src.throttled.Add(-1)
+			silence.Reset(f.patience)
+			tries, waits = 0, waits+1
 		case !asked && (errno == syscall.ENOENT || errno == syscall.ESTALE || errno == syscall.EACCES || err == errRetired):
 			asked = true
 			fresh, different, askErr := f.sources.refresh(ctx, src)

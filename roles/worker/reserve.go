@@ -32,6 +32,7 @@ func (f *fills) reserve(src *source, fl *flight) (done func(), err error) {
 }
 
 // acquire waits for as long as the mount brings a segment in each period of patience: a long queue that moves is no failure.
+// Nor is one that waits for the source's limit of requests.
 func (f *fills) acquire(src *source, memory *semaphore.Weighted, n int64) error {
 	if memory.TryAcquire(n) {
 		return nil
@@ -40,7 +41,7 @@ func (f *fills) acquire(src *source, memory *semaphore.Weighted, n int64) error 
 	defer cancel()
 	go func() {
 		defer cancel()
-		for before := -f.segment; ctx.Err() == nil && src.received.Load() >= before+f.segment; {
+		for before := -f.segment; ctx.Err() == nil && (src.received.Load() >= before+f.segment || src.throttled.Load() > 0); {
 			before = src.received.Load()
 			pause(ctx, f.patience)
 		}

@@ -129,12 +129,22 @@ func fill(ctx context.Context, src *source) (*uploadSink, error) {
 	return &uploadSink{to: to, src: src}, nil
 }
 
-// fillFailed words an error of an upload. The masters cancel that of a file which is gone.
+// fillFailed words an error of an upload. The masters cancel that of a file which is gone. They get only the errno, so that has to
+// tell a refusal from a failure that passes.
 func fillFailed(src *source, err error) error {
 	if errnoOf(err) == syscall.ENOENT {
 		return errReplaced(src)
 	}
-	return fileFailed(src, err)
+	failure := fileFailed(src, err)
+	switch refused := ufs.Refused(err); {
+	case refused == ufs.Refused(failure):
+		return failure
+	case !refused:
+		return writeErrorf(src.GetPath(), syscall.EIO, "%v", failure)
+	case errnoOf(err) == syscall.EFBIG:
+		return writeErrorf(src.GetPath(), syscall.EFBIG, "%v", failure)
+	}
+	return writeErrorf(src.GetPath(), syscall.EINVAL, "%v", failure)
 }
 
 func (f *uploadSink) Write(p []byte) (int, error) {

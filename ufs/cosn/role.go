@@ -113,7 +113,9 @@ func podRole(region string) keys.Fetch {
 		}
 		_ = json.Unmarshal(body, &answer) // until tells
 		switch e := answer.Response.Error; {
-		case strings.HasPrefix(e.Code, "InternalError"), strings.HasPrefix(e.Code, "RequestLimitExceeded"): // errors come with status 200
+		case strings.HasPrefix(e.Code, "RequestLimitExceeded"): // errors come with status 200
+			return v, fmt.Errorf("STS: %s: %w", e.Code, keys.Refusal(http.StatusTooManyRequests))
+		case strings.HasPrefix(e.Code, "InternalError"):
 			return v, fmt.Errorf("STS: %s: %w", e.Code, keys.Refusal(http.StatusServiceUnavailable))
 		case e.Code != "":
 			return v, fmt.Errorf("STS refuses the pod's token for TKE_ROLE_ARN: %s: %s", e.Code, e.Message)

@@ -34,7 +34,8 @@ import (
 )
 
 const (
-	callTimeout = time.Minute // one answer of the API, retries included
+	callTimeout = time.Minute     // one answer of the API, retries included
+	retryBudget = 5 * time.Second // a longer wait is the caller's, who would take it for silence
 	idleTimeout = 20 * time.Second
 	dialTimeout = 5 * time.Second
 )
@@ -46,9 +47,10 @@ type UFS struct {
 	client fetch.Client
 	retry  ufs.Retry
 
-	head      atomic.Pointer[commit] // set once, by the first answer
-	listings  listings
-	downloads downloads
+	head        atomic.Pointer[commit] // set once, by the first answer
+	listings    listings
+	interrupted interrupted
+	downloads   downloads
 }
 
 var (
@@ -59,7 +61,7 @@ var (
 
 // New opens hf://[datasets/|spaces/]OWNER/NAME[@REVISION][/FOLDER]. It does not connect.
 func New(uri string, options map[string]string, rule address.Rule) (*UFS, error) {
-	u := &UFS{retry: ufs.Retry{Budget: callTimeout / 2}}
+	u := &UFS{retry: ufs.Retry{Budget: retryBudget}}
 	var err error
 	if u.place, err = parsePlace(uri); err == nil {
 		u.settings, err = readSettings(options, os.Getenv)

@@ -63,7 +63,10 @@ func (u *UFS) fetchTree(ctx context.Context, c call, head *commit, top string, r
 		at, below = u.apiURL("tree", head.ID, top), top+"/"
 	}
 	at.RawQuery = fmt.Sprintf("recursive=%t&expand=false", recursive)
-	tree := map[string]listing{}
+	first, tree := at.String(), map[string]listing{}
+	if earlier, ok := u.interrupted.take(first); ok {
+		at.RawQuery, tree = earlier.next, earlier.tree
+	}
 	for asked := map[string]bool{}; at.RawQuery != ""; {
 		if asked[at.RawQuery] {
 			return nil, fetch.Malformed(c.op, c.at, "the pages of the listing lead in a circle")
@@ -71,6 +74,9 @@ func (u *UFS) fetchTree(ctx context.Context, c call, head *commit, top string, r
 		asked[at.RawQuery] = true
 		items, header, err := ask[[]treeItem](ctx, u, c, at)
 		if err != nil {
+			if len(tree) > 0 && (ufs.Retryable(err) || ctx.Err() != nil) {
+				u.interrupted.keep(first, progress{next: at.RawQuery, tree: tree})
+			}
 			return nil, err
 		}
 		for _, item := range items {

@@ -135,7 +135,7 @@ const (
 	well      verdict = iota
 	ill               // it is out of reach, fails, or answers everything so
 	objectIll         // it fails for this object; if that goes for others, too, it is ill
-	unknown           // the caller left, or the limits of the mount kept the call waiting
+	unknown           // the caller left, or the limits of the mount or of the source kept the call waiting
 )
 
 func verdictOf(err error) verdict {
@@ -143,7 +143,7 @@ func verdictOf(err error) verdict {
 	switch {
 	case err == nil:
 		return well
-	case errors.Is(err, ErrTurn), errors.Is(err, context.Canceled), ufs.Errno(err) == syscall.ECANCELED:
+	case errors.Is(err, ErrTurn), errors.Is(err, context.Canceled), ufs.Errno(err) == syscall.ECANCELED, ufs.Throttled(err) > 0:
 		return unknown
 	case errors.As(err, &reason) && reason.Source:
 		return ill

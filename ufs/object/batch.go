@@ -72,7 +72,7 @@ func (b *batch) read(answer *http.Response) error {
 		return &ufs.Reason{Errno: syscall.EIO, Text: "the store began to remove and failed", Temporary: true}
 	}
 	for _, e := range result.Error {
-		b.refused[e.Key] = minio.ErrorResponse{Code: e.Code, Message: e.Message}
+		b.refused[e.Key] = minio.ErrorResponse{Code: e.Code, Message: e.Message, StatusCode: http.StatusBadRequest}
 	}
 	answer.Body = io.NopCloser(bytes.NewReader(body))
 	return nil
@@ -114,7 +114,7 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []minio.ObjectI
 			for result := range results {
 				if result.Err != nil && result.ObjectName == "" {
 					whole = result.Err
-				} else if result.Err != nil {
+				} else if result.Err != nil && c.batch.refused[result.ObjectName] == nil {
 					c.batch.refused[result.ObjectName] = result.Err
 				}
 			}

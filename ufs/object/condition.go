@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"syscall"
@@ -109,6 +110,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 	var failure error // of the last request's condition
 	unjust := 0       // how often a condition failed that seems to hold
 	for range 6 {
+		u.writes.wait(ctx, ch.name) // before the comparison, which must be fresh
 		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.headerOf(ch.request, a.want) == nil {
 			sent := a.want
 			if done, err := u.compare(ctx, ch, a); done || err != nil {
@@ -158,8 +160,8 @@ func (u *UFS) distrust(r request, c condition, why error) {
 // compare looks at the name of a change, and finds the condition that holds now. done says that an earlier try has made the object.
 func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, err error) {
 	var o minio.ObjectInfo
-	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context, _ *call) (err error) {
-		o, err = u.store.StatObject(ctx, u.opt.Bucket, u.key(ch.name), minio.StatObjectOptions{ServerSideEncryption: u.ownKey()})
+	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
+		o, err = u.headOnce(ctx, c, ch.name)
 		return err
 	})
 	if ufs.Errno(err) == syscall.ENOENT {
@@ -170,7 +172,7 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 	}
 	if done, err = ch.ours(ctx, o); done || err != nil {
 		a.made = o
-		u.noteWrite(ch.name, o.ETag, err)
+		u.noteOutcome(recentKey{key: u.key(ch.name), presence: present, etag: o.ETag}, err)
 		return done, err
 	}
 	if !u.is(o, ch.over) {
@@ -182,18 +184,18 @@ func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, e
 
 // test repeats the request of a change that has succeeded, with a condition that cannot hold.
 func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
-	var again minio.ObjectInfo
-	err := u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
-		c.conditions = u.headerOf(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
-		again, err = ch.send(ctx, c, a.old)
-		return err
-	})
-	u.noteWrite(ch.name, again.ETag, err)
-	switch t := u.trustIn(ch.request, a.want); {
+	again, err := u.sendUnmet(ctx, ch, a, u.opt.WriteInterval)
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy && u.opt.WriteInterval == 0 {
+		again, err = u.sendUnmet(ctx, ch, a, usualWriteInterval)
+	}
+	t := u.trustIn(ch.request, a.want)
+	defer t.countTest()
+	switch {
 	case err == nil:
 		a.made = again
 		t.learn(ignored)
 		u.warn("the store ignores a condition of a write: objects are compared first", "bucket", u.opt.Bucket)
+	case errors.Is(err, errNotTested):
 	case ufs.Errno(err) == syscall.ESTALE:
 		if ch.possible == nil || ch.possible(ctx) == nil {
 			t.learn(honored)
@@ -203,6 +205,25 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 	case ufs.Errno(err) != syscall.ENOENT:
 		t.learn(ignored)
 	}
+}
+
+var errNotTested = errors.New("the request was not repeated")
+
+// sendUnmet is the request of a test. After a pause, it is sent only if no other program has written the name meanwhile.
+func (u *UFS) sendUnmet(ctx context.Context, ch change, a *attempts, pause time.Duration) (again minio.ObjectInfo, err error) {
+	if pause > 0 {
+		ufs.Sleep(ctx, pause)
+		if ours, err := u.compare(ctx, ch, &attempts{}); !ours || err != nil {
+			return again, errNotTested
+		}
+	}
+	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
+		c.conditions = u.headerOf(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
+		again, err = ch.send(ctx, c, a.old)
+		return err
+	})
+	u.noteWrite(ch.name, again.ETag, err)
+	return again, err
 }
 
 // made describes the object that a request has made, by its answer.

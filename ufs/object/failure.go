@@ -84,16 +84,17 @@ func (u *UFS) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 			reason.Errno = syscall.ENOENT
 		}
 	case "NoSuchBucket":
-		reason.Text, reason.Source = "the store has no bucket "+u.opt.Bucket+" at "+u.opt.Endpoint, true
+		reason.Text, reason.Source, reason.Final = "the store has no bucket "+u.opt.Bucket+" at "+u.opt.Endpoint, true, !c.foreign
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "RequestTimeTooSkewed", "AccountProblem", "AllAccessDisabled":
 		reason.Errno, reason.Source = syscall.EACCES, true
+		if c.temporaryKeys && answer.Code == "InvalidAccessKeyId" { // as some stores call keys that have expired
+			u.expireKeys()
+		}
 	case "InvalidObjectState":
 		reason.Errno, reason.Text = syscall.EACCES, "the object is archived: restore it first"
-	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired":
+	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "SecurityTokenExpired":
 		reason.Errno, reason.Temporary, reason.Source = syscall.EACCES, true, true
-		if u.opt.Credentials != nil {
-			u.opt.Credentials.Expire()
-		}
+		u.expireKeys()
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion", "IllegalLocationConstraintException":
 		reason.Errno = syscall.EINVAL
 		if answer.Region != "" {
@@ -117,19 +118,35 @@ func (u *UFS) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 		reason.Errno = syscall.EFBIG
 	case "QuotaExceeded", "InsufficientStorage", "XMinioStorageFull":
 		reason.Errno = syscall.ENOSPC
-	case "SlowDown", "ServiceUnavailable", "TooManyRequests", "RequestLimitExceeded":
+	case "SlowDown", "ServiceUnavailable", "TooManyRequests", "RequestLimitExceeded", "QpsLimitExceeded",
+		"Throttling", "ThrottlingException", "RequestThrottled", "KMS.ThrottlingException":
 		reason.Errno, reason.Temporary, reason.Busy = syscall.EAGAIN, true, true
-	case "RequestTimeout":
+	case "RequestTimeout", "UserNetworkTooSlow":
 		reason.Errno, reason.Temporary = syscall.ETIMEDOUT, true
-	case "InternalError", "OperationAborted", "ConditionalRequestConflict", "BadDigest", "IncompleteBody":
+	case "InternalError", "OperationAborted", "ConditionalRequestConflict", "BadDigest", "IncompleteBody",
+		"PathConflict", "UploadConflict", "XAmzContentSHA256Mismatch", "KMS.KMSInternalException", "KMS.DependencyTimeoutException":
 		reason.Temporary = true
 	default:
 		byStatus(reason, status)
+		reason.Final = reason.Errno == syscall.EIO && !c.foreign && isFinal(status)
 	}
 	if reason.Temporary {
 		reason.RetryAfter = c.retryAfter
 	}
 	return reason
+}
+
+// expireKeys has the next request get its keys anew.
+func (u *UFS) expireKeys() {
+	if u.opt.Credentials != nil {
+		u.opt.Credentials.Expire()
+	}
+}
+
+// isFinal reports whether a store that gives this status, with no code that says more, objects to the request itself.
+func isFinal(status int) bool {
+	const clientClosed = 499
+	return status >= 400 && status < clientClosed && status != http.StatusTooEarly && status != http.StatusMisdirectedRequest
 }
 
 // byStatus judges a refusal whose code says nothing.

@@ -154,20 +154,34 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 
 // completeOver makes an object of the parts of an upload, in place of a version.
 func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []minio.CompletePart, size int64, ours func(minio.ObjectInfo) bool) (o minio.ObjectInfo, err error) {
-	used := false
+	used, spoiled := false, false
 	o, err = u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: completing,
 		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
 			made, err := u.store.CompleteMultipartUpload(ctx, u.opt.Bucket, u.key(to.Name), id, parts, minio.PutObjectOptions{ServerSideEncryption: u.ownKey()})
 			used = err == nil
+			if reason := uselessUpload(err); reason != nil {
+				err, spoiled = reason, true
+			}
 			return c.made(made.ETag, size), err
 		},
 		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
 	})
-	if err == nil && !used { // another upload of the same write may have made the object
+	if err == nil && !used || spoiled && ufs.Errno(err) == syscall.ENOENT { // another upload of the same write may have made the object
 		_ = u.forget(ctx, to.Name, id)
 	}
 	return o, err
+}
+
+// uselessUpload returns the reason of a refusal to complete after which only a new upload can succeed; nil for any other error.
+func uselessUpload(err error) *ufs.Reason {
+	switch code := minio.ToErrorResponse(err).Code; code {
+	case "ConditionalRequestConflict":
+		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store has given up the upload, since its key changed meanwhile (" + code + ")"}
+	case "InvalidPart", "InvalidPartOrder", "EntityTooSmall":
+		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store does not take the parts of the upload (" + code + ")"}
+	}
+	return nil
 }
 
 // made says whether an object is the file of a draft. The note's length is negative if it is not known.

@@ -70,6 +70,9 @@ func (u *UFS) noteKey(k recentKey, replaces func(old recentKey) bool) {
 
 // noteWrite records the outcome of a request that gives a name an object. The ETag may be empty.
 func (u *UFS) noteWrite(name, etag string, err error) {
+	if err == nil {
+		u.writes.note(name, u.opt.WriteInterval)
+	}
 	u.noteOutcome(recentKey{key: u.key(name), presence: present, etag: strings.Trim(etag, `"`)}, err)
 }
 

@@ -29,6 +29,7 @@ func (u *UFS) mark(ctx context.Context, name string) error {
 	if err := u.CheckName("mkdir", name+"/"); err != nil {
 		return err
 	}
+	u.writes.wait(ctx, name+"/")
 	err := u.do(ctx, "mkdir", name, func(ctx context.Context, _ *call) error {
 		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", u.put(""))
 		return err

@@ -80,7 +80,8 @@ type Options struct {
 	Forbids       bool // the store knows x-cos-forbid-overwrite instead
 	CRC32C        bool // the store may know that checksum of parts
 
-	Listings Consistency // how soon listings show a change
+	WriteInterval time.Duration // the least that the store wants between two writes of one key
+	Listings      Consistency   // how soon listings show a change
 
 	LongestKey int // in bytes; default 1,024
 
@@ -124,6 +125,7 @@ type UFS struct {
 	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
 	removing removing
 	recent   recentKeys
+	writes   spacing
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Profile is what one vendor's store can do, as the vendor documents it. The fields from Conditional on mean what they mean in
@@ -17,6 +18,7 @@ type Profile struct {
 	CRC32C               bool
 	ListV1               bool
 	Listings             Consistency
+	WriteInterval        time.Duration
 	LongestKey           int
 	MostCopy             int64
 	WholeCopies          bool
@@ -54,6 +56,7 @@ func Profiles() []Profile {
 			Name: "google", Domains: []string{"googleapis.com"},
 			Sources: []string{"https://cloud.google.com/storage/quotas"},
 			ListV1:  true, LongestKey: 1024, MostCopy: 5 << 40, WholeCopies: true, SingleRemovals: true,
+			WriteInterval: time.Second,
 		},
 		{
 			Name: "r2", Domains: []string{"r2.cloudflarestorage.com"},
@@ -62,6 +65,7 @@ func Profiles() []Profile {
 				"R2 documentation: S3 API compatibility; error codes 10048 and 10058",
 			},
 			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: 5<<30 - 5<<20,
+			WriteInterval: time.Second,
 		},
 		{
 			Name:        "generic",
@@ -95,7 +99,7 @@ func findProfile(match func(Profile) bool) Profile {
 // Apply returns the options with the store's abilities and limits. A wish to list by marker is kept.
 func (p Profile) Apply(o Options) Options {
 	o.Conditional, o.Forbids, o.CRC32C = p.Conditional, p.Forbids, p.CRC32C
-	o.ListV1, o.Listings = o.ListV1 || p.ListV1, p.Listings
+	o.ListV1, o.Listings, o.WriteInterval = o.ListV1 || p.ListV1, p.Listings, p.WriteInterval
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
 	return o

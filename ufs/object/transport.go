@@ -36,12 +36,13 @@ type call struct {
 	conditions http.Header // for a request that changes something; the library has no options for most of them
 	batch      *batch      // not nil: the request removes many keys
 
-	header     http.Header // of the answer
-	pages      int         // that a listing asked for
-	status     int
-	retryAfter time.Duration
-	algorithm  string // of the checksums that the store expects in an upload
-	foreign    bool   // nothing in the answer's head is a store's: something between us and it gave it
+	header        http.Header // of the answer
+	pages         int         // that a listing asked for
+	status        int
+	retryAfter    time.Duration
+	algorithm     string // of the checksums that the store expects in an upload
+	temporaryKeys bool   // the request had a session token, or one of OAuth
+	foreign       bool   // nothing in the answer's head is a store's: something between us and it gave it
 }
 
 type callKey struct{}
@@ -153,6 +154,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		answer.Header.Del("Expires") // such as "0", for which the library would refuse the whole answer
 	}
 	c.header = answer.Header
+	c.temporaryKeys = r.Header.Get("X-Amz-Security-Token") != "" || strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
 	c.algorithm = answer.Header.Get(algorithmHeader)
 	c.foreign = answer.Header.Get("X-Amz-Request-Id") == "" && answer.Header.Get("X-Amzn-Requestid") == "" && answer.Header.Get("X-Cos-Request-Id") == "" &&
 		!strings.Contains(answer.Header.Get("Content-Type"), "xml")

@@ -34,6 +34,7 @@ type trust struct {
 	mu struct {
 		sync.Mutex
 		verdict verdict
+		tests   int
 		testing chan struct{} // closed when the running test ends; nil: none runs
 	}
 }
@@ -48,6 +49,19 @@ func (t *trust) learn(v verdict) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.verdict = v
+}
+
+// mostTests is how many tests of a condition may end without a verdict. Then the mount compares first for good.
+const mostTests = 3
+
+// countTest is called after each test.
+func (t *trust) countTest() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.tests++
+	if t.mu.tests >= mostTests && t.mu.verdict == untested {
+		t.mu.verdict = ignored
+	}
 }
 
 // volunteer lets one caller at a time test an untested condition: it gets a function that ends its turn. The others wait for the

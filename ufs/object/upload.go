@@ -240,6 +240,7 @@ func (u *UFS) complete(ctx context.Context, name, id, token string, parts []mini
 // finds the name taken, or the upload gone, and the token says whether that was this very object.
 func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request func(ctx context.Context, only bool) error) (info ufs.Info, err error) {
 	const op = "commit"
+	u.writes.wait(ctx, name)
 	for {
 		only := fresh && u.opt.Conditional && !u.unconditional.Load()
 		if fresh && !only {
@@ -280,13 +281,4 @@ func (u *UFS) wantFree(ctx context.Context, op, name string) error {
 		err = u.failed(op, name, syscall.EEXIST, "")
 	}
 	return err
-}
-
-// head describes one object, metadata included.
-func (u *UFS) head(ctx context.Context, op, name string) (o minio.ObjectInfo, err error) {
-	err = u.do(ctx, op, name, func(ctx context.Context, _ *call) (err error) {
-		o, err = u.store.StatObject(ctx, u.opt.Bucket, u.key(name), minio.StatObjectOptions{ServerSideEncryption: u.ownKey()})
-		return err
-	})
-	return o, err
 }

@@ -21,6 +21,7 @@ import (
 	"goosefs/ufs/cosn/costest"
 	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/internal/profile"
+	"goosefs/ufs/object"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -151,7 +152,12 @@ func (s *standIn) user() string {
 
 func (s *standIn) fixture(given map[string]string) ufstest.Fixture {
 	given[endpoint], given[transfers().PartSize] = s.URL, "5MB"
-	u, err := New("gs://"+s.store.Bucket+"/a set", given, nil)
+	opt, err := configure("gs://"+s.store.Bucket+"/a set", given, keys.Elsewhere, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	opt.WriteInterval = 0 // this stand-in has no such limit
+	u, err := object.New(opt)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -4,10 +4,7 @@ package keys
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -153,20 +150,11 @@ func (r *renewing) update() error {
 		r.mu.renew = time.Now().Add(pause)
 		r.log.Warn("cannot renew the keys of a bucket: the old ones stay in use", "err", err)
 	default: // err is not wrapped: the errno of a missing token file is not the request's
-		return &ufs.Reason{Errno: syscall.EACCES, Text: "cannot get keys: " + err.Error(), Temporary: Passing(err), Source: true}
+		reason := &ufs.Reason{Errno: syscall.EACCES, Text: "cannot get keys: " + err.Error(), Temporary: Passing(err), Source: true}
+		if throttled(err) {
+			reason.RetryAfter = throttlePause
+		}
+		return reason
 	}
 	return nil
-}
-
-// Passing says whether a service that gave no keys may give some later: it did not answer, or was busy.
-func Passing(err error) bool {
-	var (
-		answer  interface{ HTTPStatusCode() int }
-		network *net.OpError
-		timeout interface{ Timeout() bool }
-	)
-	if errors.As(err, &answer) && answer.HTTPStatusCode() != 0 {
-		return answer.HTTPStatusCode() >= 500 || answer.HTTPStatusCode() == http.StatusTooManyRequests
-	}
-	return errors.As(err, &network) || errors.As(err, &timeout) && timeout.Timeout()
 }

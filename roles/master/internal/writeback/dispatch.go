@@ -81,7 +81,7 @@ func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metast
 		if e.try = t; e.began.IsZero() {
 			e.began = time.Now()
 		}
-		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, late: e.late, failures: e.failures, err: e.withdraw})
+		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, late: e.late, failures: e.failures, restarts: e.restarts, err: e.withdraw})
 	}
 	q.tries[n][t] = true
 	l.running.Go(func() {
@@ -117,6 +117,10 @@ func (l *Log) endLocked(t *try, q *queue) {
 			}
 		default:
 			e.next = now.Add(min(l.Retry<<min(e.failures, 16), mostPause))
+			if k.filled && k.verdict == refused && k.failures+1 >= refusalsToPark {
+				e.next = now.Add(refilledPause)
+			}
+			e.restarts = k.restarts
 			e.failures, e.failure, e.failedAt = e.failures+1, k.err, l.mu.now()
 			if e.unsure = e.unsure || k.verdict == passing; k.verdict == passing {
 				q.fails++

@@ -47,7 +47,8 @@ func judge(r *metastore.Record, err error) verdict {
 		if r.Kind == metastore.Move {
 			return conflict
 		}
-	case syscall.EACCES, syscall.EPERM, syscall.EROFS, syscall.ENAMETOOLONG, syscall.EINVAL, syscall.EFBIG, syscall.EOPNOTSUPP, syscall.EXDEV:
+	}
+	if ufs.Refused(err) {
 		return refused
 	}
 	return passing

@@ -139,8 +139,19 @@ func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	if err := t.note(k, sent.GetReceipt()); err != nil {
 		return ufs.Info{}, err
 	}
-	return t.complete(s, k, d, sent.GetReceipt())
+	k.filled = true
+	info, err := t.complete(s, k, d, sent.GetReceipt())
+	if ufs.Errno(err) == syscall.ENOENT { // the next try begins anew
+		k.restarts++
+		if k.restarts >= restartsToPark {
+			err = judged{errorf(t.pathOf(k.Record), syscall.EIO, "%d uploads were in vain: %v", k.restarts, err), refused}
+		}
+	}
+	return info, err
 }
+
+// restartsToPark is how many uploads of one file a store may discard before that counts as a refusal.
+const restartsToPark = 3
 
 // stillTaken is EEXIST if a conflict lasts, which saves an upload.
 func stillTaken(ctx context.Context, s store, d ufs.Draft) error {

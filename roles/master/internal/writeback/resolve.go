@@ -115,6 +115,7 @@ func (l *Log) setAside(ctx context.Context, seq uint64) (release func(), err err
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		e.restarts = 0
 		e.aside, e.urgent, e.failures, e.failure, e.next = false, true, 0, nil, time.Time{}
 		l.mu.again = append(l.mu.again, seq)
 		l.wake()

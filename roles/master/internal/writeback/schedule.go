@@ -18,10 +18,11 @@ const (
 	largeWait = 250 * time.Millisecond // of a large file, for a rename
 	openWait  = time.Minute            // of a large file of which another version follows
 
-	mostPause   = time.Minute     // between two tries of a record
-	failsToRest = 8               // in a row, after which a whole mount rests
-	mostRest    = 5 * time.Second // of a mount
-	tickLength  = 50 * time.Millisecond
+	mostPause     = time.Minute     // between two tries of a record
+	refilledPause = time.Hour       // before an upload is filled again that the store has refused at its end
+	failsToRest   = 8               // in a row, after which a whole mount rests
+	mostRest      = 5 * time.Second // of a mount
+	tickLength    = 50 * time.Millisecond
 )
 
 // lane is a kind of work of which a bounded number runs at once.
@@ -97,6 +98,7 @@ type entry struct {
 	late    lateness
 
 	failures int
+	restarts int // see [task]
 	failure  error
 	failedAt uint64    // by the clock
 	next     time.Time // of the next try

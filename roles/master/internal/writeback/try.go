@@ -31,6 +31,8 @@ type task struct {
 	repeated bool // it was claimed before this try
 	unsure   bool // an earlier try may have had its effect
 	failures int  // so far
+	restarts int  // uploads that were filled and then of no use
+	filled   bool // this try has sent all bytes of an upload
 	first    bool // the store has not been asked about it before
 
 	upload  string    // that is to be canceled if the task fails

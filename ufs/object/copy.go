@@ -12,7 +12,6 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
-	"golang.org/x/sync/errgroup"
 )
 
 // wasKey is the metadata of an object that was moved: the versions it had before, the newest first, with a bar between two.
@@ -25,9 +24,6 @@ const (
 func was(o minio.ObjectInfo, v ufs.Version) bool {
 	return v != "" && slices.Contains(strings.Split(o.UserMetadata[wasKey], "|"), string(v))
 }
-
-// copyPart is how much of a large object the store copies in one request.
-const copyPart = 1 << 30
 
 // copy has the store copy an object, which a HEAD has described.
 func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo) error {
@@ -80,43 +76,6 @@ func (u *UFS) copyWhole(ctx context.Context, c *call, from, to string, o minio.O
 		err = errHalfCopied()
 	}
 	return c.made(made.ETag, o.Size), err
-}
-
-// copyParts copies an object that is too large for one request into an upload, which complete ends.
-func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, complete func(id string, parts []minio.CompletePart) error) error {
-	var id string
-	err := u.do(ctx, op, from, func(ctx context.Context, _ *call) (err error) {
-		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(to), u.copyOf(o, to))
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	flat := flatten(u.sourceHeader(o))
-	length := min(u.opt.MostCopy, max(copyPart, o.Size/9999+1))
-	parts := make([]minio.CompletePart, (o.Size+length-1)/length)
-	group, inner := errgroup.WithContext(ctx)
-	group.SetLimit(u.opt.Parallel)
-	for i := range parts {
-		group.Go(func() error {
-			off := int64(i) * length
-			return u.doLong(inner, op, from, func(ctx context.Context, _ *call) (err error) {
-				parts[i], err = u.store.CopyObjectPart(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), id, i+1, off, min(length, o.Size-off), flat)
-				if err == nil && parts[i].ETag == "" {
-					err = errHalfCopied()
-				}
-				return err
-			})
-		})
-	}
-	err = group.Wait()
-	if err == nil {
-		err = complete(id, parts)
-	}
-	if err != nil {
-		u.forget(context.WithoutCancel(ctx), to, id) // else Sweep does
-	}
-	return err
 }
 
 // errHalfCopied is an answer that began as a success and has an error in its body.

@@ -71,7 +71,7 @@ func (u *UFS) warnOfReading(key string, value any) {
 func (w *upload) sendCopy(s span) error {
 	w.size += s.n
 	s.from.copied = true
-	return w.start(func(number int) (minio.CompletePart, error) {
+	return w.start(s.n, func(number int) (minio.CompletePart, error) {
 		part, err := w.copyPart(number, s)
 		if err == nil || w.ctx.Err() != nil {
 			return part, err

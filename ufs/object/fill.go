@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"syscall"
 
 	"goosefs/ufs"
@@ -15,8 +16,8 @@ type handle struct {
 	Name   string `json:"name,omitempty"` // that the upload will get
 	Upload string `json:"upload,omitempty"`
 	Token  string `json:"token,omitempty"`
-	CRC    bool   `json:"crc,omitempty"`  // its parts are checked by CRC32C
-	Part   int64  `json:"part,omitempty"` // bytes of its first parts
+	CRC    bool   `json:"crc,omitempty"` // its parts are checked by CRC32C
+	partPlan
 
 	// Of what a worker of journal format 7 has left:
 	Staged  string      `json:"staged,omitempty"`  // the name of its note or, without Upload, of the object itself
@@ -35,9 +36,6 @@ func (u *UFS) decode(op, name, text string, into any) error {
 	return nil
 }
 
-// partsInAll is how many times the length of its first part an upload can hold, as its parts grow.
-const partsInAll = 1000 * (1<<10 - 1)
-
 // Begin implements [ufs.Changer].
 func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	name, err := u.enterNew(ctx, "begin", d.Name)
@@ -48,7 +46,10 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	h := handle{Name: name, Token: d.Token, Part: max(u.opt.PartSize, d.Size/partsInAll+1)}
+	h := handle{Name: name, Token: d.Token, partPlan: u.planParts(d.Size)}
+	if h.Part > mostPart {
+		return "", u.failed("begin", name, syscall.EFBIG, "")
+	}
 	if h.Upload, h.CRC, err = u.beginOver(ctx, name, u.nextVersion(old, name, d.Token, nil), d.Over); err != nil {
 		return "", err
 	}
@@ -70,7 +71,7 @@ func (u *UFS) Fill(ctx context.Context, name, upload string) (ufs.Filler, error)
 		return nil, u.failed(op, name, syscall.ENOENT, "not an upload that can be filled")
 	}
 	w := u.newUpload(ctx, h.Name)
-	w.id, w.crc, w.token, w.least = h.Upload, h.CRC, h.Token, h.Part
+	w.id, w.crc, w.token, w.plan = h.Upload, h.CRC, h.Token, h.partPlan
 	return &filler{w: w, sources: map[ufs.Object]*source{}}, nil
 }
 
@@ -142,6 +143,10 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 		var o minio.ObjectInfo
 		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o minio.ObjectInfo) bool { return made(o, d, n) })
 		info = u.info(name, o)
+		if n.Uneven && errors.Is(err, errPartsRefused) {
+			u.equalParts.Store(true)
+			u.warn("the store refuses parts of different sizes: later uploads have equal ones", "bucket", u.opt.Bucket)
+		}
 	}
 	if err != nil {
 		return ufs.Info{}, err
@@ -173,13 +178,15 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 	return o, err
 }
 
+var errPartsRefused = errors.New("the store does not take the parts")
+
 // uselessUpload returns the reason of a refusal to complete after which only a new upload can succeed; nil for any other error.
 func uselessUpload(err error) *ufs.Reason {
 	switch code := minio.ToErrorResponse(err).Code; code {
 	case "ConditionalRequestConflict":
 		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store has given up the upload, since its key changed meanwhile (" + code + ")"}
 	case "InvalidPart", "InvalidPartOrder", "EntityTooSmall":
-		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store does not take the parts of the upload (" + code + ")"}
+		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store does not take the parts of the upload (" + code + ")", Cause: errPartsRefused}
 	}
 	return nil
 }

@@ -1,9 +1,58 @@
 package object
 
 const (
-	leastPart  = 5 << 20  // bytes of each part but the last that every store takes
-	copiedPart = 64 << 20 // bytes of a copied part. If its copy fails it is read, and held in memory
+	leastPart  = 5 << 20       // bytes of each part but the last that every store takes
+	mostPart   = 5<<30 - 5<<20 // and of any part
+	mostParts  = 10_000        // of one upload
+	copiedPart = 64 << 20      // bytes of a copied part. If its copy fails it is read, and held in memory
+	streamPart = 64 << 20      // bytes of a part, at least, if neither the file's length is known nor parts may grow
 )
+
+// partPlan says how the bytes of an upload are cut into at most mostParts parts.
+//
+// If the file's length is known, all written parts have one size, which every store takes. If not, they double with each thousand,
+// unless the store wants equal parts. Copied parts, and the written ones between them, have any size that the layout allows.
+type partPlan struct {
+	Part   int64 `json:"part,omitempty"`   // bytes of the first written parts
+	Length int64 `json:"length,omitempty"` // of the file; 0: not known
+	Equal  bool  `json:"equal,omitempty"`  // all parts but the last must have one size
+}
+
+// planParts plans an upload for a mount with parts of a size. A length that is not positive is not known.
+func planParts(size, length int64, equal bool) partPlan {
+	p := partPlan{Part: size, Length: max(length, 0), Equal: equal}
+	if p.Length == 0 && equal {
+		p.Part = max(size, streamPart)
+	}
+	p.Part = max(p.Part, p.needed())
+	return p
+}
+
+// needed is the size of parts of which mostParts hold the file, in whole MiB; 0 if its length is not known.
+func (p partPlan) needed() int64 {
+	const unit = 1 << 20
+	return (p.Length + mostParts*unit - 1) / (mostParts * unit) * unit
+}
+
+// written is the size of a written part that comes after count others.
+func (p partPlan) written(count int) int64 {
+	if p.Length > 0 || p.Equal || count < 1000 {
+		return p.Part
+	}
+	return min(max(p.Part, leastPart)<<(count/1000), mostPart)
+}
+
+// layout has the bounds of the part that comes after count others. mostCopy is what the store copies at once.
+func (p partPlan) layout(count int, mostCopy int64) layout {
+	switch {
+	case p.Equal:
+		return layout{shortest: p.Part, longest: min(p.Part, mostCopy)}
+	case p.Length == 0:
+		return layoutOf(p.Part, count, mostCopy)
+	}
+	shortest := max(min(p.Part, leastPart), p.needed())
+	return layout{shortest: shortest, longest: min(max(p.Part, 2*shortest, copiedPart), mostCopy, mostPart)}
+}
 
 // layout has the bounds of the next part of an upload.
 type layout struct {
@@ -11,12 +60,12 @@ type layout struct {
 	longest  int64 // of a copied part
 }
 
-// layoutOf is the layout after count parts, of an upload whose first written parts have size bytes. The bounds grow as written parts do,
+// layoutOf is the layout after count parts, of an upload of unknown length whose first parts have size bytes. The bounds grow as written parts do,
 // so that 10,000 parts are enough. mostCopy is what the store copies at once.
 func layoutOf(size int64, count int, mostCopy int64) layout {
 	growth := count / 1000
 	shortest := min(size, leastPart) << growth
-	return layout{shortest: shortest, longest: min(max(size<<growth, 2*shortest, copiedPart), mostCopy)}
+	return layout{shortest: shortest, longest: min(max(size<<growth, 2*shortest, copiedPart), mostCopy, mostPart)}
 }
 
 // cut says what to do with the start of a range of n bytes, when a part with filled bytes is begun: read topUp bytes into that part, send

@@ -69,9 +69,11 @@ type Options struct {
 	Authorities *x509.CertPool // that vouch for the store; nil: the system's
 	NoKeys      string         // what to do if the store refuses a request for which no keys were found
 
-	Dialect        Dialect // nil: S3's
-	WholeCopies    bool    // the store copies no ranges
-	SingleRemovals bool    // the store removes one key in a request
+	Dialect         Dialect // nil: S3's
+	WholeCopies     bool    // the store copies no ranges
+	PlainPartCopies bool    // the store takes no condition for a copy into a part
+	EqualParts      bool    // all parts of an upload but the last must have one size
+	SingleRemovals  bool    // the store removes one key in a request
 
 	RequesterPays bool
 	Versioned     bool // pin reads by version id, and list versions to know them
@@ -85,7 +87,7 @@ type Options struct {
 
 	LongestKey int // in bytes; default 1,024
 
-	PartSize int64         // of an upload; default 8 MiB. It grows with files of more than 1,000 parts
+	PartSize int64         // of an upload; default 8 MiB. See partPlan for files that need more
 	Parallel int           // parts of one file, or objects of one directory, at once; default 4
 	CleanAge time.Duration // of uploads that Sweep gives up; default: none
 	MostCopy int64         // bytes that the store copies in one request; default 5 GiB
@@ -117,6 +119,7 @@ type UFS struct {
 	unmatched     atomic.Bool // the store refused to copy an object by its own ETag
 	leftovers     atomic.Bool // the store lists directories that have no keys any more
 	plainRemovals atomic.Bool // the store refused ETags in a removal
+	equalParts    atomic.Bool // the store refused parts of different sizes
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
 
 	broken atomic.Uint32 // the orders that a listing has broken
@@ -152,7 +155,7 @@ func New(opt Options) (*UFS, error) {
 		return refuse("endpoint " + opt.Endpoint + ": " + err.Error())
 	}
 	u.store = *core
-	if opt.WholeCopies {
+	if opt.WholeCopies || opt.PlainPartCopies {
 		u.ranges.learn(refused)
 	}
 	return u, nil

@@ -22,6 +22,8 @@ type Profile struct {
 	LongestKey           int
 	MostCopy             int64
 	WholeCopies          bool
+	PlainPartCopies      bool
+	EqualParts           bool
 	SingleRemovals       bool
 }
 
@@ -64,7 +66,7 @@ func Profiles() []Profile {
 				"https://developers.cloudflare.com/r2/platform/limits",
 				"R2 documentation: S3 API compatibility; error codes 10048 and 10058",
 			},
-			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: 5<<30 - 5<<20,
+			Conditional: true, CRC32C: true, LongestKey: 1024, MostCopy: mostPart, PlainPartCopies: true, EqualParts: true,
 			WriteInterval: time.Second,
 		},
 		{
@@ -102,5 +104,6 @@ func (p Profile) Apply(o Options) Options {
 	o.ListV1, o.Listings, o.WriteInterval = o.ListV1 || p.ListV1, p.Listings, p.WriteInterval
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
+	o.PlainPartCopies, o.EqualParts = p.PlainPartCopies, p.EqualParts
 	return o
 }

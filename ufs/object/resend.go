@@ -15,26 +15,36 @@ import (
 // be of another version. So such an object is read, which is held to its version, and sent again.
 
 // copyOrResend calls copy, which has the store copy an object that a HEAD has described. If the store refuses although the object is
-// unchanged, the object is sent again as an upload, which complete ends.
+// unchanged, or cannot copy an object of that size, the object is sent again as an upload, which complete ends.
 func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o minio.ObjectInfo, copy func() error, complete func(id string, parts []minio.CompletePart) error) error {
-	if !u.unmatched.Load() || !strings.Contains(o.ETag, "-") {
-		refusal := copy()
-		if ufs.Errno(refusal) != syscall.ESTALE {
-			return refusal
-		}
-		if now, err := u.head(ctx, op, from); err != nil {
-			return err
-		} else if !u.pinOf(now).sameBytes(u.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
-			return refusal
-		}
-		u.unmatched.Store(true)
-		for i := range u.trust[copying] { // the condition of the target has been blamed
-			u.trust[copying][i].learn(untested)
-		}
-		u.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+	if u.unmatched.Load() && strings.Contains(o.ETag, "-") {
+		return u.resend(ctx, op, from, to, o, complete)
 	}
+	refusal := copy()
+	if ufs.Errno(refusal) == syscall.EOPNOTSUPP && o.Size > u.opt.MostCopy {
+		u.warn("the store does not copy in parts: large objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+		return u.resend(ctx, op, from, to, o, complete)
+	}
+	if ufs.Errno(refusal) != syscall.ESTALE {
+		return refusal
+	}
+	if now, err := u.head(ctx, op, from); err != nil {
+		return err
+	} else if !u.pinOf(now).sameBytes(u.pinOf(o)) || !now.LastModified.Equal(o.LastModified) {
+		return refusal
+	}
+	u.unmatched.Store(true)
+	for i := range u.trust[copying] { // the condition of the target has been blamed
+		u.trust[copying][i].learn(untested)
+	}
+	u.warn("the store does not copy an object by its own ETag: such objects are read and sent again", "bucket", u.opt.Bucket, "key", u.key(from))
+	return u.resend(ctx, op, from, to, o, complete)
+}
+
+// resend reads an object and sends it as an upload, which complete ends.
+func (u *UFS) resend(ctx context.Context, op, from, to string, o minio.ObjectInfo, complete func(id string, parts []minio.CompletePart) error) error {
 	w := u.newUpload(ctx, to)
-	w.options, w.least = u.copyOf(o, to), max(w.least, o.Size/partsInAll+1)
+	w.options, w.plan = u.copyOf(o, to), u.planParts(o.Size)
 	err := w.readFrom(ctx, op, from, o)
 	if err == nil {
 		err = complete(w.id, w.mu.parts)

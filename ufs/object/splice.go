@@ -107,7 +107,7 @@ func (f *filler) place(keep int64) (err error) {
 	return err
 }
 
-func (w *upload) layout() layout { return layoutOf(w.least, w.count, w.u.opt.MostCopy) }
+func (w *upload) layout() layout { return w.plan.layout(w.count, w.u.opt.MostCopy) }
 
 // confirm looks at each source again when all copies are done: a store may check their condition only as they begin.
 func (f *filler) confirm(ctx context.Context) error {

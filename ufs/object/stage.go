@@ -29,11 +29,13 @@ type note struct {
 	Length int64    `json:"length"`
 	Parts  []string `json:"parts"`          // ETags
 	Sums   []string `json:"sums,omitempty"` // CRC32C of the parts, if the store checked them by that
+
+	Uneven bool `json:"uneven,omitempty"` // the parts would not do for a store that wants equal ones
 }
 
 // note describes an upload whose parts are all up.
 func (w *upload) note() note {
-	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size}
+	n := note{Name: w.name, Upload: w.id, Token: w.token, Length: w.size, Uneven: w.sizes.uneven}
 	for _, part := range w.mu.parts {
 		n.Parts = append(n.Parts, part.ETag)
 		if w.crc {

@@ -2,9 +2,11 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"syscall"
@@ -29,12 +31,13 @@ type upload struct {
 
 	options minio.PutObjectOptions // of the object, unless the upload was begun elsewhere
 
-	least int64       // bytes of a part
+	plan  partPlan
 	part  []byte      // being filled
 	gaps  []gap       // in it
 	room  chan []byte // of parts that are up
 	size  int64
 	count int
+	sizes partSizes
 	id    string        // of the store's upload; "" until the first part is full
 	crc   bool          // its parts are checked by CRC32C
 	slots chan struct{} // one for each part on its way
@@ -48,11 +51,28 @@ type upload struct {
 func (u *UFS) newUpload(ctx context.Context, name string) *upload {
 	// The bytes come after the call that began it: its context has no say over them.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	return &upload{u: u, name: name, token: rand.Text(), least: u.opt.PartSize, ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
+	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
 }
 
-// partSize is the length of the part that is being filled. A store takes 10,000 parts, so they grow.
-func (w *upload) partSize() int { return int(w.least << (w.count / 1000)) }
+// planParts plans the upload of a file whose length may not be known.
+func (u *UFS) planParts(length int64) partPlan {
+	return planParts(u.opt.PartSize, length, u.opt.EqualParts || u.equalParts.Load())
+}
+
+// partSizes tells whether the parts of an upload would do for a store that wants equal parts.
+type partSizes struct {
+	first, last int64
+	uneven      bool
+}
+
+func (s *partSizes) add(size int64) {
+	s.first = cmp.Or(s.first, size)
+	s.uneven = s.uneven || size > s.first || s.last != 0 && s.last != s.first
+	s.last = size
+}
+
+// partSize is the length of the part that is being filled.
+func (w *upload) partSize() int { return int(w.plan.written(w.count)) }
 
 func (w *upload) write(p []byte) (n int, err error) {
 	for n < len(p) {
@@ -107,7 +127,7 @@ func (w *upload) send() error {
 	}
 	data, gaps := w.part, w.gaps
 	w.part, w.gaps = nil, nil
-	return w.start(func(number int) (minio.CompletePart, error) {
+	return w.start(int64(len(data)), func(number int) (minio.CompletePart, error) {
 		part, tries, err := w.putPart(number, data, gaps)
 		if err == nil && tries == 1 { // a request that failed may still be reading
 			w.room <- data
@@ -117,7 +137,13 @@ func (w *upload) send() error {
 }
 
 // start has the next part made in the background, as soon as a slot is free. Its failure ends the upload.
-func (w *upload) start(makePart func(number int) (minio.CompletePart, error)) error {
+func (w *upload) start(size int64, makePart func(number int) (minio.CompletePart, error)) error {
+	if w.count == mostParts {
+		text := fmt.Sprintf("the file needs more than %d parts of %d MiB: raise the mount's size of parts", mostParts, w.plan.Part>>20)
+		w.cancel(w.u.failed("write", w.name, syscall.EFBIG, text))
+		return context.Cause(w.ctx)
+	}
+	w.sizes.add(size)
 	w.count++
 	number := w.count
 	select {

@@ -37,7 +37,10 @@ func (u *UFS) commit(ctx context.Context, c call) (*commit, error) {
 		return head, nil
 	}
 	at := u.apiURL("revision", u.revision)
-	at.RawQuery = "expand=sha&expand=lastModified&expand=gated" // without the names of all files
+	at.RawQuery = "expand=sha&expand=lastModified" // without the names of all files
+	if u.kind != "spaces" {                        // for which the hub refuses that property
+		at.RawQuery += "&expand=gated"
+	}
 	head, _, err := ask[commit](ctx, u, c, at)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 // A request that makes an object carries a condition: that the name is free, or that it has a certain ETag. Some stores refuse
 // conditions, and some ignore them. So the name is looked at first, until the store has proved that it honors the condition: once
 // for each mount, a request that has just succeeded is repeated with a condition that cannot hold. If the store takes it, it has
-// written the same bytes again.
+// written the same bytes again. A condition that the store may stop to honor is sent, but never tested nor relied on.
 
 // change is the making of one object in place of a known version.
 type change struct {
@@ -75,7 +75,7 @@ func (u *UFS) apply(ctx context.Context, ch change) (minio.ObjectInfo, error) {
 	over, known := parsePin(ch.over)
 	first := condition{taken: known, etag: over.etag}
 	var end func()
-	if ch.testable && u.headerOf(ch.request, first) != nil {
+	if ch.testable && !(u.opt.Forbids && u.opt.ForbidLapses) && u.headerOf(ch.request, first) != nil {
 		if end = u.trustIn(ch.request, first).volunteer(ctx); end != nil {
 			defer end()
 		}

@@ -62,7 +62,7 @@ func (u *UFS) like(o minio.ObjectInfo, name, token string) minio.PutObjectOption
 		options.StorageClass = class
 	}
 	if own := encryptionOf(o.Headers); len(own) > 0 && u.ownKey() == nil && (own.Type() == encrypt.KMS || u.opt.Encryption == nil) {
-		options.ServerSideEncryption = own
+		options.ServerSideEncryption = own.inContextOf(u.opt.Encryption)
 	}
 	return options
 }
@@ -139,6 +139,20 @@ func encryptionOf(answer http.Header) encryption {
 		if strings.Contains(name, "-Server-Side-Encryption") && !strings.Contains(name, "-Customer-") {
 			e[name] = values
 		}
+	}
+	return e
+}
+
+// inContextOf adds the context of the mount's encryption, if both are by KMS. A HEAD does not show an object's context, and a key's
+// policy may demand one.
+func (e encryption) inContextOf(mount encrypt.ServerSide) encryption {
+	if mount == nil || e.Type() != encrypt.KMS {
+		return e
+	}
+	header := http.Header{}
+	mount.Marshal(header)
+	if context := header.Get(encrypt.SseEncryptionContext); context != "" {
+		http.Header(e).Set(encrypt.SseEncryptionContext, context)
 	}
 	return e
 }

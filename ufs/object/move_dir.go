@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -165,9 +166,10 @@ func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error 
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
-	case archived(p.source):
+	case archived(p.source) || tiered(p.source):
 		o, err := u.head(ctx, op, from+"/"+p.rest)
-		if err == nil && (o.Restore == nil || o.Restore.OngoingRestore) && !strings.Contains(o.Headers.Get("X-Cos-Restore"), `"false"`) {
+		o.StorageClass = cmp.Or(storageClass(o), p.source.StorageClass)
+		if err == nil && (archived(o) || tiered(o)) && needsRestore(o) {
 			return u.failed(op, from+"/"+p.rest, syscall.EACCES, "the object is archived: restore it first")
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err

@@ -61,6 +61,8 @@ type Options struct {
 	Region   string // "": the store is asked
 	Lookup   minio.BucketLookupType
 
+	DualStack bool // reach Amazon by its names for IPv6 and IPv4, whatever Endpoint says
+
 	Credentials *credentials.Credentials // nil: requests are not signed
 	Encryption  encrypt.ServerSide       // of new objects; a key of the customer's own is sent with reads, too
 	Storage     string                   // storage class of new objects; "": the bucket's
@@ -80,6 +82,7 @@ type Options struct {
 	ListV1        bool // list by marker
 	Conditional   bool // the store may know If-None-Match and If-Match on writes, and ETags in removals
 	Forbids       bool // the store knows x-cos-forbid-overwrite instead
+	ForbidLapses  bool // but ignores it from when the bucket gets versioning, so that no test of it holds
 	CRC32C        bool // the store may know that checksum of parts
 
 	WriteInterval time.Duration // the least that the store wants between two writes of one key
@@ -155,6 +158,7 @@ func New(opt Options) (*UFS, error) {
 		return refuse("endpoint " + opt.Endpoint + ": " + err.Error())
 	}
 	u.store = *core
+	u.keepEndpoint()
 	if opt.WholeCopies || opt.PlainPartCopies {
 		u.ranges.learn(refused)
 	}

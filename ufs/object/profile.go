@@ -15,6 +15,7 @@ type Profile struct {
 	Sources []string // the documents that the entry is taken from
 
 	Conditional, Forbids bool
+	ForbidLapses         bool
 	CRC32C               bool
 	ListV1               bool
 	Listings             Consistency
@@ -44,7 +45,7 @@ func Profiles() []Profile {
 				"https://intl.cloud.tencent.com/document/product/436/13324",
 				"COS documentation 436/7734 (GET Bucket), 436/7749 (PUT Object)",
 			},
-			Forbids: true, ListV1: true, Listings: LateListings, LongestKey: 850, MostCopy: 5 << 30,
+			Forbids: true, ForbidLapses: true, ListV1: true, Listings: LateListings, LongestKey: 850, MostCopy: 5 << 30,
 		},
 		{
 			Name: "oss", Domains: []string{"aliyuncs.com"},
@@ -52,7 +53,7 @@ func Profiles() []Profile {
 				"https://help.aliyun.com/en/oss/developer-reference/uploadpartcopy",
 				"https://help.aliyun.com/en/oss/developer-reference/prevent-objects-from-being-overwritten-by-objects-that-have-the-same-names-2",
 			},
-			Forbids: true, ListV1: true, LongestKey: 1023, MostCopy: 1 << 30,
+			Forbids: true, ForbidLapses: true, ListV1: true, LongestKey: 1023, MostCopy: 1 << 30,
 		},
 		{
 			Name: "google", Domains: []string{"googleapis.com"},
@@ -100,7 +101,7 @@ func findProfile(match func(Profile) bool) Profile {
 
 // Apply returns the options with the store's abilities and limits. A wish to list by marker is kept.
 func (p Profile) Apply(o Options) Options {
-	o.Conditional, o.Forbids, o.CRC32C = p.Conditional, p.Forbids, p.CRC32C
+	o.Conditional, o.Forbids, o.ForbidLapses, o.CRC32C = p.Conditional, p.Forbids, p.ForbidLapses, p.CRC32C
 	o.ListV1, o.Listings, o.WriteInterval = o.ListV1 || p.ListV1, p.Listings, p.WriteInterval
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals

@@ -84,10 +84,23 @@ func storageClass(o minio.ObjectInfo) string {
 // archived says whether an object is of a class that must be restored before it can be read.
 func archived(o minio.ObjectInfo) bool {
 	switch strings.ToUpper(storageClass(o)) {
-	case "GLACIER", "DEEP_ARCHIVE", "ARCHIVE", "MAZ_ARCHIVE":
+	case "GLACIER", "DEEP_ARCHIVE", "ARCHIVE", "MAZ_ARCHIVE", "COLDARCHIVE", "DEEPCOLDARCHIVE":
 		return true
 	}
 	return false
+}
+
+// tiered reports whether an object is of a class in which the store may move it to an archive tier. Only a HEAD shows that.
+func tiered(o minio.ObjectInfo) bool {
+	return strings.HasSuffix(strings.ToUpper(storageClass(o)), "INTELLIGENT_TIERING")
+}
+
+// needsRestore reports whether the store will refuse to read or copy an object that a HEAD has described.
+func needsRestore(o minio.ObjectInfo) bool {
+	if tiered(o) {
+		return o.Headers.Get("X-Amz-Archive-Status") != "" || strings.Contains(o.Headers.Get("X-Cos-Storage-Tier"), "ARCHIVE")
+	}
+	return (o.Restore == nil || o.Restore.OngoingRestore) && !strings.Contains(o.Headers.Get("X-Cos-Restore")+o.Headers.Get("X-Oss-Restore"), `"false"`)
 }
 
 // sameBytes says whether two pins name the same bytes, under whatever ids.

@@ -27,6 +27,7 @@ func access(opt *object.Options, v options.Values, cloud keys.Cloud, log *slog.L
 	named := v[endpoint] != ""
 	if !named {
 		v[endpoint] = cmp.Or(in.endpoint(), partition(cmp.Or(v[region], in.aws.Region)))
+		opt.DualStack = in.endpoint() == "" && in.dualStack()
 	}
 	if err := where(opt, v); err != nil {
 		return err

@@ -21,3 +21,17 @@ func TestProfileFollowsTheEndpoint(t *testing.T) {
 		}
 	}
 }
+
+func TestDualStackIsAskedFor(t *testing.T) {
+	alone(t)
+	for _, test := range []struct {
+		variable, endpoint string
+		want               bool
+	}{{"false", "", false}, {"true", "", true}, {"true", "s3.eu-west-1.amazonaws.com", false}} {
+		t.Setenv("AWS_USE_DUALSTACK_ENDPOINT", test.variable)
+		opt, err := configure("s3://data", map[string]string{endpoint: test.endpoint, accessKey: "a", secretKey: "b"}, nil)
+		if err != nil || opt.DualStack != test.want {
+			t.Errorf("%+v: %v, %v", test, opt.DualStack, err)
+		}
+	}
+}

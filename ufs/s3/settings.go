@@ -85,6 +85,11 @@ func (in settings) endpoint() string {
 	return cmp.Or(ofEnv, in.env.BaseEndpoint, ofProfile, in.profile.BaseEndpoint)
 }
 
+// dualStack reports whether the settings ask for Amazon's endpoints that also have IPv6.
+func (in settings) dualStack() bool {
+	return cmp.Or(in.env.UseDualStackEndpoint, in.profile.UseDualStackEndpoint) == aws.DualStackEndpointStateEnabled
+}
+
 // authorities are the system's and those of AWS_CA_BUNDLE; nil if that is not set.
 func (in settings) authorities() (*x509.CertPool, error) {
 	path := cmp.Or(in.env.CustomCABundle, in.profile.CustomCABundle)

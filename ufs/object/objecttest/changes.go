@@ -34,8 +34,9 @@ func Changes(t *testing.T, p *Proxy, open func(t *testing.T) (object.Options, uf
 		})
 	})
 	t.Run("RequestsOfPuts", func(t *testing.T) {
+		opt, _ := open(t)
 		u, _ := mount(t)
-		requestsOfPuts(t, u, p)
+		requestsOfPuts(t, u, p, opt.Forbids && opt.ForbidLapses)
 	})
 	t.Run("BytesOfSplices", func(t *testing.T) {
 		u, f := mount(t)
@@ -90,7 +91,7 @@ func atMost(t *testing.T, p *Proxy, most int, what string, f func()) {
 	}
 }
 
-func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy) {
+func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy, comparesFirst bool) {
 	var info ufs.Info
 	put := func(name string, over ufs.Version) func() {
 		return func() {
@@ -100,7 +101,11 @@ func requestsOfPuts(t *testing.T, u *object.UFS, p *Proxy) {
 		}
 	}
 	atMost(t, p, 3, "the first new file", put("d/a", ""))
-	atMost(t, p, 1, "a new file", put("d/b", ""))
+	ofNewFile := 1
+	if comparesFirst {
+		ofNewFile = 2
+	}
+	atMost(t, p, ofNewFile, "a new file", put("d/b", ""))
 	atMost(t, p, 3, "the first rewritten file", put("d/b", info.Version))
 	atMost(t, p, 2, "a rewritten file", put("d/b", info.Version))
 	atMost(t, p, 1, "a directory", func() { check(t, u.PutDir(t.Context(), "d/e/f", 0o755)) })

@@ -24,7 +24,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -166,6 +166,10 @@ mutants:
 # writeback checks the promises about writes against a model, for 5,000 seeds, or SEEDS=500, from FIRST=1 on. unit runs a share.
 writeback:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/writeback -seeds $(or $(SEEDS),5000) -first $(or $(FIRST),1)
+
+# writeback-profiles runs that model against the stand-in for each vendor's store, SEEDS times for each.
+writeback-profiles:
+	$(GO) test -count=1 -timeout 0 -run 'TestProfiles$$' ./test/writeback -seeds $(or $(SEEDS),500) -first $(or $(FIRST),1)
 
 # test-clients has GooseFS's own clients, the Python package and the Rust crate, and OpenDAL, use clusters of real processes. It
 # installs them below bin/clients.

@@ -10,7 +10,8 @@
 //	x           one client at a time, and an outsider that writes to the store
 //	y           all clients at once, and the outsider
 //
-// The store is slow, fails, refuses and loses answers. Leaders die or are cut off.
+// The store is slow, fails, refuses and loses answers. Leaders die or are cut off. With a profile, the bucket is the stand-in for that
+// vendor's store, behind the real client (vendor_test.go).
 //
 // # What is checked
 //
@@ -35,11 +36,15 @@
 //     directory any more. The same holds after a refused change was dropped. The checks at the end still apply.
 //   - A call that writes through, and has changed the namespace already, returns when the store hinders it. The log does the rest.
 //
+// With a profile, the outsider does not write between a comparison and a request that the store does not check itself, and an upload
+// may be left whose id never arrived.
+//
 // # Running it
 //
 //	go test ./test/writeback                  a share
 //	make writeback SEEDS=5000                 so many seeds, on all processors
 //	go test ./test/writeback -seed S -v       one seed, with all that happened; -log adds what the processes log
+//	make writeback-profiles SEEDS=500         so many for each profile
 //	make mutants                              shows that the mistakes in testdata/mutants are noticed
 //
 // The order in which goroutines run at one instant does not follow from the seed. So a seed may need -count to fail again.

@@ -59,9 +59,9 @@ func (w *world) end() {
 	if wrong != nil {
 		w.fail("at the end %v", wrong)
 	}
-	for until := time.Now().Add(2 * time.Minute); w.mem.Uploads() > 0 && !w.failed(); time.Sleep(time.Second) {
+	for until := time.Now().Add(2 * time.Minute); w.owner.Uploads() > w.orphans && !w.failed(); time.Sleep(time.Second) {
 		if time.Now().After(until) {
-			w.fail("%d uploads are left", w.mem.Uploads())
+			w.fail("%d uploads are left", w.owner.Uploads())
 		}
 	}
 }

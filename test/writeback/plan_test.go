@@ -13,6 +13,7 @@ type plan struct {
 	Masters int
 	Workers int
 	Bucket  bool
+	Profile string             // of a bucket that is reached by HTTP; "": an ideal store
 	Types   []client.WriteType // of each client
 	Steps   int                // of each client; 0: a directed test
 	Latency time.Duration      // the longest of a request to the store

@@ -14,6 +14,9 @@ import (
 
 // look reads the store.
 func (w *world) look() tree {
+	if w.vendor != nil {
+		return w.vendor.look()
+	}
 	t := tree{}
 	for info, err := range (mem.Bucket{UFS: w.mem}).ListAll(context.Background(), "") {
 		if err != nil {

@@ -27,6 +27,9 @@ type (
 )
 
 func (w *world) open() ufs.UFS {
+	if w.vendor != nil {
+		return w.vendor.open()
+	}
 	if w.plan.Bucket {
 		return bucket{store{w, mem.Bucket{UFS: w.mem}}}
 	}

@@ -18,6 +18,9 @@ func (w *world) meddle() {
 	for range times {
 		time.Sleep(upTo(r, 2*(w.plan.lasts()+time.Second)/time.Duration(times)))
 		w.mu.Lock()
+		if w.vendor != nil {
+			w.vendor.awaitComparisons()
+		}
 		in := w.areaOf(oneOf(r, "x", "x", "y"))
 		names := append(in.tree.names(in.name, content.isFile), w.store.names(in.name, content.isFile)...)
 		names = append(names, oneOf(r, append(w.store.names(in.name, isDir), in.name)...)+"/"+oneOf(r, "f", "g", "h", "theirs"))
@@ -26,7 +29,7 @@ func (w *world) meddle() {
 		case w.store[name] != absent && chance(r, 5):
 			w.note("outsider: remove %s", name)
 			w.giveUp(name)
-			w.mem.Delete(name)
+			w.owner.Delete(name)
 		default:
 			w.writeOutside(name)
 		}
@@ -48,7 +51,7 @@ func (w *world) writeOutside(name string) {
 	w.versions[c].area = w.areaOf(name)
 	w.note("outsider: write %s %v", name, c)
 	w.counts["writes of the outsider"]++
-	w.mem.Put(name, bytesOf(c, w.versions[c].length))
+	w.owner.Put(name, bytesOf(c, w.versions[c].length))
 }
 
 func (w *world) belowFile(name string) bool {

@@ -21,6 +21,8 @@ type world struct {
 	cluster *rolestest.Cluster
 	began   time.Time
 	mem     *mem.UFS
+	vendor  *vendor // in place of mem, with a profile
+	owner   owner   // of the two
 	actors  []*actor
 	areas   []*area
 	script  func(*world) // of a directed test
@@ -35,6 +37,7 @@ type world struct {
 	refusal  refusal
 	refused  bool // a request was
 	troubles int  // requests that have failed, or whose answer was lost
+	orphans  int  // uploads whose id never arrived
 	unsure   bool // a call has failed after it may have changed the store
 	calm     bool // the store makes no trouble
 	jobs     []*job
@@ -43,6 +46,14 @@ type world struct {
 	history    []string
 	complaints []string
 	counts     map[string]int
+}
+
+// owner changes the store as another program does.
+type owner interface {
+	Put(name string, data []byte)
+	MakeDir(name string)
+	Delete(name string)
+	Uploads() int
 }
 
 // area is a directory at the top.
@@ -59,10 +70,16 @@ type area struct {
 }
 
 func newWorld(p plan) *world {
-	return &world{
+	w := &world{
 		plan: p, mem: mem.New(), luck: random(p.Seed, 1), versions: map[content]*version{}, known: map[ufs.Version]content{},
 		counts: map[string]int{}, planned: map[string]error{}, calm: true,
 	}
+	w.owner = w.mem
+	if p.Profile != "" {
+		w.vendor = newVendor(w)
+		w.owner = w.vendor
+	}
+	return w
 }
 
 func (w *world) run(t *testing.T, logs bool) {
@@ -112,13 +129,13 @@ func (w *world) populate() {
 			a.turn = make(chan struct{}, 1)
 		}
 		w.areas = append(w.areas, a)
-		w.mem.MakeDir(name)
+		w.owner.MakeDir(name)
 		for _, file := range []string{"f", "g", "d/f", "d/e/g"} {
 			if file = name + "/" + file; name == "jobs" || w.script != nil || chance(r, 3) {
 				continue
 			}
 			c := w.newVersion(small)
-			w.mem.Put(file, bytesOf(c, small))
+			w.owner.Put(file, bytesOf(c, small))
 			a.tree[file], a.past[file] = c, []content{c}
 			for dir := ufs.Parent(file); dir != ""; dir = ufs.Parent(dir) {
 				a.tree[dir] = directory

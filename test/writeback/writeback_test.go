@@ -109,7 +109,11 @@ func simulate(t *testing.T, w *world) {
 	defer dog.Stop()
 	defer func() {
 		if len(w.complaints) > 0 {
-			t.Errorf("%s\nrun it with: go test ./test/writeback -seed %d", w.complaints[0], w.plan.Seed)
+			test := "TestSeeds"
+			if w.plan.Profile != "" {
+				test = "TestProfiles/" + w.plan.Profile
+			}
+			t.Errorf("%s\nrun it with: go test ./test/writeback -run %s -seed %d", w.complaints[0], test, w.plan.Seed)
 		}
 		if (t.Failed() || *seed != 0) && !*brief {
 			t.Log(w.story())

@@ -7,38 +7,32 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the options in docs/ufs.md anew")
+var update = flag.Bool("update", false, "write the options in the page of each kind anew")
 
-// TestPage: the page has each kind's options as its table has them, between a comment that names the kind and the next heading.
+// TestPage: each kind's page ends with its options as its table has them, behind a comment that names the kind.
 func TestPage(t *testing.T) {
-	const path = "../../docs/ufs.md"
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := string(page)
 	for _, k := range Kinds() {
 		if len(k.Options) == 0 {
 			continue
 		}
-		mark := "<!-- options: " + k.Name + " -->\n"
-		before, rest, found := strings.Cut(want, mark)
+		path, mark := "../../docs/ufs-"+k.Name+".md", "<!-- options: "+k.Name+" -->\n"
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before, _, found := strings.Cut(string(page), mark)
 		if !found {
 			t.Fatalf("%s has no %s", path, mark)
 		}
-		after := ""
-		if end := strings.Index(rest, "\n## "); end >= 0 {
-			after = rest[end:]
+		want := before + mark + "\n" + k.Options.Markdown()
+		if *update {
+			err = os.WriteFile(path, []byte(want), 0o644)
+		} else if string(page) != want {
+			t.Errorf("%s does not have the table of options; run: go test ./ufs/scheme -run TestPage -update", path)
 		}
-		want = before + mark + "\n" + k.Options.Markdown() + after
-	}
-	if *update {
-		err = os.WriteFile(path, []byte(want), 0o644)
-	} else if string(page) != want {
-		t.Errorf("%s does not have the tables of options; run: go test ./ufs/scheme -run TestPage -update", path)
-	}
-	if err != nil {
-		t.Error(err)
+		if err != nil {
+			t.Error(err)
+		}
 	}
 }
 

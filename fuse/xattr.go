@@ -28,14 +28,6 @@ const (
 	userPrefix  = "user."
 )
 
-// xattrNames are what listxattr shows, of files and directories.
-func xattrNames(dir bool) []string {
-	if dir {
-		return []string{"id", "ufs"}
-	}
-	return []string{"cached", "id", "read", "ufs", "workers"}
-}
-
 // xattr is the value of an attribute.
 func xattr(info client.Info, name string) (value string, ok bool) {
 	switch name {
@@ -131,15 +123,14 @@ func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
 	return info, err
 }
 
-// ListXAttr lists the names. Those that the masters keep are asked for.
+// ListXAttr lists the attributes that the masters keep. Ours are not listed: cp -a would copy them, and rsync -X would try to remove them.
 func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (uint32, gofuse.Status) {
 	size, errno := node{s.m, header.NodeId}.listXAttr(request(cancel, header), header.Pid, dest)
 	return size, status(errno)
 }
 
 func (n node) listXAttr(ctx context.Context, thread uint32, dest []byte) (uint32, syscall.Errno) {
-	kind := n.kind()
-	if kind == syscall.S_IFLNK {
+	if n.kind() == syscall.S_IFLNK {
 		return 0, 0 // the kernel lets links have no attributes of users
 	}
 	info, err := n.ask(ctx, thread)
@@ -147,9 +138,6 @@ func (n node) listXAttr(ctx context.Context, thread uint32, dest []byte) (uint32
 		return 0, n.refuse("listxattr", thread, err)
 	}
 	var all strings.Builder
-	for _, name := range xattrNames(kind == syscall.S_IFDIR) {
-		all.WriteString(xattrPrefix + name + "\x00")
-	}
 	for _, name := range slices.Sorted(maps.Keys(info.Xattr)) {
 		own, ours := strings.CutPrefix(userPrefix+name, xattrPrefix)
 		if _, taken := xattr(info, own); validXattrName(name) && !(ours && taken) {

@@ -42,8 +42,8 @@ func TestXAttrs(t *testing.T) {
 	}
 	buf := make([]byte, 1000)
 	n, err := unix.Listxattr(dir+"/d/f", buf)
-	if names := strings.Split(strings.TrimSuffix(string(buf[:max(n, 0)]), "\x00"), "\x00"); err != nil || len(names) != 5 || names[0] != "user.goosefs.cached" {
-		t.Errorf("%q, %v", names, err)
+	if n != 0 || err != nil {
+		t.Errorf("programs that copy attributes would find %q, %v", buf[:max(n, 0)], err)
 	}
 	_, err = unix.Getxattr(dir+"/d/f", "user.goosefs.ufs", make([]byte, 3))
 	wantErrno(t, "too small a buffer", err, syscall.ERANGE)
@@ -77,10 +77,10 @@ func TestKeptXAttrs(t *testing.T) {
 		}
 		return strings.TrimSuffix(strings.ReplaceAll(string(buf[:n]), "\x00", " "), " ")
 	}
-	if got, want := list("/d"), "user.goosefs.id user.goosefs.ufs user.innerWriteType"; got != want {
+	if got, want := list("/d"), "user.innerWriteType"; got != want {
 		t.Errorf("of the directory: %s", got)
 	}
-	if got, want := list("/d/f"), "user.goosefs.cached user.goosefs.id user.goosefs.read user.goosefs.ufs user.goosefs.workers user.a user.goosefs.other"; got != want {
+	if got, want := list("/d/f"), "user.a user.goosefs.other"; got != want {
 		t.Errorf("of the file: %s", got)
 	}
 	if got := list("/d/l"); got != "" {

@@ -5,6 +5,8 @@ func fuseProperties() []Property {
 	return []Property{
 		{Name: "goosefs.fuse.fs.name", Default: "goosefs-fuse", Scope: Client,
 			Meaning: "The first column of the mount in /proc/mounts. The type is always fuse.goosefs-fuse."},
+		{Name: "goosefs.fuse.statfs.source", Default: "cache", Scope: Client,
+			Meaning: "Not in GooseFS. What df shows where no quota holds: cache, unlimited (1 PiB), or the absolute path of a folder, for the space of its file system."},
 		{Name: "goosefs.fuse.mount.options", Type: List, Aliases: []string{"goosefs.worker.fuse.mount.options"}, Scope: Client,
 			Meaning: "Mount options, as after -o: ro, allow_other, kernel_cache, max_read=…, …"},
 		{Name: "goosefs.fuse.attribute.timeout", Type: Duration, Sign: ZeroToo, Default: "5min", Scope: Client,

@@ -12,6 +12,9 @@ import (
 // Type is what /proc/mounts shows as the type of our mounts; scripts of Fluid wait for it.
 const Type = "fuse." + subtype
 
+// UnlimitedSpace is the [Options.Space] of a source without a size, such as a bucket.
+const UnlimitedSpace = "unlimited"
+
 const subtype = "goosefs-fuse"
 
 // Options say how to mount. The zero value is sensible but for UID and GID, where it shows root; -1 maps names.
@@ -67,6 +70,10 @@ type Options struct {
 	DraftDir string
 	// AnnounceAfter is how long a new file that is still open may stay unknown to the masters; 100 ms by default.
 	AnnounceAfter time.Duration
+
+	// Space is what df shows where no quota holds: [UnlimitedSpace], or the path of a folder of this host for the space of its file
+	// system. By default it is the cache.
+	Space string
 
 	UnmountWait time.Duration // how long Unmount waits until open files are closed; 1 min by default, negative: not at all
 

@@ -2,7 +2,9 @@ package fuse
 
 import (
 	"context"
+	"path"
 	"sync"
+	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -11,9 +13,10 @@ import (
 )
 
 const (
-	capacityAge  = time.Second     // how old an answer to df may be
-	capacityWait = 2 * time.Second // how long df waits for a fresh one
-	statfsBlock  = 4096
+	capacityAge   = time.Second     // how old an answer to df may be
+	capacityWait  = 2 * time.Second // how long df waits for a fresh one
+	statfsBlock   = 4096
+	unlimitedSize = 1 << 50 // bytes; what other mounts of buckets show
 )
 
 // cacheUsage is what df shows of the cluster's cache.
@@ -43,8 +46,28 @@ func (s *fileSystem) StatFs(cancel <-chan struct{}, header *gofuse.InHeader, out
 	ctx, stop := context.WithTimeout(request(cancel, header), capacityWait)
 	defer stop()
 	s.m.capacity.fill(ctx, out)
+	if err := fillSpace(s.m.opts.Space, out); err != nil {
+		return status(errnoOf(err))
+	}
 	s.m.quotas.fill(ctx, node{s.m, header.NodeId}.path(), out)
 	return gofuse.OK
+}
+
+// fillSpace replaces the size of the cache as [Options.Space] says.
+func fillSpace(space string, out *gofuse.StatfsOut) error {
+	switch {
+	case space == UnlimitedSpace:
+		out.Blocks = unlimitedSize / statfsBlock
+		out.Bfree, out.Bavail = out.Blocks, out.Blocks
+	case path.IsAbs(space):
+		var st syscall.Statfs_t
+		if err := syscall.Statfs(space, &st); err != nil {
+			return err
+		}
+		out.Frsize, out.Bsize = uint32(st.Frsize), uint32(st.Frsize)
+		out.Blocks, out.Bfree, out.Bavail = st.Blocks, st.Bfree, st.Bavail
+	}
+	return nil
 }
 
 // Alive answers a statfs of its own, and returns when it has the answer: not while the mount is stuck. The kernel has no part in it. A

@@ -175,6 +175,8 @@ func statsOnSignal(log *slog.Logger, stats func() fuse.Stats) (stop func()) {
 	return onSignal(func() { log.Info("statistics", "mount", stats()) }, syscall.SIGUSR1)
 }
 
+const spaceProperty = "goosefs.fuse.statfs.source"
+
 // mountOptions are the configured options. Those in raw, from the command line, take precedence.
 func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fuse.Options {
 	o := fuse.Options{
@@ -189,6 +191,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		NoOpen:       c.Bool("goosefs.fuse.no.open.enabled"),
 		WriteType:    configuredWrites(c),
 		DraftDir:     c.String("goosefs.fuse.drafts.folder"),
+		Space:        c.String(spaceProperty),
 		UnmountWait:  orNone(c.Duration("goosefs.fuse.umount.timeout")),
 	}
 	if os.Geteuid() == 0 && sharesHostWithMasters(c) {

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const mountUsage = "goosefs mount SOURCE MOUNTPOINT [--cache DIR] [--size SIZE] [--refresh TIME] [-o OPTIONS] [--foreground]"
+const mountUsage = "goosefs mount SOURCE MOUNTPOINT [--cache DIR] [--size SIZE] [--refresh TIME] [--write-through] [-o OPTIONS] [--foreground]"
 
 func (e Env) mountCommand() *cli.Command {
 	return &cli.Command{
@@ -22,39 +23,31 @@ func (e Env) mountCommand() *cli.Command {
 		UsageText: mountUsage,
 		Description: "It needs no cluster, no configuration and no root, and returns when the mount is ready. SOURCE is any URI that goosefs fs mount\n" +
 			"takes; credentials come from the usual places, such as the AWS_* variables. goosefs://[MASTERS]/PATH is a directory of a cluster.\n\n" +
-			"The mount is read-only, unless -o rw is given, and only you can use it, unless -o allow_other is. Changes in the source show within\n" +
+			"The mount is read-only, unless -o rw is given, and only you can use it, unless --allow-other is. Changes in the source show within\n" +
 			"a minute. The cache stays for the next start, and so do pending changes if the mount is killed. goosefs umount waits for them.\n\n" +
 			"OPTIONS are separated by commas: those of goosefs fuse; those of the source, which goosefs fs mount --help lists; properties; and\n" +
-			"cache=, size= and refresh= for a line in /etc/fstab, whose type is goosefs.\n\n" +
+			"the flags as /etc/fstab needs them, such as cache=, size=, endpoint= and write_through. The type there is goosefs.\n\n" +
 			"Examples:\n" +
 			"  goosefs mount s3://bucket/prefix /mnt/data\n" +
 			"  goosefs mount s3://bucket/results ~/results --cache /nvme/cache --size 100G -o rw\n" +
-			"  goosefs mount s3://bucket /mnt/data -o goosefs.underfs.s3.endpoint=http://127.0.0.1:9000\n" +
+			"  goosefs mount s3://bucket /mnt/data --endpoint-url http://127.0.0.1:9000\n" +
 			"  goosefs mount goosefs://m1:9200,m2:9200,m3:9200/hbase /mnt/hbase",
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "cache", DefaultText: "~/.cache/goosefs, for root /var/cache/goosefs", Usage: "keep cache, state and log in a folder below `DIR`"},
-			&cli.StringFlag{Name: "size", DefaultText: "half of the free space, 100G at most", Usage: "the `SIZE` of the cache"},
-			&cli.StringFlag{Name: "refresh", DefaultText: "1m", Usage: "changes in the source show within this `TIME`; never: the source does not change"},
-			&cli.StringSliceFlag{Name: "o", Usage: "`OPTIONS`, separated by commas"},
-			&cli.BoolFlag{Name: "foreground", Aliases: []string{"f"}, DisableDefaultText: true, Usage: "serve until Ctrl-C or an unmount, and log to stderr"},
-			&cli.BoolFlag{Name: "sloppy", Hidden: true}, // of mount(8)
-			&cli.BoolFlag{Name: "fake", Hidden: true},
-		},
+		Flags: mountFlags(),
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 2 {
 				return cli.Exit("usage: "+mountUsage+"\nThe mounts of a cluster's namespace are those of goosefs fs mount.", 2)
 			}
-			options := c.StringSlice("o")
-			for _, name := range []string{"cache", "size", "refresh"} {
-				if c.IsSet(name) {
-					options = append(options, standalone.Escape(name+"="+c.String(name)))
-				}
+			options, err := optionLists(c)
+			var r standalone.Request
+			if err == nil {
+				r, err = standalone.Parse(c.Args().Get(0), c.Args().Get(1), options, e.Properties, c.Bool("sloppy"))
 			}
-			r, err := standalone.Parse(c.Args().Get(0), c.Args().Get(1), options, e.Properties, c.Bool("sloppy"))
 			if err == nil {
 				r, err = r.Absolute()
 			}
 			switch {
+			case errors.As(err, new(*standalone.NoFolderError)):
+				return mountExit(err)
 			case err != nil:
 				return cli.Exit("goosefs mount: "+err.Error(), 2)
 			case c.Bool("fake"):

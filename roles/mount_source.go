@@ -16,9 +16,11 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
+	"goosefs/ufs/scheme"
 )
 
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk
@@ -145,7 +147,7 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		return err
 	}
 	holder := e
-	holder.Properties = nil
+	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source)}
 	for _, p := range slices.Concat(common, s.Properties) { // every user can read the child's arguments
 		p = strings.TrimPrefix(p, "-D")
 		if name, _, _ := strings.Cut(p, "="); strings.HasPrefix(name, "goosefs.") && !strings.HasPrefix(name, "goosefs.underfs.") && !conf.IsSecret(name) {
@@ -183,6 +185,15 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		}
 		return service{ready: func() {}, ended: ended, err: wait, stop: wait, does: duty{alive: c.master.Alive}, pages: c.pages(), master: c.master}, nil
 	})
+}
+
+// spaceOf returns what df shows for a source. The size of the cache is no limit, because stored data is evicted.
+func spaceOf(source string) string {
+	folder := scheme.Folder(source)
+	if folder == "" || strings.Contains(folder, "${") { // a property cannot have that
+		return fuse.UnlimitedSpace
+	}
+	return folder
 }
 
 // mountIsKept says whether systemd has kept the mount of a process that died, with its open files and locks.

@@ -89,6 +89,12 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 				say("warning: %s may have changes that its source has not got; to send them, mount that at %s again, from the same endpoint", c.dir, c.Point)
 			}
 		}
+		for _, c := range all {
+			if c.busy && c.Point == r.Point {
+				say("warning: process %d still serves an earlier mount of this point, for a bind mount, a container or open files; "+
+					"this mount starts without its cache, links and pending changes, which are in %s", c.PID, c.dir)
+			}
+		}
 		if free, _, err := diskspace.Free(f.Dir); err == nil && f.unused && r.Size > free {
 			say("warning: the size is %s, but only %s are free in %s", conf.FormatSize(r.Size), conf.FormatSize(free&^(1<<20-1)), r.Cache)
 		}

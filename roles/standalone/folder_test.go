@@ -64,10 +64,10 @@ func TestTakeWaitsForAMountThatEnds(t *testing.T) {
 			t.Errorf("got %s, want %s; said %q", next.Dir, before.Dir, said)
 		}
 
-		beside, _ := take(t, cache, "/none/a", false) // next does not end, and has no mount here
+		beside, said := take(t, cache, "/none/a", false) // next does not end, and has no mount here
 		defer beside.Close()
-		if beside.Dir == next.Dir {
-			t.Errorf("two mounts have %s", next.Dir)
+		if beside.Dir == next.Dir || !strings.Contains(said, "starts without its cache, links and pending changes, which are in "+next.Dir) {
+			t.Errorf("the second mount has %s, the first %s; said %q", beside.Dir, next.Dir, said)
 		}
 	})
 }

@@ -18,7 +18,10 @@ func (r Request) Absolute() (Request, error) {
 	}
 	var failed error
 	abs := func(path string) string {
-		full, err := filepath.Abs(path)
+		full, err := expandHome(path)
+		if err == nil {
+			full, err = filepath.Abs(full)
+		}
 		if err != nil {
 			failed = fmt.Errorf("%s: %w", path, err)
 		}
@@ -31,10 +34,15 @@ func (r Request) Absolute() (Request, error) {
 	}
 	r.Cache, r.Point = abs(r.Cache), mountinfo.Resolve(abs(r.Point))
 	if !strings.Contains(r.Source, "://") {
-		if _, err := os.Stat(r.Source); err != nil && strings.Contains(r.Source, ":") {
+		folder := abs(r.Source)
+		_, err := os.Stat(folder)
+		switch {
+		case err != nil && strings.Contains(r.Source, ":"):
 			return r, fmt.Errorf("%s is neither a folder nor a URI, such as s3://bucket/prefix or http://host/path", r.Shown())
+		case os.IsNotExist(err) && !strings.ContainsAny(r.Source[:1], "/.~"):
+			return r, &NoFolderError{Name: r.Source}
 		}
-		r.Source = abs(r.Source)
+		r.Source = folder
 	}
 	for name, value := range r.Options {
 		if strings.HasSuffix(name, ".file") && value != "" {
@@ -49,6 +57,31 @@ func (r Request) Absolute() (Request, error) {
 		}
 	}
 	return r, failed
+}
+
+// NoFolderError is about a source without a scheme that is no folder. Other programs take such a name for a bucket.
+type NoFolderError struct{ Name string }
+
+func (e *NoFolderError) Error() string {
+	return fmt.Sprintf("cannot mount %s: no such file or directory; for a bucket, write s3://%[1]s or cosn://%[1]s", e.Name)
+}
+
+// expandHome replaces a leading ~ or ~user. Shells leave it as it is in --cache=~/dir, in -o and in /etc/fstab.
+func expandHome(path string) (string, error) {
+	first, rest, _ := strings.Cut(path, "/")
+	name, ok := strings.CutPrefix(first, "~")
+	if !ok {
+		return path, nil
+	}
+	if name == "" {
+		home, err := os.UserHomeDir()
+		return filepath.Join(home, rest), err
+	}
+	owner, err := user.Lookup(name)
+	if err != nil {
+		return "", fmt.Errorf("%w; for a folder of that name, write ./%s", err, path)
+	}
+	return filepath.Join(owner.HomeDir, rest), nil
 }
 
 // defaultCache is the same for root at a terminal and at boot.

@@ -5,6 +5,7 @@ package standalone
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -61,8 +62,17 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 var errUnknown = errors.New("there is no such option; goosefs mount --help lists them")
 
 func (r *Request) set(name, value string, cluster bool) (err error) {
+	if options, short, err := sourceOptions(r.Source, name, value); short {
+		maps.Copy(r.Options, options)
+		return err
+	}
 	switch {
 	case forOthers(name):
+	case name == "write_through" && value != "":
+		return errors.New("takes no value")
+	case name == "write_through":
+		r.Properties = append(r.Properties, "-Dgoosefs.user.file.writetype.default=CACHE_THROUGH")
+		r.Fuse = slices.Insert(r.Fuse, 0, "rw") // an ro in any place wins
 	case cluster && (name == "size" || name == "refresh"):
 		return errors.New("a cluster has its own setting for that; leave it out")
 	case name == "cache":

@@ -154,7 +154,7 @@ func TestChain(t *testing.T) {
 		{with: "AWS_PROFILE=node +instance", id: "instance:node:admin"},
 		{with: "AWS_PROFILE=node", fails: "asked only on EC2"},
 		{with: "AWS_PROFILE=broken", fails: "credential_process"},
-		{with: "AWS_PROFILE=missing", fails: "missing"},
+		{with: "AWS_PROFILE=missing", fails: `no profile "missing"`},
 		{with: "AWS_PROFILE=missing +env", id: "env"},
 		{with: "+env " + profile + "=work", id: "work"},
 		{with: "+pod " + profile + "=own", fails: "there are none"},

@@ -44,6 +44,9 @@ func load(ctx context.Context, v options.Values, ec2 bool) (in settings, err err
 		if in.env.BaseEndpoint != "" {
 			in.aws.BaseEndpoint = &in.env.BaseEndpoint
 		}
+		if missing, ok := errors.AsType[config.SharedConfigProfileNotExistError](err); ok {
+			return in, fmt.Errorf("there is no profile %q in ~/.aws: check --profile, %s or AWS_PROFILE", missing.Profile, profile)
+		}
 		return in, fmt.Errorf("the AWS_* variables and the files in ~/.aws: %w", err)
 	}
 	for _, s := range in.aws.ConfigSources {

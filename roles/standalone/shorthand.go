@@ -1,0 +1,59 @@
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// sourceOptions translates a short option, such as endpoint, to the options of a source. ok is false if name is no short option.
+func sourceOptions(source, name, value string) (options map[string]string, ok bool, err error) {
+	scheme, _, _ := strings.Cut(strings.ToLower(source), "://")
+	names, ok := shortOptions()[name]
+	if !ok {
+		return nil, false, nil
+	}
+	full := names[canonicalScheme(scheme)]
+	switch {
+	case full == "":
+		return nil, true, errors.New("this kind of source has no such setting; goosefs fs mount --help lists its options")
+	case name == "no_sign_request" || name == "force_path_style":
+		if value != "" {
+			return nil, true, errors.New("takes no value")
+		}
+		value = map[string]string{"no_sign_request": "AnonymousCredentialsProvider", "force_path_style": "true"}[name]
+	case value == "":
+		return nil, true, errors.New("needs a value")
+	case name == "endpoint" && canonicalScheme(scheme) == "cosn": // COS takes the host, and the protocol apart
+		if protocol, host, isURL := strings.Cut(value, "://"); isURL {
+			return map[string]string{full: host, "fs.cosn.useHttps": fmt.Sprint(protocol != "http")}, true, nil
+		}
+	}
+	return map[string]string{full: value}, true, nil
+}
+
+// shortOptions has the full name of each short option, by scheme.
+func shortOptions() map[string]map[string]string {
+	return map[string]map[string]string{
+		"endpoint": {
+			"s3": "goosefs.underfs.s3.endpoint", "cosn": "fs.cosn.bucket.endpoint_suffix", "oss": "fs.oss.endpoint",
+			"gs": "fs.gs.storage.root.url", "hf": "goosefs.underfs.hf.endpoint",
+		},
+		"region":           {"s3": "goosefs.underfs.s3.region", "cosn": "fs.cosn.bucket.region", "oss": "fs.oss.region"},
+		"profile":          {"s3": "goosefs.underfs.s3.credentials.profile"},
+		"no_sign_request":  {"s3": "fs.s3a.aws.credentials.provider", "cosn": "fs.cosn.credentials.provider"},
+		"force_path_style": {"s3": "goosefs.underfs.s3.disable.dns.buckets"},
+	}
+}
+
+func canonicalScheme(scheme string) string {
+	switch scheme {
+	case "s3a":
+		return "s3"
+	case "cos":
+		return "cosn"
+	case "gcs":
+		return "gs"
+	}
+	return scheme
+}

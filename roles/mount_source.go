@@ -218,8 +218,7 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 	}
 	pending := left.Total().Changes
 	if s.folder.Record.Pending = pending > 0; pending > 0 {
-		s.say("an earlier mount has left %s; GOOSEFS_CONF_DIR=%s goosefs fs flush says whether the source takes them",
-			counted(int(pending), "pending change"), s.folder.Dir)
+		s.say("an earlier mount has left %s; goosefs status %s says whether the source takes them", counted(int(pending), "pending change"), s.Point)
 	}
 	want := !s.Writable && pending == 0
 	is, err := rootReadOnly(ctx, masters)
@@ -275,7 +274,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	}
 	record.Status = ""
 	if record.Pending = record.Pending && err != nil; record.Pending {
-		record.Failure = fmt.Sprintf("%v\nTo run goosefs fs on these changes, mount again and set GOOSEFS_CONF_DIR=%s", err, s.folder.Dir)
+		record.Failure = fmt.Sprintf("%v\nFor the remedy, mount again and run: goosefs status %s", err, s.Point)
 		err = errors.New(record.Left(s.folder.Dir))
 	}
 	s.save()
@@ -337,15 +336,7 @@ func (s *sourceMount) save() {
 
 // flushSource waits for the pending changes of the mount that runs in a folder.
 func flushSource(ctx context.Context, dir string, say func(format string, args ...any)) error {
-	cfg, _, err := conf.Load(conf.Input{ConfDir: dir, Env: func(string) string { return "" }, Args: []string{"goosefs.user.rpc.retry.max.duration=10s"}})
-	if err != nil {
-		return err
-	}
-	o, err := clientConfig(cfg, nil)
-	if err != nil {
-		return err
-	}
-	masters, err := client.New(o)
+	masters, err := Env{}.OpenFolder(dir)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package shell
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"time"
 
@@ -22,6 +23,9 @@ type Deps struct {
 
 	// FormatMaster empties the folders of this host's master, and says so on w. It is refused while the master runs.
 	FormatMaster func(c *cli.Context, w io.Writer) error
+
+	// HostMounts reaches the mounts of this host, for status and for paths inside of them.
+	HostMounts HostMounts
 
 	// MountOptions names the options of mounts, for the help of fs mount.
 	MountOptions string
@@ -48,6 +52,8 @@ type env struct {
 	formats string
 
 	mountOptions string
+	mounts       HostMounts
+	statfs       func(ctx context.Context, point string) error
 
 	formatMaster func(c *cli.Context, w io.Writer) error
 	built        func() sourceState   // what it was built from
@@ -80,6 +86,8 @@ func Commands(d Deps) []*cli.Command {
 		release:      d.Release,
 		formats:      d.Formats,
 		mountOptions: d.MountOptions,
+		mounts:       d.HostMounts,
+		statfs:       statfsWithin,
 		built:        func() sourceState { return cmp.Or(sourceState{revision: d.Commit, date: d.Date}, readSourceState()) },
 		zone:         time.Local,
 		terminal:     isTerminal,

@@ -100,7 +100,12 @@ func (v verb) start(c *cli.Context, e env) error {
 	defer stop()
 	context.AfterFunc(ctx, stop)
 	s := newSession(flags, e)
-	err = v.run(ctx, s)
+	if v.parent == "goosefs fs" {
+		err = s.redirect(ctx, v.name)
+	}
+	if err == nil {
+		err = v.run(ctx, s)
+	}
 	if unwritten := s.close(); unwritten != nil {
 		return unwritten
 	}

@@ -43,6 +43,7 @@ type candidate struct {
 	dir string
 	Record
 	busy bool
+	here bool // its process is in this one's mount namespace; only [servers] finds that out
 }
 
 // Take takes the folder for a request. It waits for a mount at the same point that is ending, because that has the warm cache, and changes
@@ -121,7 +122,7 @@ func candidates(cache, prefix string) (all []candidate) {
 	entries, _ := os.ReadDir(cache) // lock reports what is wrong with it
 	for _, e := range entries {
 		if dir := filepath.Join(cache, e.Name()); strings.HasPrefix(e.Name(), prefix) && e.IsDir() && ours(dir) {
-			all = append(all, candidate{dir, readRecord(dir), inUse(dir)})
+			all = append(all, candidate{dir: dir, Record: readRecord(dir), busy: inUse(dir)})
 		}
 	}
 	return all

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -111,31 +109,8 @@ func serves(server candidate) bool {
 func (c candidate) shows(dev string) bool { return dev != "" && c.Dev == dev && !c.Stopping }
 
 // serversOf finds the folders of this user's processes that serve the mount dev at point, or have served an earlier mount there.
-func serversOf(point, dev string) (found []candidate) {
-	names, _ := filepath.Glob("/proc/[0-9]*/comm")
-	for _, name := range names {
-		if comm, _ := os.ReadFile(name); string(comm) != "goosefs\n" {
-			continue
-		}
-		process := filepath.Dir(name)
-		if !ours(process) { // another user could make root wait for ever
-			continue
-		}
-		pid, _ := strconv.Atoi(filepath.Base(process))
-		files, _ := filepath.Glob(process + "/fd/*")
-		for _, file := range files {
-			to, _ := os.Readlink(file)
-			if filepath.Base(to) != lockFile {
-				continue
-			}
-			c := candidate{dir: filepath.Dir(to), Record: readRecord(filepath.Dir(to))}
-			known := slices.ContainsFunc(found, func(other candidate) bool { return other.dir == c.dir })
-			if !known && c.Point == point && inUse(c.dir) && (c.shows(dev) || mountinfo.SameNamespace(pid)) {
-				found = append(found, c)
-			}
-		}
-	}
-	return found
+func serversOf(point, dev string) []candidate {
+	return slices.DeleteFunc(servers(), func(c candidate) bool { return c.Point != point || !c.shows(dev) && !c.here })
 }
 
 func detach(ctx context.Context, point string, flags int) error {

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"goosefs/roles"
+	"goosefs/roles/standalone"
+	"goosefs/shell"
+)
+
+// hostMounts connects the commands of shell to the mounts of goosefs mount.
+func hostMounts(env roles.Env) shell.HostMounts {
+	return shell.HostMounts{
+		Open: env.OpenFolder,
+		Conf: env.FolderConf,
+		List: func() (mounts []shell.HostMount, err error) {
+			found, err := standalone.List()
+			for _, m := range found {
+				mounts = append(mounts, shell.HostMount(m))
+			}
+			return mounts, err
+		},
+		Locate: func(path string) (shell.HostMount, string, error) {
+			m, inner, err := standalone.Locate(path)
+			return shell.HostMount(m), inner, err
+		},
+	}
+}

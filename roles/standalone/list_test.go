@@ -1,0 +1,62 @@
+package standalone
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"goosefs/fuse"
+	"goosefs/fuse/mountinfo"
+)
+
+func TestMergePairsMountsWithFolders(t *testing.T) {
+	table := []mountinfo.Mount{
+		{Dev: "8:1", Point: "/", Type: "ext4", Source: "/dev/sda1"},
+		{Dev: "0:1", Point: "/bind", Type: fuse.Type, Source: "s3://a"},
+		{Dev: "0:1", Point: "/a", Type: fuse.Type, Source: "s3://a", ReadOnly: true},
+		{Dev: "0:2", Point: "/cluster", Type: fuse.Type, Source: "goosefs-fuse"},
+		{Dev: "0:3", Point: "/dead", Type: fuse.Type, Source: "s3://d"},
+		{Dev: "0:4", Point: "/others", Type: fuse.Type, Source: "s3://o"},
+		{Dev: "0:5", Point: "/container", Type: fuse.Type, Source: "s3://e"},
+	}
+	folders := []candidate{
+		{dir: "a", busy: true, Record: Record{Source: "s3://a", Point: "/a", Dev: "0:1", PID: 7}},
+		{dir: "e", busy: true, Record: Record{Source: "s3://e", Point: "/e", Dev: "0:5", PID: 8}},
+		{dir: "d", Record: Record{Source: "s3://d", Point: "/dead", Dev: "0:3", PID: 9}},
+		{dir: "l", Record: Record{Source: "s3://l", Point: "/left", Dev: "0:4", PID: 10}},
+	}
+	want := []Mount{
+		{Point: "/a", Source: "s3://a", ReadOnly: true, Mounted: true, Folder: "a", PID: 7},
+		{Point: "/cluster", Source: "goosefs-fuse", Cluster: true, Mounted: true},
+		{Point: "/dead", Source: "s3://d", Mounted: true, Folder: "d"},
+		{Point: "/e", Source: "s3://e", Folder: "e", PID: 8},
+		{Point: "/left", Source: "s3://l", Folder: "l"},
+		{Point: "/others", Source: "s3://o", Mounted: true},
+	}
+	if got := merge(table, folders); !slices.Equal(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func TestLocateFollowsLinksOnlyOnTheWay(t *testing.T) {
+	top := mountinfo.Resolve(t.TempDir())
+	must(t, os.MkdirAll(top+"/m/d", 0o755))
+	for link, target := range map[string]string{"point": "m", "deep": "m/d", "m/latest": "d"} {
+		must(t, os.Symlink(target, top+"/"+link))
+	}
+	table := []mountinfo.Mount{
+		{Point: "/", Type: "ext4"},
+		{Point: top + "/m", Type: fuse.Type, Source: "s3://b"},
+		{Point: top + "/m/tmp", Type: "tmpfs"},
+		{Point: top + "/cluster", Type: fuse.Type, Source: "goosefs:///"},
+	}
+	t.Chdir(top + "/m/d")
+	for path, want := range map[string]string{
+		".": "/d", "../x*": "/x*", top + "/m": "/", top + "/point": "/", top + "/point/d": "/d", top + "/deep/f": "/d/f", top + "/m/latest": "/latest",
+		top + "/deep": "", top + "/more": "", top + "/m/tmp/f": "", top + "/cluster/f": "", "/": "",
+	} {
+		if at, inner := locate(table, path); inner != want || (at.Point != "") != (want != "") {
+			t.Errorf("%s is %q in %q, want %q", path, inner, at.Point, want)
+		}
+	}
+}

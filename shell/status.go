@@ -1,0 +1,287 @@
+package shell
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+	"goosefs/fuse/mountinfo"
+)
+
+// statusWait is how long a mount may take to answer.
+const statusWait = 10 * time.Second
+
+// mostInStatus is how many changes the status of a mount names.
+const mostInStatus = 10
+
+func statusVerb() verb {
+	return verb{
+		name: "status", args: "[--json] [<mount point>]",
+		summary: "show this host's mounts: source, cache, hit ratio, and pending and parked changes",
+		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, " +
+			"it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
+			"goosefs fs flush MOUNTPOINT waits for them.",
+		examples: []string{"goosefs status", "goosefs status --json /mnt/data"},
+		flags:    onlyJSON,
+		max:      1, fails: exitProblems,
+		run: runStatus,
+	}
+}
+
+// mountStatus is what goosefs status reports of one mount.
+type mountStatus struct {
+	Point    string       `json:"mountPoint"`
+	Source   string       `json:"source"`
+	State    string       `json:"state"` // mounted, detached, unmounted, dead or unresponsive
+	ReadOnly bool         `json:"readOnly"`
+	Folder   string       `json:"folder,omitempty"`
+	PID      int          `json:"pid,omitempty"`
+	Usage    *mountUsage  `json:"cache,omitempty"`
+	Pending  *mountWrites `json:"pending,omitempty"`
+	Problem  string       `json:"problem,omitempty"`
+	Remedy   []string     `json:"remedy,omitempty"`
+	Note     string       `json:"note,omitempty"`
+
+	named []client.LoggedChange // parked or failing, by their paths on this host
+}
+
+type mountUsage struct {
+	Used       int64    `json:"usedBytes"`
+	Size       int64    `json:"sizeBytes"`
+	FromCache  int64    `json:"readFromCacheBytes"`
+	FromSource int64    `json:"readFromSourceBytes"`
+	HitRatio   *float64 `json:"hitRatio"` // from 0 to 1; null: nothing has been read
+}
+
+type mountWrites struct {
+	Changes  int64        `json:"changes"`
+	Bytes    int64        `json:"bytes"`
+	OldestMs int64        `json:"oldestAgeMs"`
+	Parked   int64        `json:"parked"`
+	Failing  int64        `json:"failing"`
+	Stuck    []changeJSON `json:"stuck,omitempty"` // the first of the parked and failing ones
+}
+
+func runStatus(ctx context.Context, s *session) error {
+	mounts, err := s.env.mounts.List()
+	if err != nil {
+		return err
+	}
+	chosen := s.flags.NArg() > 0
+	if chosen {
+		if mounts = mountsAround(mounts, mountinfo.Resolve(s.arg(0))); len(mounts) == 0 {
+			return faultf("status", s.arg(0), syscall.ENOENT, "%s is in no mount of goosefs", s.arg(0))
+		}
+	}
+	if len(mounts) == 0 && !s.wantsJSON() {
+		return s.printf("goosefs has no mounts on this host\n")
+	}
+	var result error
+	for _, m := range mounts {
+		st := s.statusOf(ctx, m)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if chosen && !m.Cluster && st.Pending == nil && st.Problem == "" { // a script must not take it for healthy
+			st.Problem, st.Note = st.Note, ""
+		}
+		if st.Problem != "" {
+			result = &exit{code: exitProblems}
+		}
+		if err := s.printStatus(st); err != nil {
+			return err
+		}
+	}
+	return result
+}
+
+// mountsAround returns the mounts at the deepest point that contains a path. There are several if an earlier one has not ended.
+func mountsAround(mounts []HostMount, at string) []HostMount {
+	deepest := ""
+	for _, m := range mounts {
+		if len(m.Point) > len(deepest) && strings.HasPrefix(at+"/", m.Point+"/") {
+			deepest = m.Point
+		}
+	}
+	return slices.DeleteFunc(mounts, func(m HostMount) bool { return m.Point != deepest || deepest == "" })
+}
+
+func (s *session) statusOf(ctx context.Context, m HostMount) mountStatus {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	st := mountStatus{Point: m.Point, Source: m.Source, State: "mounted", ReadOnly: m.ReadOnly, Folder: m.Folder, PID: m.PID}
+	again := "mount " + m.Source + " at this point again"
+	var answer error
+	if m.Mounted {
+		answer = s.env.statfs(ctx, m.Point)
+	}
+	switch {
+	case answer == syscall.ENOTCONN:
+		st.State, st.Problem, st.Remedy = "dead", "its process has died", []string{"run goosefs umount " + shellWord(m.Point) + ", and " + again}
+		if !m.Cluster && !m.ReadOnly {
+			st.Problem += ", so changes may not have reached the source"
+		}
+		return st
+	case ctx.Err() != nil:
+		st.State, st.Problem = "unresponsive", fmt.Sprintf("it does not answer within %s", statusWait)
+		return st
+	case !m.Mounted && m.PID == 0:
+		st.State, st.Problem = "unmounted", "changes may not have reached the source"
+		st.Remedy = []string{again + ", which sends them", "keep " + m.Folder + " until then"}
+		return st
+	case !m.Mounted:
+		st.State, st.Note = "detached", "it is not at its mount point: the process is starting, sends the last changes, or serves a container or open files"
+	}
+	switch {
+	case m.Cluster:
+		st.Note = "cache and pending changes are the cluster's; see goosefs fsadmin report"
+	case m.PID == 0:
+		st.Note = "no process of yours serves it; run goosefs status as the user who mounted it"
+	default:
+		if err := s.askMount(ctx, m, &st); err != nil {
+			st.State, st.Problem, st.Remedy = "unresponsive", safe(err), []string{"read " + m.Folder + "/mount.log"}
+		}
+	}
+	return st
+}
+
+// askMount adds what the process of a mount knows.
+func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) error {
+	c, err := s.env.inFolder(m.Folder).open(s.flags)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	workers, err := c.Workers(ctx)
+	if err != nil {
+		return err
+	}
+	metrics, err := c.MasterMetrics(ctx)
+	if err != nil {
+		return err
+	}
+	pending, err := c.Backlog(ctx, "/", mostInStatus)
+	if err != nil {
+		return err
+	}
+	st.Usage = usageOfMount(workers, metrics["Client.BytesReadLocal"])
+	st.addBacklog(m, pending)
+	return nil
+}
+
+// usageOfMount sums up the cache. direct are the bytes that were read from its disk without the worker.
+func usageOfMount(workers []client.Worker, direct int64) *mountUsage {
+	u := &mountUsage{FromCache: direct}
+	live, _ := byLife(workers)
+	for _, w := range live {
+		u.FromCache, u.FromSource = u.FromCache+w.FromCache, u.FromSource+w.FromUFS
+		for _, t := range w.Tiers {
+			u.Used, u.Size = u.Used+t.Used, u.Size+t.Quota
+		}
+	}
+	if all := u.FromCache + u.FromSource; all > 0 {
+		u.HitRatio = new(float64(u.FromCache) / float64(all))
+	}
+	return u
+}
+
+func (st *mountStatus) addBacklog(m HostMount, b client.Backlog) {
+	t := b.Total()
+	st.Pending = &mountWrites{Changes: t.Changes, Bytes: t.Bytes, OldestMs: t.Oldest.Milliseconds(), Parked: t.Parked, Failing: t.Failing}
+	refusedOnly := true
+	for _, c := range b.Changes {
+		if c.Parked == "" && c.Reason == "" {
+			continue
+		}
+		refusedOnly = refusedOnly && (c.Parked == "refused" || c.Parked == "")
+		c.Reason, _, _ = strings.Cut(c.Reason, ": to choose one, run ") // that command has the path within the mount
+		if c.Path = path.Join(m.Point, c.Path); c.From != "" {
+			c.From = path.Join(m.Point, c.From)
+		}
+		st.named, st.Pending.Stuck = append(st.named, c), append(st.Pending.Stuck, jsonOfChange(c))
+	}
+	command, at := "goosefs", shellWord(m.Point)
+	if !m.Mounted {
+		command, at = "GOOSEFS_CONF_DIR="+shellWord(m.Folder)+" goosefs", "/"
+	}
+	resolve := func(side, effect string) string {
+		return command + " fs resolve --keep " + side + " " + at + "   # " + effect
+	}
+	switch {
+	case t.Parked > 0 && refusedOnly:
+		st.Problem = "the source refuses changes"
+		st.Remedy = []string{"correct the keys or their rights, and then run:", resolve("goosefs", "tries the changes again")}
+	case t.Parked > 0:
+		st.Problem = "parked changes wait for your decision"
+		st.Remedy = []string{resolve("goosefs", "carries them out; the source's versions are lost"), resolve("store", "drops them; your versions are lost")}
+	case t.Failing > 0 || t.Stopped:
+		st.Problem = "changes do not reach the source: " + oneLine(t.Reason)
+		st.Remedy = []string{"check the network and the keys; the changes are tried again by themselves"}
+	}
+}
+
+func (s *session) printStatus(st mountStatus) error {
+	if s.wantsJSON() {
+		return s.json(st)
+	}
+	line := func(label, format string, args ...any) { s.printf("  %-10s %s\n", label, fmt.Sprintf(format, args...)) }
+	state := st.State
+	if st.ReadOnly {
+		state += ", read-only"
+	}
+	s.printf("%s\n", s.name(st.Point))
+	line("source", "%s", s.name(st.Source))
+	line("state", "%s", state)
+	if st.Folder != "" {
+		line("folder", "%s", s.name(st.Folder))
+	}
+	if u := st.Usage; u != nil {
+		line("cache", "%s of %s", humanSize(u.Used), humanSize(u.Size))
+		if u.HitRatio == nil {
+			line("hit ratio", "nothing has been read")
+		} else {
+			line("hit ratio", "%.1f%% (%s from the cache, %s from the source)", 100**u.HitRatio, humanSize(u.FromCache), humanSize(u.FromSource))
+		}
+	}
+	if p := st.Pending; p != nil {
+		line("pending", "%s; %d parked, %d failing", amount(p.Changes, p.Bytes), p.Parked, p.Failing)
+		s.printLogged(st.named, p.Parked+p.Failing)
+	}
+	if st.Note != "" {
+		line("note", "%s", st.Note)
+	}
+	if st.Problem != "" {
+		line("problem", "%s", st.Problem)
+	}
+	label := "remedy"
+	for _, remedy := range st.Remedy {
+		line(label, "%s", oneLine(remedy))
+		label = ""
+	}
+	return s.out.Flush()
+}
+
+// shellWord quotes a word for a shell, if it needs that.
+func shellWord(word string) string {
+	if !strings.ContainsAny(word, " \t\n'\"\\$`&|;<>()*?[]{}#~!") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// statfsWithin returns the error of a statfs, or that of ctx: the call on a mount that hangs cannot be interrupted.
+func statfsWithin(ctx context.Context, point string) error {
+	answer := make(chan error, 1)
+	go func() { answer <- syscall.Statfs(point, new(syscall.Statfs_t)) }()
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

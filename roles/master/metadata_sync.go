@@ -45,9 +45,12 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 			return r, nil
 		}
 		asked = target
-		err = l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.syncPath(ctx, target) })
+		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, anyAge, l.now()) == upToDate }
+		err = waitOutOutage(ctx, func() bool { return !enough(r) }, func() error {
+			return l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.syncPath(ctx, target) })
+		})
 		if max > 0 && outOfReach(err) {
-			return l.lastKnown(p, err, func(r metastore.Resolution) bool { return decideStat(r, anyAge, l.now()) == upToDate })
+			return l.lastKnown(p, err, enough)
 		}
 		if err != nil {
 			return r, err
@@ -120,9 +123,12 @@ func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max max
 	if !decideList(r, max, l.now()) {
 		return r, nil
 	}
-	err := l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
+	enough := func(r metastore.Resolution) bool { return max > 0 && listingFresh(r, anyAge, l.now()) }
+	err := waitOutOutage(ctx, func() bool { return !enough(r) }, func() error {
+		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
+	})
 	if max > 0 && outOfReach(err) {
-		return l.lastKnown(r.Path, err, func(r metastore.Resolution) bool { return listingFresh(r, anyAge, l.now()) })
+		return l.lastKnown(r.Path, err, enough)
 	}
 	if err != nil {
 		return r, err

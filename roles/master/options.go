@@ -38,6 +38,7 @@ type Options struct {
 
 	UFSOptions   map[string]string // for all under file systems; a mount's own options go before
 	UFSTimeout   time.Duration     // the longest call about one object; its property's default
+	OutageWait   time.Duration     // how long a source may be out of reach before lookups no longer wait for it; 0: they do not wait
 	UFSCalls     int               // at once, to one under file system; 16 by default
 	OpenUFS      OpenUFS           // by the URI's scheme by default
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
@@ -223,6 +224,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		RootOptions:     trimmed(c, "goosefs.master.mount.table.root.option."),
 		UFSOptions:      UFSOptions(c),
 		UFSTimeout:      c.Duration("goosefs.master.ufs.timeout"),
+		OutageWait:      c.Duration("goosefs.master.ufs.outage.wait"),
 		UFSCalls:        c.Int("goosefs.master.metadata.sync.ufs.prefetch.pool.size"),
 		BlockSize:       c.Bytes("goosefs.user.block.size.bytes.default"),
 		BacklogChanges:  int64(c.Int("goosefs.master.writeback.changes.max")),

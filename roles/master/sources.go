@@ -36,6 +36,7 @@ type sources struct {
 	keys   *sealing.Keyring
 	calls  int           // at once, to one under file system
 	limit  time.Duration // of a call about one object
+	wait   time.Duration // see [Options.OutageWait]
 	meters *limit.Meters
 
 	mu struct {
@@ -56,11 +57,12 @@ type source struct {
 	kind    string       // web, local; once connected
 	shared  pool.Source
 	breaker limit.Breaker
+	outage  outageClock
 	next    atomic.Pointer[source] // took its place with other options; nil while it is in use, or if its mount has gone
 }
 
 func newSources(o Options) *sources {
-	s := &sources{open: o.OpenUFS, keys: sealing.NewKeyring(o.KeyFile), calls: o.UFSCalls, limit: o.UFSTimeout, meters: limit.NewMeters()}
+	s := &sources{open: o.OpenUFS, keys: sealing.NewKeyring(o.KeyFile), calls: o.UFSCalls, limit: o.UFSTimeout, wait: o.OutageWait, meters: limit.NewMeters()}
 	s.mu.options, s.mu.byMount = o.UFSOptions, make(map[int64]*source)
 	return s
 }
@@ -110,6 +112,7 @@ func (s *sources) forWorkers(m metastore.Mount) (uri string, options map[string]
 func (s *sources) new(stored metastore.Mount) *source {
 	m, locked := s.keys.Open(stored)
 	src := &source{mount: m, stored: stored, locked: locked, limit: s.limit, slots: make(chan struct{}, s.calls), breaker: limit.Breaker{Failures: tripAfter, Pause: tripFor}}
+	src.outage.limit = s.wait
 	src.connect = sync.OnceValue(func() error {
 		if err := cmp.Or(locked, limit.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
 			return err
@@ -200,13 +203,15 @@ func (src *source) callFor(ctx context.Context, limit time.Duration, call func(c
 		return src.failure(fmt.Errorf("%d calls to %s are running and none finished within %s", cap(src.slots), secrets.MaskURI(src.mount.UFS), limit))
 	}
 	defer func() { <-src.slots }()
+	began := time.Now()
 	err = call(limited, src.shared.UFS())
 	if refused := (*metastore.Error)(nil); ctx.Err() != nil || errors.As(err, &refused) {
 		return err // the caller left, or the namespace refused: that says nothing about the source
 	}
 	said = err
+	src.outage.note(began, ufs.Retryable(err) && !refusesKeys(err))
 	if ufs.Retryable(err) {
-		return src.failure(err)
+		return src.outage.mark(src.failure(err))
 	}
 	return err
 }
@@ -230,8 +235,8 @@ func (src *source) acquire() (*source, error) {
 	}
 	if cause := src.breaker.Allow(); cause != nil {
 		src.shared.Release()
-		return nil, src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %s: %w",
-			src.mount.Path, tripFor, secrets.MaskURI(src.mount.UFS), limit.WithoutPath(cause)))
+		return nil, src.outage.mark(src.failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %s: %w",
+			src.mount.Path, tripFor, secrets.MaskURI(src.mount.UFS), limit.WithoutPath(cause))))
 	}
 	return src, nil
 }
@@ -250,14 +255,23 @@ func (src *source) present() (*source, error) {
 	return src, nil
 }
 
-// failure is the error of a source that cannot be asked, in the words of cause.
+// failure is the error of a source that cannot be asked, in the words of cause. It is EIO, or EACCES if the keys are refused.
 func (src *source) failure(cause error) error {
 	at := &fs.PathError{Op: "ufs", Path: secrets.MaskURI(src.mount.UFS), Err: syscall.EIO}
+	if refusesKeys(cause) {
+		at.Err = syscall.EACCES
+	}
 	return &metastore.Error{Text: cause.Error(), Err: at}
+}
+
+// refusesKeys reports whether a source denies access whatever it is asked for.
+func refusesKeys(err error) bool {
+	reason, ok := errors.AsType[*ufs.Reason](err)
+	return ok && reason.Source && reason.Errno == syscall.EACCES
 }
 
 // outOfReach says whether an error is a [source.failure].
 func outOfReach(err error) bool {
 	at, is := errors.AsType[*fs.PathError](err)
-	return is && at.Op == "ufs" && at.Err == syscall.EIO
+	return is && at.Op == "ufs" && (at.Err == syscall.EIO || at.Err == syscall.EACCES)
 }

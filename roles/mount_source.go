@@ -141,7 +141,7 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 	// The options are not those of the mount in the namespace: its journal would keep the secrets, and use them after they have changed.
 	l.adjust = func(o *master.Options) {
 		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, options
-		o.NewMountsOnly = !mountIsKept()
+		o.NewMountsOnly, o.SyncAtStart = !mountIsKept(), true
 	}
 	if err := prepareFolder(dir, common); err != nil {
 		return err

@@ -122,6 +122,9 @@ func Start(o Options) (*Master, error) {
 	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: o.Permissions, Login: o.ConsoleLogin}, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.metadata = &metadataSync{Master: m, flights: newFlights()}
+	if o.SyncAtStart {
+		m.metadata.atStart.since = m.started
+	}
 	m.journal = &journalService{Master: m}
 	m.settings = &pathSettings{Master: m}
 	m.expiries = semaphore.NewWeighted(ttlRemovals)

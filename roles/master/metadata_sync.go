@@ -27,6 +27,7 @@ const syncTries = 8
 type metadataSync struct {
 	*Master
 	flights *flights
+	atStart startSync
 }
 
 // stat resolves p, after a look into the under file system where that is needed.
@@ -39,6 +40,9 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 			return r, err
 		}
 		what := decideStat(r, max, l.now())
+		if what == upToDate && max > 0 && l.atStart.unchecked(r) {
+			what = syncInode
+		}
 		target := what.target(r)
 		// Each turn looks up one more component of the path, or learns that it is not there.
 		if what == upToDate || len(target) <= len(asked) {
@@ -54,6 +58,9 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 		}
 		if err != nil {
 			return r, err
+		}
+		if what == syncInode && l.atStart.unchecked(r) {
+			l.atStart.checked.Store(r.Inode.ID, true)
 		}
 	}
 }

@@ -42,6 +42,7 @@ type Options struct {
 	UFSCalls     int               // at once, to one under file system; 16 by default
 	OpenUFS      OpenUFS           // by the URI's scheme by default
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
+	SyncAtStart  bool              // with a SyncInterval above 0, nothing from before the start is fresh
 
 	BlockSize     int64         // of files that are found or made; its property's default
 	ContentBytes  int64         // of small files that the masters keep until they are persisted; 256 MiB by default, negative: none

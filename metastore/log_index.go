@@ -74,6 +74,7 @@ type mountLog struct {
 	at       map[string]seqs // by their names
 	below    map[string]seqs // by each directory above their names, but for the root
 	ranked   map[rankKey]seqs
+	parked   map[Park]int // counts records by their reason
 	dirMoves int
 	changes  int64
 	bytes    int64
@@ -103,6 +104,8 @@ func (m *mountLog) empty() bool { return len(m.all) == 0 }
 func (l *logIndex) replace(old, r *Record) {
 	if old.indexed() == r.indexed() {
 		l.records[r.Seq] = r
+		l.mounts[r.Mount].parked[old.Park]--
+		l.mounts[r.Mount].parked[r.Park]++
 		return
 	}
 	l.index(old, false)
@@ -121,7 +124,7 @@ func (r *Record) indexed() Record {
 func (l *logIndex) index(r *Record, add bool) {
 	m := l.mounts[r.Mount]
 	if m == nil {
-		m = &mountLog{records: l.records, at: map[string]seqs{}, below: map[string]seqs{}, ranked: map[rankKey]seqs{}}
+		m = &mountLog{records: l.records, at: map[string]seqs{}, below: map[string]seqs{}, ranked: map[rankKey]seqs{}, parked: map[Park]int{}}
 		l.mounts[r.Mount] = m
 	}
 	sign, change := int64(1), seqs.with
@@ -130,6 +133,7 @@ func (l *logIndex) index(r *Record, add bool) {
 		delete(l.records, r.Seq)
 	}
 	m.all = change(m.all, r.Seq)
+	m.parked[r.Park] += int(sign)
 	if r.Held != "" {
 		l.held = change(l.held, r.Seq)
 	}

@@ -56,6 +56,13 @@ func (s *Store) Backlog(mount int64) (changes, bytes int64) {
 	return m.changes, m.bytes
 }
 
+// Parked counts the records of a mount that are parked for a reason.
+func (s *Store) Parked(mount int64, reason Park) int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.log.of(mount).parked[reason]
+}
+
 // HeldRecords are those whose command is not applied yet.
 func (s *Store) HeldRecords() (held []*Record) {
 	s.mu.RLock()

@@ -42,6 +42,11 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if err := l.admit(ctx, m, c.Adds); err != nil {
 			return nil, err
 		}
+		if c.Adds && !c.Wait { // a caller that waits gets the store's own answer
+			if err := l.checkWrite(ctx, m, c.Path); err != nil {
+				return nil, err
+			}
+		}
 		h.Wait, h.Store = c.Wait, l.abilities(m)
 	}
 	before := l.Store.LastRecord()

@@ -94,6 +94,8 @@ type Log struct {
 	steps   chan *steps
 	senders senders
 
+	writeChecks sync.Map // of a *writeCheck by the id of its mount
+
 	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the metastore.
 
 	// olderPuts is held in part while files of a closed log are persisted, and whole while the log opens.

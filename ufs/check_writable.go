@@ -1,0 +1,36 @@
+package ufs
+
+import (
+	"context"
+	"crypto/rand"
+	"syscall"
+	"time"
+)
+
+// checkLimit is how long a bucket may take for each request of [CheckWritable].
+const checkLimit = 5 * time.Second
+
+// CheckWritable returns the refusal of a bucket that lastingly denies writes to a name. It starts an upload and cancels it, so nothing becomes
+// visible. Other failures prove nothing, and give nil. So do other kinds of under file systems, whose uploads are files.
+func CheckWritable(ctx context.Context, u UFS, name string) error {
+	changer := ChangerOf(u)
+	if !changer.Copies() {
+		return nil
+	}
+	// The caller's end must not leave an upload behind.
+	ctx = context.WithoutCancel(ctx)
+	beginning, cancel := context.WithTimeout(ctx, checkLimit)
+	defer cancel()
+	draft := Draft{Name: name, Token: "check-" + rand.Text(), Size: -1}
+	upload, err := changer.Begin(beginning, draft)
+	if err == nil {
+		canceling, cancel := context.WithTimeout(ctx, checkLimit)
+		defer cancel()
+		_ = changer.Cancel(canceling, draft, upload) // it has no bytes
+		return nil
+	}
+	if errno := Errno(err); !Retryable(err) && (errno == syscall.EACCES || errno == syscall.EPERM || errno == syscall.EROFS) {
+		return err
+	}
+	return nil
+}

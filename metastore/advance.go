@@ -19,12 +19,13 @@ type StepKind uint8
 
 // The steps. They are stored: do not reorder.
 const (
-	Claim  StepKind = iota + 1 // it starts under Token, unless it has to wait: it is not merged any more
-	Note                       // it has Upload and Receipt
-	Settle                     // the UFS has followed, and has Version now
-	Stall                      // it is parked; unless Unsure, the UFS has none of it and it is no longer claimed
-	Drop                       // it will not happen: the namespace is to show what the UFS has. If Unsure, a held one is doubted
-	Resume                     // it is no longer parked; Version and Source, if set, are what it may replace and move
+	Claim    StepKind = iota + 1 // it starts under Token, unless it has to wait: it is not merged any more
+	Note                         // it has Upload and Receipt
+	Settle                       // the UFS has followed, and has Version now
+	Stall                        // it is parked; unless Unsure, the UFS has none of it and it is no longer claimed
+	Drop                         // it will not happen: the namespace is to show what the UFS has. If Unsure, a held one is doubted
+	Resume                       // it is no longer parked; Version and Source, if set, are what it may replace and move
+	Overtake                     // a Claim that waits only for the records on its names, if the record still has the identity in Source
 )
 
 // Step is one step of one record.
@@ -88,8 +89,8 @@ type advancing struct {
 func (a *advancing) step(r *Record, s Step) {
 	next := *r
 	switch ours := r.Token == s.Token; {
-	case s.Kind == Claim && !r.Tried || s.Kind == Claim && !r.Claimed():
-		if a.log().of(r.Mount).blocker(r) == 0 && (r.Park == NotParked || !r.Destructive()) {
+	case (s.Kind == Claim || s.Kind == Overtake) && !(r.Tried && r.Claimed()):
+		if a.mayStart(r, s) && (r.Park == NotParked || !r.Destructive()) {
 			if next.Tried = true; !r.Claimed() {
 				next.Token = s.Token
 			}
@@ -126,6 +127,15 @@ func (a *advancing) step(r *Record, s Step) {
 		next.Unchecked = r.Unchecked || r.Kind == Move && (s.Source != "" || r.Copies && r.Park == Conflict)
 		a.setRecord(&next)
 	}
+}
+
+// mayStart reports whether the order of the log allows a Claim or an Overtake.
+func (a *advancing) mayStart(r *Record, s Step) bool {
+	m := a.log().of(r.Mount)
+	if s.Kind == Overtake {
+		return r.identity() == s.Source && m.nameBlocker(r) == 0
+	}
+	return m.blocker(r) == 0
 }
 
 // settle ends a record, or leaves of it the removal of the old name.

@@ -316,6 +316,9 @@ func (c *checker) log(known map[uint64]*Record, f flushedState) {
 		count++
 		seq, _ := splitNumber(key)
 		r := decodeRecord(seq, raw)
+		if k := known[seq]; k != nil {
+			r.written = k.written // which is not stored
+		}
 		if !reflect.DeepEqual(r, known[seq]) || seq > f.state.log.last {
 			c.bad("record %d in memory is not that of the database", seq)
 		}

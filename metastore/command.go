@@ -99,10 +99,14 @@ func (h Header) head() Header { return h }
 //	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
-const Format = 11
+//	12 the step Overtake
+const Format = 12
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if c, ok := c.(Advance); ok && slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Overtake }) {
+		return OvertakeFormat
+	}
 	if needsObjects(c) {
 		return ObjectsFormat
 	}

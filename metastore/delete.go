@@ -94,6 +94,9 @@ func (c Delete) record(t *tree, f found) *Record {
 	if c.GoosefsOnly || r.Mount == 0 || !r.Over.Exists() && (!n.Dir || n.Persistence == NotPersisted) {
 		return nil
 	}
+	if !t.log().of(r.Mount).empty() { // or there is nothing to wait for
+		r.written = t.oldestWrite(n)
+	}
 	return r
 }
 

@@ -78,6 +78,7 @@ func (t *tree) appendRecord(r *Record) {
 	st.last++
 	r.Seq = st.last
 	t.setRecord(r)
+	t.log().of(r.Mount).noteWrite(r)
 	if t.merge(r); t.log().records[r.Seq] == nil {
 		return
 	}

@@ -56,7 +56,7 @@ func edit[K comparable](sets map[K]seqs, key K, seq uint64, add bool) {
 	}
 }
 
-// logIndex is the write-back log in memory. It follows from the records alone. Store.mu guards it. A record is never changed: a new
+// logIndex is the write-back log in memory. It follows from the records alone, but for hints. Store.mu guards it. A record is never changed: a new
 // one takes its place.
 type logIndex struct {
 	records    map[uint64]*Record
@@ -69,15 +69,16 @@ type logIndex struct {
 
 // mountLog is the part of one mount.
 type mountLog struct {
-	records  map[uint64]*Record // of all mounts
-	all      seqs
-	at       map[string]seqs // by their names
-	below    map[string]seqs // by each directory above their names, but for the root
-	ranked   map[rankKey]seqs
-	parked   map[Park]int // counts records by their reason
-	dirMoves int
-	changes  int64
-	bytes    int64
+	records   map[uint64]*Record // of all mounts
+	all       seqs
+	at        map[string]seqs // by their names
+	below     map[string]seqs // by each directory above their names, but for the root
+	ranked    map[rankKey]seqs
+	parked    map[Park]int        // counts records by their reason
+	lastWrite map[clientDir]int64 // a hint, see [overtaking]
+	dirMoves  int
+	changes   int64
+	bytes     int64
 }
 
 func readRecords(tx *bbolt.Tx) *logIndex {

@@ -15,7 +15,8 @@ import (
 //  3. Everything else runs at the same time.
 //
 // A parked record of another client holds back only a marker by the second rule: one conflict must not stop all users of a mount. Nor
-// does a parked file hold back small ones that are renamed, which is how editors and git save all of theirs.
+// does a parked file hold back small ones that are renamed, which is how editors and git save all of theirs. Commands are applied by
+// these rules, so they must not change. log_overtake.go has the exceptions that the leader makes.
 
 type rank uint8
 
@@ -79,15 +80,32 @@ func (m *mountLog) blocker(r *Record) (seq uint64) {
 	if r.Claimed() && r.Tried {
 		return 0
 	}
+	seq = m.nameBlocker(r)
+	for key, withParked := range r.awaitedKeys() {
+		seq = max(seq, m.lastOf(key, r.Seq, withParked))
+	}
+	return seq
+}
+
+// nameBlocker is the latest record that r has to wait for by the first rule; 0: none.
+func (m *mountLog) nameBlocker(r *Record) (seq uint64) {
 	for _, name := range r.Names() {
 		seq = max(seq, m.lastTouching(name, r.Seq))
 	}
-	own := r.rank()
-	for lower := dataRank; lower < own || lower == own && own == markerRank; lower++ {
-		ours := m.lastOf(rankKey{lower, true, r.Client}, r.Seq, own != pointerRank || lower != dataRank)
-		seq = max(seq, ours, m.lastOf(rankKey{lower, false, parentName(r.Name)}, r.Seq, own == markerRank))
-	}
 	return seq
+}
+
+// awaitedKeys are the sets that a record waits for by the second rule, each with whether its parked records count.
+func (r *Record) awaitedKeys() iter.Seq2[rankKey, bool] {
+	return func(yield func(rankKey, bool) bool) {
+		own := r.rank()
+		for lower := dataRank; lower < own || lower == own && own == markerRank; lower++ {
+			if !yield(rankKey{lower, true, r.Client}, own != pointerRank || lower != dataRank) ||
+				!yield(rankKey{lower, false, parentName(r.Name)}, own == markerRank) {
+				return
+			}
+		}
+	}
 }
 
 // lastOf is the latest record of a set before a number, with or without those that are parked; 0: none.

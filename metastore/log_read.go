@@ -20,7 +20,7 @@ func (s *Store) Record(seq uint64) (r *Record, blocker uint64) {
 	if r = s.mu.log.records[seq]; r == nil {
 		return nil, 0
 	}
-	return r, s.mu.log.of(r.Mount).blocker(r)
+	return r, s.blockerLocked(r)
 }
 
 // RecordOf returns the record of a kind about a file, or nil.

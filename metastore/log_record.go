@@ -100,6 +100,8 @@ type Record struct {
 	Park     Park
 	Reason   string
 	Restored bool // it was in a backup
+
+	written int64 // of a removal: when its oldest file was written. It is a hint that is not stored, see [overtaking]
 }
 
 // Claimed says whether the UFS may have been asked, and the outcome is not in the log.

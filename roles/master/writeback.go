@@ -23,7 +23,7 @@ func (m *Master) newWriteback(ctx context.Context, keeper *sessions.Keeper) *wri
 	return writeback.New(ctx, writeback.Options{
 		Store: m.store, Leader: logLeader{m}, Workers: m.registry, Logger: m.log, Cluster: tokenPrefix(m.identity),
 		Every: o.PersistEvery, Retry: o.PersistTries, MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
-		Secure: keeper.Secure,
+		Secure: keeper.Secure, RaiseFormat: m.wantFormat,
 	})
 }
 

@@ -76,6 +76,8 @@ type Options struct {
 	Cluster string // makes tokens unique
 	// Secure says whether a record may run as far as open files go. An error says why that will not be so before they are closed.
 	Secure func(*metastore.Record) (bool, error)
+	// RaiseFormat says in the journal that all masters know a format, if they do.
+	RaiseFormat func(ctx context.Context, format int) error
 
 	Every time.Duration // between two looks at what no event tells
 	Retry time.Duration // after a first failure; doubled for each next
@@ -138,6 +140,7 @@ func (l *Log) Run() {
 	defer l.running.Wait()
 	l.running.Go(l.proposeSteps)
 	l.running.Go(l.runOlder)
+	l.running.Go(l.allowOvertaking)
 	watch := l.Store.WatchLog()
 	defer watch.End()
 	timer := time.NewTimer(l.Every)

@@ -119,6 +119,11 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 		all = append(all, l.obstacles(all)...)
 	}
 	report := &clusterpb.BacklogReport{Mounts: l.summarize(all), UpTo: upTo}
+	if req.GetFlush() && l.anyUnderWay(all) { // a flush gives up at parked changes, so it hears of them when the others have arrived
+		for _, m := range report.Mounts {
+			m.Parked = 0
+		}
+	}
 	urgency := func(p *pending) int { return min(len(p.reason()), 1) + int(min(p.park, 1)) }
 	slices.SortStableFunc(all, func(a, b *pending) int { return cmp.Compare(urgency(b), urgency(a)) })
 	for _, p := range all[:min(len(all), int(max(req.GetMost(), 0)))] {

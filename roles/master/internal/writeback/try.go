@@ -80,7 +80,7 @@ func (t *try) claim() (claimed []*task) {
 	var list []metastore.Step
 	for _, k := range t.tasks {
 		if k.err == nil && !k.repeated {
-			list = append(list, metastore.Step{Seq: k.Seq, Kind: metastore.Claim, Token: fmt.Sprintf("%s-%x", t.Cluster, k.Seq)})
+			list = append(list, t.Store.ClaimStep(k.Seq, fmt.Sprintf("%s-%x", t.Cluster, k.Seq)))
 		}
 	}
 	err := t.advance(list...)
@@ -239,7 +239,7 @@ func (l *Log) propose(list []metastore.Step) error {
 	var sent []int64
 	for _, s := range list {
 		r, _ := l.Store.Record(s.Seq)
-		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Note {
+		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note {
 			continue
 		}
 		ended = append(ended, outcome{paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall, rereads: s.Stale || s.Kind != metastore.Settle})

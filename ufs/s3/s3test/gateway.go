@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
-	"goosefs/test/need"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"

@@ -62,7 +62,7 @@ func (u *UFS) find(ctx context.Context, op, name string) (info ufs.Info, ok bool
 		}
 	}
 	// Only a HEAD tells the id of a version, that the key is not on a later page, and what a late listing does not show yet.
-	if needed := ok && u.opt.Versioned || !ok && more; needed || u.ListsLate() {
+	if needed := ok && u.opt.Versioned || !ok && more; needed || u.ListsLate() && u.CheckName(op, name) == nil {
 		o, err := u.head(ctx, op, name)
 		if !needed && ok && ufs.Errno(err) == syscall.EACCES { // it may be listed, though not read
 			return info, true, nil

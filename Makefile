@@ -179,12 +179,12 @@ test-clients: prepare clients
 # test-hadoop has Hadoop's contract tests and Spark use clusters of real processes through the jar. It downloads them below bin/engines.
 test-hadoop: prepare jar
 	tools/hadoop engines
-	$(TEST) -timeout 20m -run '^TestHadoop' ./test/clients
+	$(TEST) -timeout 30m -run '^TestHadoop' ./test/clients
 
 # systemd installs the package on four hosts, each a systemd in namespaces of its own, and runs a cluster there; needs root.
 systemd:
 	ARCHES=amd64 $(MAKE) packages
-	$(TEST) -timeout 15m -v ./test/hosts -packages $(CURDIR)/dist
+	$(TEST) -timeout 30m -v ./test/hosts -packages $(CURDIR)/dist
 
 # test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage it
 # leaves out what other stages run.

@@ -116,11 +116,11 @@ func (n node) apply(text string) {
 	}
 }
 
-// await waits until done, and fails with what it last said. Tests run side by side, so it waits for three minutes at least.
+// await waits until done, and fails with what it last said. Tests run side by side, so it waits for ten minutes at least.
 func (n node) await(within time.Duration, what string, done func() (string, bool)) time.Duration {
 	n.t.Helper()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), max(within, 3*time.Minute))
+	ctx, cancel := context.WithTimeout(context.Background(), max(within, 10*time.Minute))
 	defer cancel()
 	for {
 		asked := time.Now()

@@ -95,9 +95,22 @@ func (n node) command(name string, args ...string) *exec.Cmd {
 	return c
 }
 
+// kubectl has to succeed. On a busy machine a goosefs command in a pod may give up before a master answers; that one is run again.
 func (n node) kubectl(args ...string) string {
 	n.t.Helper()
-	return n.run("kubectl", args...)
+	var out []byte
+	var err error
+	what := "kubectl " + strings.Join(args, " ")
+	n.await(time.Minute, what, func() (string, bool) {
+		out, err = n.command("kubectl", args...).CombinedOutput()
+		said := string(out)
+		gaveUp := err != nil && strings.Contains(said, "cannot reach a leading master") && strings.Contains(said, "deadline exceeded")
+		return said, !gaveUp
+	})
+	if err != nil {
+		n.t.Fatalf("%s: %v\n%s", what, err, out)
+	}
+	return string(out)
 }
 
 // says is what kubectl prints, whether it succeeds or not.

@@ -32,7 +32,7 @@ func (f *fills) reserve(src *source, fl *flight) (done func(), err error) {
 }
 
 // acquire waits for as long as the mount brings a segment in each period of patience: a long queue that moves is no failure.
-// Nor is one that waits for the source's limit of requests.
+// Nor is one that has waited for the source's limit of requests during that period.
 func (f *fills) acquire(src *source, memory *semaphore.Weighted, n int64) error {
 	if memory.TryAcquire(n) {
 		return nil
@@ -41,9 +41,10 @@ func (f *fills) acquire(src *source, memory *semaphore.Weighted, n int64) error 
 	defer cancel()
 	go func() {
 		defer cancel()
-		for before := -f.segment; ctx.Err() == nil && (src.received.Load() >= before+f.segment || src.throttled.Load() > 0); {
-			before = src.received.Load()
+		for moves := true; moves && ctx.Err() == nil; {
+			before, throttled := src.received.Load(), src.throttled.Load() > 0
 			pause(ctx, f.patience)
+			moves = throttled || src.throttled.Load() > 0 || src.received.Load() >= before+f.segment
 		}
 	}()
 	began := time.Now()

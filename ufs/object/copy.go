@@ -36,6 +36,7 @@ func (u *UFS) copy(ctx context.Context, op, from, to string, o minio.ObjectInfo)
 			return u.copyParts(ctx, op, from, to, o, complete)
 		}
 		var made minio.ObjectInfo
+		u.writes.wait(ctx, to)
 		err := u.doLong(ctx, op, from, func(ctx context.Context, c *call) (err error) {
 			made, err = u.copyWhole(ctx, c, from, to, o)
 			return err

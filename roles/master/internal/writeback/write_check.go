@@ -3,7 +3,6 @@ package writeback
 import (
 	"context"
 	"path"
-	"sync"
 	"syscall"
 	"time"
 
@@ -22,7 +21,7 @@ const (
 // asked whether it takes a new file before that is acknowledged. So writes work again as soon as the keys do, and in other directories if
 // only some are denied.
 type writeCheck struct {
-	mu      sync.Mutex // held during a check: many writers share one
+	turn    chan struct{} // full during a check: many writers share one
 	until   time.Time
 	dir     string // of the refusal
 	refusal error
@@ -33,10 +32,14 @@ func (l *Log) checkWrite(ctx context.Context, m metastore.Mount, file string) er
 	if l.Store.Parked(m.ID, metastore.Refused) == 0 || stopped(m) != nil {
 		return nil
 	}
-	entry, _ := l.writeChecks.LoadOrStore(m.ID, &writeCheck{})
+	entry, _ := l.writeChecks.LoadOrStore(m.ID, &writeCheck{turn: make(chan struct{}, 1)})
 	c := entry.(*writeCheck)
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	select {
+	case c.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-c.turn }()
 	if dir := path.Dir(file); !time.Now().Before(c.until) || c.refusal != nil && c.dir != dir {
 		c.dir, c.refusal = dir, nil
 		_ = l.use(m, func(s store) error { // one that cannot be opened has refused nothing

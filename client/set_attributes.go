@@ -18,8 +18,8 @@ type Attributes struct {
 	Quiet bool // the caller of [FS.Watch] need not hear of it, if there is only one
 }
 
-// SetAttributes changes owner, group, permission bits and times of path as the masters have them. The under file system keeps its
-// own.
+// SetAttributes changes owner, group, permission bits and times of path. The under file system gets the bits and the time of
+// modification.
 func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error {
 	o := &pb.SetAttributePOptions{Owner: a.Owner, Group: a.Group, Recursive: &a.Recursive, CommonOptions: newOperation()}
 	if a.Mode != nil {

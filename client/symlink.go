@@ -21,7 +21,7 @@ type SymlinkOptions struct {
 
 // Symlink makes a symbolic link at path, which must not exist. Its target is kept as it is given, and need not exist.
 // Neither masters nor an [FS] follow links: [FS.Stat] and [FS.List] tell of the link itself, and a path through one
-// fails with ENOTDIR. Of the under file systems only folders get it.
+// fails with ENOTDIR. Folders and buckets get it, HDFS does not.
 func (f *FS) Symlink(ctx context.Context, target, path string, o SymlinkOptions) error {
 	req := &pb.CreateSymlinkPRequest{Link: &path, Options: &pb.CreateSymlinkPOptions{
 		Target: &target, CreateParent: &o.Recursive, CommonOptions: newOperation(),

@@ -11,7 +11,8 @@ import (
 // has the removed files and the touched paths.
 type Advance struct {
 	Header
-	Steps []Step
+	Steps  []Step
+	Recent []RecentKey // that requests have changed since the last Advance
 }
 
 // StepKind says what has become of a record.
@@ -41,6 +42,7 @@ type Step struct {
 	Unsure          bool // the UFS may have followed
 	Park            Park
 	Reason          string
+	Described       int64 // of a Settle: see [Inode.Described]
 }
 
 // Encode is the command as the log holds it.
@@ -53,8 +55,11 @@ func (c Advance) fill(m *metapb.Command) {
 	for _, s := range c.Steps {
 		body.Steps = append(body.Steps, &metapb.Step{
 			Seq: s.Seq, Kind: uint32(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
-			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: uint32(s.Park), Reason: s.Reason,
+			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: uint32(s.Park), Reason: s.Reason, Described: s.Described,
 		})
+	}
+	for _, k := range c.Recent {
+		body.Recent = append(body.Recent, &metapb.RecentKey{Mount: k.Mount, Name: k.Name})
 	}
 	m.Body = &metapb.Command_Advance{Advance: body}
 }
@@ -64,13 +69,17 @@ func advanceOf(h Header, m *metapb.Advance) Advance {
 	for _, s := range m.Steps {
 		c.Steps = append(c.Steps, Step{
 			Seq: s.Seq, Kind: StepKind(s.Kind), Token: s.Token, Upload: s.Upload, Receipt: s.Receipt, Version: s.Version, Source: s.Source,
-			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: Park(s.Park), Reason: s.Reason,
+			Weak: s.Weak, Copied: s.Copied, Stale: s.Stale, Unsure: s.Unsure, Park: Park(s.Park), Reason: s.Reason, Described: s.Described,
 		})
+	}
+	for _, k := range m.Recent {
+		c.Recent = append(c.Recent, RecentKey{k.Mount, k.Name})
 	}
 	return c
 }
 
 func (c Advance) apply(t *tree) (*Result, error) {
+	t.rememberKeys(c.Recent)
 	a := advancing{tree: t}
 	for _, s := range c.Steps {
 		if r := t.log().records[s.Seq]; r != nil {
@@ -133,7 +142,7 @@ func (a *advancing) step(r *Record, s Step) {
 func (a *advancing) mayStart(r *Record, s Step) bool {
 	m := a.log().of(r.Mount)
 	if s.Kind == Overtake {
-		return r.identity() == s.Source && m.nameBlocker(r) == 0
+		return r.identity() == s.Source && m.overtakerBlocker(r) == 0
 	}
 	return m.blocker(r) == 0
 }
@@ -170,6 +179,7 @@ func (a *advancing) settle(r *Record, s Step) {
 	case !r.Dir && (r.Kind == Move || r.Kind == Attributes) && s.Version != "":
 		a.noteVersion(r, s.Version)
 	}
+	a.noteDescribed(r, s)
 	if r.Kind == Move && r.Unchecked && !r.Dir {
 		a.forgetMoved(r)
 	}
@@ -207,7 +217,7 @@ func (t *tree) notePersisted(r *Record, s Step) {
 	}
 	n := *old
 	n.Version, n.Weak, n.Outdated, n.Patched = s.Version, s.Weak, "", false
-	if n.Symlink == "" {
+	if n.Symlink == "" || s.Described != 0 {
 		n.Persistence, n.SyncTime = Persisted, t.header.Time
 		t.persistUp(n.ParentID)
 	}

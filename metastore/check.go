@@ -39,6 +39,7 @@ func (s *Store) Check() error {
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
 	c.log(log, f)
 	c.numbers()
+	c.each(recent, func(string, []byte) {})
 	c.each(accessKeys, func(_ string, raw []byte) { unmarshal(raw, new(metapb.AccessKeyRecord)) })
 	c.lists()
 	c.contents()
@@ -162,7 +163,7 @@ func (c *checker) inodeAlone(n *Inode) {
 		c.bad("file %d has the fields of a directory", n.ID)
 	case !n.Dir && (n.Length < 0 || n.BlockSize <= 0 || !n.Completed && n.Length != 0):
 		c.bad("file %d has length %d, block size %d", n.ID, n.Length, n.BlockSize)
-	case n.Symlink != "" && (n.Dir || !n.Completed || n.Length != int64(len(n.Symlink)) || n.Persistence != NotPersisted):
+	case n.Symlink != "" && (n.Dir || !n.Completed || n.Length != int64(len(n.Symlink)) || n.Persistence != NotPersisted && n.Version == ""):
 		c.bad("link %d has the fields of a file or a directory", n.ID)
 	case len(n.DefaultACL) > 0 && !n.Dir, len(n.ACL) > 0 && n.Symlink != "":
 		c.bad("%d has an access control list that is not for its kind", n.ID)

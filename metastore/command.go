@@ -39,6 +39,7 @@ const (
 	CopiesToMove    Abilities = 1 << iota // it moves a directory object by object
 	KeepsAttributes                       // modes and times
 	KeepsLinks
+	KeepsMetadata // it gets all attributes with each change of any, and shows them and links to whoever lists it
 )
 
 // Result is what a command did.
@@ -99,13 +100,16 @@ func (h Header) head() Header { return h }
 //	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
-//	12 the step Overtake
+//	12 the step Overtake; links and attributes in buckets; Advance.Recent
 const Format = 12
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
 	if c, ok := c.(Advance); ok && slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Overtake }) {
 		return OvertakeFormat
+	}
+	if needsMetadata(c) {
+		return MetadataFormat
 	}
 	if needsObjects(c) {
 		return ObjectsFormat
@@ -157,6 +161,20 @@ func FormatOf(c any) int {
 		return 2
 	}
 	return 1
+}
+
+func needsMetadata(c any) bool {
+	switch c := c.(type) {
+	case PersistLinks:
+		return true
+	case Advance:
+		return len(c.Recent) > 0 || slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Described != 0 })
+	case LoadEntries:
+		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Described != 0 })
+	case command:
+		return c.head().Store&KeepsMetadata != 0
+	}
+	return false
 }
 
 func needsObjects(c any) bool {
@@ -293,6 +311,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.PublishFile
 	case *metapb.Command_OpenLog:
 		return b.OpenLog
+	case *metapb.Command_PersistLinks:
+		return b.PersistLinks
 	case *metapb.Command_Advance:
 		return b.Advance
 	case *metapb.Command_BeginUpload:
@@ -369,6 +389,8 @@ func commandOf(h Header, body proto.Message) command {
 		return publishFileOf(h, b)
 	case *metapb.OpenLog:
 		return OpenLog{Header: h, Files: b.Files, Last: b.Last, Restored: b.Restored}
+	case *metapb.PersistLinks:
+		return PersistLinks{Header: h, Links: b.Links}
 	case *metapb.Advance:
 		return advanceOf(h, b)
 	case *metapb.BeginUpload:

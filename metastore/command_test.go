@@ -23,7 +23,8 @@ func everyCommand() []command {
 		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent},
 		RemoveMount{h, "/m", true},
 		UpdateMount{h, "/m", true, true, map[string]string{"k": "v"}, []string{"k"}},
-		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true}}, []Gone{{"x", 8}}, true, 7},
+		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true, 6,
+			&EntryAttributes{new(uint32(0)), new(int64(0)), 2, map[string][]byte{"a": {0xff}}, "../f\xff"}}}, []Gone{{"x", 8}}, true, 7},
 		Reap{h},
 		SetNamespace{h, "m", new(false), new(true), map[string]string{"k": "v"}, []string{"l"}, []string{"k"}, new(NoWritePolicy), new(ReadNoCache),
 			new(int64(0)), new(ActionFree), new(""), new("g"), new(uint32(0)), new(int64(7))},
@@ -37,7 +38,8 @@ func everyCommand() []command {
 		ReserveIDs{h},
 		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, true, []byte("content")},
 		OpenLog{h, []int64{9, 8}, true, true},
-		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why"}}},
+		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why", NamespaceOnly}}, []RecentKey{{1, "d\xff/"}}},
+		PersistLinks{h, []int64{9, 8}},
 		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5},
 		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
@@ -72,7 +74,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 35 {
+	if len(seen) != 36 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

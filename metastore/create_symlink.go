@@ -52,13 +52,11 @@ func (c CreateSymlink) apply(t *tree) (*Result, error) {
 	}
 	parent := t.makeParents(v, false)
 	n := t.newInode(parent, v.name())
-	n.Symlink, n.Completed = c.Target, true
+	n.Symlink, n.Completed, n.Described = c.Target, true, t.describedOfNewLink()
 	n.Length, n.BlockSize = int64(len(c.Target)), t.s.options.BlockSize
 	n.Mode = modeOr(c.Mode, defaultLinkMode)
 	t.insert(n)
 	t.touchDir(parent, 1)
-	if t.logging() && c.Store&KeepsLinks != 0 {
-		t.logFile(t.putRecord(v.path, n, Stored{}))
-	}
+	t.logLink(v.path, n)
 	return &Result{Inode: *n, Path: v.path}, nil
 }

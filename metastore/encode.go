@@ -14,7 +14,7 @@ const (
 	copyOfField     = 23
 	changeTimeField = 25
 	numberField     = 26
-	lastField       = 34
+	lastField       = 35
 )
 
 // encodeInode is metapb.InodeRecord.
@@ -57,7 +57,8 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendBool(b, 31, n.Patched)
 	b = appendBool(b, 32, n.Linked)
 	b = appendInt(b, 33, n.ModNanos)
-	return appendInt(b, lastField, n.AccessNanos)
+	b = appendInt(b, 34, n.AccessNanos)
+	return appendInt(b, lastField, n.Described)
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -211,8 +212,10 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.Linked = v != 0
 	case 33:
 		n.ModNanos = int64(v)
-	case lastField:
+	case 34:
 		n.AccessNanos = int64(v)
+	case lastField:
+		n.Described = int64(v)
 	default:
 		return false
 	}

@@ -29,7 +29,8 @@ type Inode struct {
 	Name     string // "" for the root
 	Dir      bool
 	// Symlink is what a symbolic link leads to, as it was given; "" for what is none.
-	// A link is complete, as long as its target's text, and never Persisted. It has a Version once a UFS has it.
+	// A link is complete, and as long as its target's text. It has a Version once a UFS has it. It is Persisted only in a UFS that
+	// [KeepsMetadata]: the listings of others show what it leads to.
 	Symlink string
 
 	Length    int64 // 0 for directories and for files that are not completed
@@ -66,6 +67,9 @@ type Inode struct {
 	// SyncTime is when the file, or the directory's listing, was last compared
 	// with the UFS; 0 is never. See also [Unverified].
 	SyncTime int64
+	// Described is the time of the UFS's clock up to which the attributes here are those of a UFS that [KeepsMetadata]. It is 0 if they
+	// were never stored or read, or else [NamespaceOnly].
+	Described int64
 	// Children counts the known children of a directory.
 	Children int64
 

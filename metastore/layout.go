@@ -27,13 +27,14 @@ const (
 	multiparts space = 'u' // path + 0 + id (8) → MultipartRecord
 	uploaded   space = 'q' // id of a multipart upload (8) + number (4) → PartRecord
 	accessKeys space = 'k' // id → AccessKeyRecord
+	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see recent_keys.go
 )
 
 func spaces() []space {
-	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys}
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent}
 }
 
-const spaceCount = 14
+const spaceCount = 15
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -66,6 +67,8 @@ func (s space) index() int {
 		return 12
 	case accessKeys:
 		return 13
+	case recent:
+		return 14
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -101,6 +104,8 @@ func (s space) bucket() []byte {
 		return []byte("uploaded")
 	case accessKeys:
 		return []byte("access keys")
+	case recent:
+		return []byte("recent keys")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }

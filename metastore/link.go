@@ -59,8 +59,10 @@ func (c Link) apply(t *tree) (*Result, error) {
 	}
 	t.insert(n)
 	t.touchDir(n.ParentID, 1)
-	if t.logPut(v.path, n, Stored{}); n.Symlink != "" && t.logging() && c.Store&KeepsLinks != 0 {
-		t.logFile(t.putRecord(v.path, n, Stored{}))
+	if n.Symlink != "" {
+		t.logLink(v.path, n)
+	} else {
+		t.logPut(v.path, n, Stored{})
 	}
 	t.mirror(n, nil)
 	return &Result{Inode: *n, Path: v.path}, nil
@@ -73,6 +75,9 @@ func (c Link) copyOf(t *tree, n Inode, v vacancy) *Inode {
 	n.BlockSize, n.Persistence = cmp.Or(c.BlockSize, t.s.options.BlockSize), NotPersisted
 	if c.Persist && n.Symlink == "" {
 		n.Persistence = ToBePersisted
+	}
+	if n.Described = 0; n.Symlink != "" {
+		n.Described = t.describedOfNewLink()
 	}
 	Entry{}.markArchived(&n)
 	return &n

@@ -48,6 +48,10 @@ type Entry struct {
 	Version  string
 	Weak     bool
 	Archived bool // it gets [ArchivedXattr]
+
+	// Described is that of the [Inode]. If it is 0, the attributes were not read, and a known inode keeps its own.
+	Described  int64
+	Attributes *EntryAttributes // nil: it has none
 }
 
 // ArchivedXattr marks a file that its UFS may refuse to read or copy.
@@ -70,6 +74,7 @@ func (c LoadEntries) fill(m *metapb.Command) {
 		body.Entries = append(body.Entries, &metapb.Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
 			Owner: e.Owner, Group: e.Group, ObjectVersion: e.Version, Weak: e.Weak, Archived: e.Archived,
+			Described: e.Described, Attributes: e.Attributes.record(),
 		})
 	}
 	for _, g := range c.Gone {
@@ -84,6 +89,7 @@ func loadEntriesOf(h Header, m *metapb.LoadEntries) LoadEntries {
 		c.Entries = append(c.Entries, Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
 			Owner: e.Owner, Group: e.Group, Version: e.ObjectVersion, Weak: e.Weak, Archived: e.Archived,
+			Described: e.Described, Attributes: entryAttributesOf(e.Attributes),
 		})
 	}
 	for _, g := range m.Gone {
@@ -152,7 +158,7 @@ func (c LoadEntries) allowed(f found) error {
 		if !validName(e.Name) {
 			return errorf(c.name(), f.path, syscall.EINVAL, "%q cannot be a name in %s", e.Name, f.path)
 		}
-		if e.Length < 0 {
+		if e.Length < 0 || e.link() != "" && e.Length != int64(len(e.link())) {
 			return errorf(c.name(), f.path, syscall.EINVAL, "Invalid length %d of %q in %s", e.Length, e.Name, f.path)
 		}
 	}
@@ -182,12 +188,9 @@ func (l *loading) enter(e Entry) {
 		}
 	case e.Dir && old.SyncTime == Unverified:
 		l.unload(old.ID)
-	case e.Dir: // its own listing is compared when it is loaded
-	case e.is(old):
-		seen := *old
-		seen.SyncTime = l.header.Time
-		e.markArchived(&seen)
-		l.update(&seen)
+	case e.Dir && e.Described == 0: // its own listing is compared when it is loaded
+	case e.Dir || e.is(old):
+		l.refresh(old, e)
 	default:
 		l.replace(old, e)
 	}
@@ -196,7 +199,7 @@ func (l *loading) enter(e Entry) {
 // is: the file is the one that is known. Where there is no version the time
 // has to tell, if there is one.
 func (e Entry) is(n *Inode) bool {
-	return n.Persistence == Persisted && e.Version == n.Version && e.Length == n.Length &&
+	return n.Persistence == Persisted && e.Version == n.Version && e.Length == n.Length && (e.Described == 0 || e.link() == n.Symlink) &&
 		(e.Version != "" || e.ModTime == 0 || e.ModTime == n.ModTime)
 }
 
@@ -221,6 +224,7 @@ func (l *loading) add(e Entry) {
 	n := l.inodeOf(e, &Inode{Owner: l.dir.Owner, Group: l.dir.Group})
 	n.inheritWriteType(l.dir)
 	e.markArchived(n)
+	e.describe(n)
 	l.insert(n)
 	l.children++
 	l.changed++
@@ -232,7 +236,13 @@ func (l *loading) replace(old *Inode, e Entry) {
 	n.CreateTime = old.CreateTime
 	n.Xattr = maps.Clone(old.Xattr)
 	e.markArchived(n)
-	n.keepACL(old, e.Mode&modeBits != 0)
+	if old.Described > 0 { // they were those of the object that is gone
+		n.setUserXattr(nil)
+	}
+	if n.Symlink == "" {
+		n.keepACL(old, e.Mode&modeBits != 0)
+	}
+	e.describe(n)
 	l.update(n)
 	l.reaped = append(l.reaped, old.ID)
 	l.changed++
@@ -248,7 +258,14 @@ func (l *loading) inodeOf(e Entry, base *Inode) *Inode {
 		n.Mode = modeOr(e.Mode, modeOr(base.Mode, defaultDirMode))
 		return n
 	}
-	n.Mode = modeOr(e.Mode, modeOr(base.Mode, defaultFileMode))
+	switch n.Symlink = e.link(); {
+	case n.Symlink != "":
+		n.Mode = defaultLinkMode
+	case base.Symlink != "":
+		n.Mode = modeOr(e.Mode, defaultFileMode)
+	default:
+		n.Mode = modeOr(e.Mode, modeOr(base.Mode, defaultFileMode))
+	}
 	n.Length, n.BlockSize = e.Length, l.blockSize
 	n.Version, n.Weak = e.Version, e.Weak
 	n.SyncTime = l.header.Time

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
+	"strings"
+	"unicode"
 )
 
 // OvertakeFormat is the first format with the step [Overtake].
@@ -51,11 +54,23 @@ func (s *Store) ClaimStep(seq uint64, token string) Step {
 // identity changes when a merge makes a record another one, for which a decision of the leader does not hold. Steps store it.
 func (r *Record) identity() string { return fmt.Sprintf("%d %x %s", r.Kind, r.File, r.Name) }
 
+// overtakerBlocker is the latest record that an [Overtake] has to wait for. The attributes of a directory depend on nothing in it, and
+// all later changes in it wait for them.
+func (m *mountLog) overtakerBlocker(r *Record) (seq uint64) {
+	if r.Kind != Attributes || !r.Dir {
+		return m.nameBlocker(r)
+	}
+	for name := r.Name; name != ""; name = parentName(name) {
+		seq = max(seq, m.at[name].before(r.Seq).last())
+	}
+	return seq
+}
+
 func (o *overtaking) blocker(r *Record) uint64 {
 	if r.Claimed() && r.Tried {
 		return 0
 	}
-	latest := o.log.nameBlocker(r)
+	latest := o.log.overtakerBlocker(r)
 	for key, withParked := range r.awaitedKeys() {
 		for _, seq := range slices.Backward(o.log.ranked[key].before(r.Seq).after(latest)) {
 			earlier := o.log.records[seq]
@@ -77,7 +92,7 @@ func (o *overtaking) isStuck(r *Record) bool {
 		return stuck
 	}
 	o.budget--
-	stuck = o.isStuck(o.log.records[o.log.nameBlocker(r)]) || o.isStuck(o.log.records[o.blocker(r)])
+	stuck = o.isStuck(o.log.records[o.log.overtakerBlocker(r)]) || o.isStuck(o.log.records[o.blocker(r)])
 	o.stuck[r.Seq] = stuck
 	return stuck
 }
@@ -94,7 +109,8 @@ func (o *overtaking) dependsOn(r, earlier *Record) bool {
 }
 
 // maySucceed reports whether a put or move may bring the successor of what a removal takes away. It does not if it is older than that, or if the
-// client has since written into a directory that has the removed name and not this one: that is another job.
+// client has since written into a directory that has the removed name and not this one: that is another job. But a
+// checkpoint may be split over directories, so "optimizer/2" keeps "weights/1".
 func (o *overtaking) maySucceed(r, removal *Record) bool {
 	written := max(r.Time, r.ModTime)
 	// A log or a summary next to checkpoints is rewritten all the time, and is still no checkpoint.
@@ -105,12 +121,28 @@ func (o *overtaking) maySucceed(r, removal *Record) bool {
 	if removal.written > written {
 		return false
 	}
+	if step, numbered := lastNumber(r.Name); numbered {
+		if older, numbered := lastNumber(removal.Name); numbered && older < step {
+			return true
+		}
+	}
 	for dir := parentName(removal.Name); !isBelow(r.Name, dir); dir = parentName(dir) {
 		if o.log.lastWrite[clientDir{removal.Client, dir}] > written {
 			return false
 		}
 	}
 	return true
+}
+
+// lastNumber returns the last run of digits in a name, its extension aside.
+func lastNumber(name string) (n uint64, ok bool) {
+	isDigit := func(r rune) bool { return '0' <= r && r <= '9' }
+	if ext := path.Ext(name); strings.ContainsFunc(ext, unicode.IsLetter) && !strings.ContainsAny(ext, "-_") {
+		name = strings.TrimSuffix(name, ext)
+	}
+	name = name[:strings.LastIndexFunc(name, isDigit)+1]
+	n, err := strconv.ParseUint(name[len(strings.TrimRightFunc(name, isDigit)):], 10, 64)
+	return n, err == nil
 }
 
 // isBelow reports whether a name is in a directory, or deeper; "" is the mount's root.

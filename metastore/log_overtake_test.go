@@ -55,6 +55,14 @@ func TestConflictHoldsBackOnlyWhatDependsOnIt(t *testing.T) {
 		"put d/m; park d/m; " + checkpoint + "mv d e; rm k/m":          "put d/m, [move e from d], [remove k/m@v]",
 		"put a.pt; park a.pt; put b.pt; store b.pt; put a.pt; rm b.pt": "put a.pt, [remove b.pt@v]",
 
+		// A checkpoint in two directories.
+		"mkdir w; store w; put w/1.h5; store w/1.h5; put d/2.h5; park d/2.h5; put w/2.h5; store w/2.h5; rm w/1.h5": "put d/2.h5, [remove w/1.h5@v]",
+		"mkdir w; store w; put w/3; store w/3; put d/2; park d/2; put w/4; store w/4; rm w/3":                      "put d/2, remove w/3@v",
+
+		// The attributes of a directory.
+		"put d/c; park d/c; chmod d":                     "put d/c, attributes d",
+		"put d/c; park d/c; chmod d; store d; put d/new": "put d/c, put d/new",
+
 		// Another job, which replaces its old output.
 		checkpoint + "put k/c; park k/c; put d/new; store d/new; rm d/old":                 "put k/c, remove d/old@d0",
 		checkpoint + "put k/c; park k/c; as two; put d/new; store d/new; as one; rm d/old": "put k/c, [remove d/old@d0]",

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"bytes"
 	"maps"
 	"path"
 	"syscall"
@@ -124,8 +125,13 @@ func (c SetAttribute) mirror(t *tree, n *Inode) {
 
 // log has a UFS that keeps modes and times follow a change of them.
 func (c SetAttribute) log(t *tree, old, n *Inode) {
-	if !t.logging() || c.FromSource || c.Store&KeepsAttributes == 0 || n.Symlink != "" || n.MountID != 0 ||
-		n.Persistence == NotPersisted || !n.Completed {
+	whole := c.Store&KeepsMetadata != 0
+	switch {
+	case !t.logging() || c.FromSource || c.Store&KeepsAttributes == 0 || n.MountID != 0 || !n.Completed:
+		return
+	case whole && t.log().awaitsAttributes(n.ID):
+		return
+	case n.Symlink != "" && !(whole && t.isStored(n)), n.Symlink == "" && n.Persistence == NotPersisted:
 		return
 	}
 	p, _ := t.pathOf(n)
@@ -137,7 +143,8 @@ func (c SetAttribute) log(t *tree, old, n *Inode) {
 	if c.ModTime != nil {
 		r.ModTime = n.ufsModTime()
 	}
-	if (r.HasMode || r.ModTime != 0) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
+	xattr := whole && !maps.EqualFunc(old.UserXattr(), n.UserXattr(), bytes.Equal)
+	if (r.HasMode || r.ModTime != 0 || xattr) && r.Mount != 0 && r.Mount == t.s.mu.mounts.nearest(path.Clean(c.Path)).ID {
 		t.appendRecord(r)
 	}
 }
@@ -152,7 +159,7 @@ func (c SetAttribute) allowed(t *tree, f found) error {
 	case c.Persistence != nil && *c.Persistence > Lost,
 		c.Persistence != nil && *c.Persistence != Persisted && f.inode.Dir:
 		return errorf(c.name(), f.path, syscall.EINVAL, "%s cannot become %s", f.path, *c.Persistence)
-	case single && f.inode.Symlink != "":
+	case single && f.inode.Symlink != "" && (c.Persistence != nil || f.inode.Persistence != Persisted):
 		return errorf(c.name(), f.path, syscall.EINVAL, "Symbolic link %s cannot be in the under file system", f.path)
 	case c.Version != nil && f.inode.Dir:
 		return errIsDir(c.name(), f.path)

@@ -14,6 +14,7 @@ import (
 type unfinished struct {
 	files      map[int64]int64 // by id: the length of a small one
 	smallBytes int64           // the sum of those
+	unstored   map[int64]bool  // the inodes that [Store.Unstored] looks at, which are found in the same way
 	known      bool            // the walk is over
 }
 
@@ -22,6 +23,15 @@ func (n *Inode) unfinished() bool {
 }
 
 func (u *unfinished) account(n *Inode, sign int64) {
+	switch {
+	case !n.mayBeUnstored():
+	case sign < 0:
+		delete(u.unstored, n.ID)
+	case u.unstored == nil:
+		u.unstored = map[int64]bool{n.ID: true}
+	default:
+		u.unstored[n.ID] = true
+	}
 	if !n.unfinished() {
 		return
 	}
@@ -46,15 +56,25 @@ const unfinishedPage = 2000
 // Unfinished lists the ids of the files that are not complete or are ToBePersisted, in rising order, those of deleted
 // trees that wait to be reaped among them. It does not change while it is made only if no command is applied.
 func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
+	if err := s.findUnfinished(ctx, func(st *state) bool { return st.unpersisted == 0 }); err != nil {
+		return nil, err
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Sorted(maps.Keys(s.mu.unfinished.files)), nil
+}
+
+// findUnfinished walks through the database, unless that has been done, or none says of the state that it would find nothing.
+func (s *Store) findUnfinished(ctx context.Context, none func(*state) bool) error {
 	for after := string(rune(entries)); ; {
 		s.mu.RLock()
-		known, ids := s.mu.unfinished.known || s.mu.state.unpersisted == 0, slices.Sorted(maps.Keys(s.mu.unfinished.files))
+		known := s.mu.unfinished.known || none(&s.mu.state)
 		s.mu.RUnlock()
 		if known {
-			return ids, nil
+			return nil
 		}
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return err
 		}
 		var found []int64
 		var db *bbolt.DB
@@ -63,7 +83,7 @@ func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
 			db = t.s.mu.db
 			for key, raw := range t.scan(string(rune(entries)), after) {
 				parent, name := splitEntryKey(key)
-				if n := decodeInode(parent, name, raw, nil); n.unfinished() {
+				if n := decodeInode(parent, name, raw, nil); n.unfinished() || n.mayBeUnstored() {
 					found = append(found, n.ID)
 				}
 				after = key
@@ -74,7 +94,7 @@ func (s *Store) Unfinished(ctx context.Context) ([]int64, error) {
 			return nil
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if !s.learn(db, found, looked < unfinishedPage) {
 			after = string(rune(entries)) // a Restore replaced it: begin again

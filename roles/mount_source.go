@@ -272,6 +272,12 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	if lives.Err() != nil {
 		err = m.Err()
 	}
+	if record.Unstored = ""; err == nil && record.Pending {
+		record.Unstored, err = unstoredWarning(lives, masters)
+	}
+	if record.Unstored != "" {
+		s.say("%s", record.Unstored)
+	}
 	record.Status = ""
 	if record.Pending = record.Pending && err != nil; record.Pending {
 		record.Failure = fmt.Sprintf("%v\nFor the remedy, mount again and run: goosefs status %s", err, s.Point)
@@ -341,5 +347,21 @@ func flushSource(ctx context.Context, dir string, say func(format string, args .
 		return err
 	}
 	defer masters.Close()
-	return masters.Drain(ctx, "/", localFailingFor, client.ProgressLines(say))
+	if err := masters.Drain(ctx, "/", localFailingFor, client.ProgressLines(say)); err != nil {
+		return err
+	}
+	warning, err := unstoredWarning(ctx, masters)
+	if warning != "" {
+		say("%s", warning)
+	}
+	return err
+}
+
+// unstoredWarning says what the source of a mount cannot hold; it is empty if the source has all.
+func unstoredWarning(ctx context.Context, masters *client.FS) (string, error) {
+	lacking, err := masters.Unstored(ctx, "/")
+	if err != nil || lacking.String() == "" {
+		return "", err
+	}
+	return fmt.Sprintf("warning: the source lacks %s; other hosts will not see them", lacking), nil
 }

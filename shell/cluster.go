@@ -25,6 +25,7 @@ type cluster interface {
 
 	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
 	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+	Unstored(ctx context.Context, path string) (client.Unstored, error)
 	Resolve(ctx context.Context, path string, keep client.Keep) (first []client.LoggedChange, count int64, err error)
 	DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error)
 

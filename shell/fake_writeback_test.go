@@ -103,6 +103,10 @@ func (f *fakeCluster) Drain(ctx context.Context, p string, patience time.Duratio
 	return &client.StuckError{Path: p, Left: left}
 }
 
+func (f *fakeCluster) Unstored(context.Context, string) (client.Unstored, error) {
+	return client.Unstored{}, nil
+}
+
 func (f *fakeCluster) Resolve(_ context.Context, p string, _ client.Keep) ([]client.LoggedChange, int64, error) {
 	decided := f.take(func(c fakeChange) bool { return c.below(p) && c.Parked != "" })
 	return decided, int64(len(decided)), nil

@@ -22,7 +22,7 @@ func flushVerb() verb {
 		summary: "wait until the under file systems have the changes that are pending at and below a path",
 		about: "The default path is /. The changes start at once; later ones are not waited for. The exit code is 0 when all are stored, and 1 " +
 			"if some are parked, if their mount is not writable, or if the time is over. Files written with MUST_CACHE are not pending: " +
-			"goosefs fs persist stores them.",
+			"goosefs fs persist stores them. Links and attributes that an under file system cannot hold are counted.",
 		examples: []string{"goosefs fs flush", "goosefs fs flush --timeout 10min /data/checkpoints"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{&cli.StringFlag{Name: "timeout", Usage: "give up after this `time`, such as 30s or 10min; the default is never"}}
@@ -72,6 +72,13 @@ func runFlush(ctx context.Context, s *session) error {
 		return faultf("flush", path, syscall.EBUSY, "%s is not stored: it is still being written", path)
 	case !info.Dir && info.Symlink == "" && info.Persistence == "NOT_PERSISTED":
 		return faultf("flush", path, syscall.EINVAL, "%s is not stored: it was written for the cache only; to store it, run: goosefs fs persist %s", path, path)
+	}
+	lacking, err := c.Unstored(ctx, path)
+	if err != nil {
+		return err
+	}
+	if lacking.String() != "" {
+		return s.sayf("The files of %s are stored, but the under file system lacks %s\n", s.name(path), lacking)
 	}
 	return s.sayf("All changes of %s are stored\n", s.name(path))
 }

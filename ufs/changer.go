@@ -23,6 +23,8 @@ type Draft struct {
 	Size    int64       // -1: not known yet
 	Mode    fs.FileMode // permission bits
 	ModTime time.Time   // zero: now
+
+	Attributes *Attributes // for an [AttributeKeeper]; nil: none
 }
 
 // Changer is the ability of a UFS to change while other programs change it too. The write-back log uses nothing else.

@@ -19,6 +19,10 @@ type LateLister interface {
 	// ends in a slash. It does not ask the store.
 	Recheck(names ...string)
 
+	// TakeChanged returns the names that requests have changed, or may have, since the last call. They are what a successor has to
+	// Recheck. The first call starts the collection.
+	TakeChanged() []string
+
 	// Exists reports whether the store has a file or a directory, without taking a listing as proof.
 	Exists(ctx context.Context, name string, dir bool) (bool, error)
 }

@@ -62,6 +62,11 @@ type Info struct {
 	Weak         bool // the source offers no good validator: a change that keeps the length may go unseen
 	Archived     bool // the source may refuse to read or copy the object until it is restored
 
+	// Described is the time of the store's clock up to which an [AttributeKeeper] has shown or stored the entry's attributes; zero: it has
+	// not. If a listing shows a later ModTime, they may have changed.
+	Described  time.Time
+	Attributes *Attributes // that it has read; nil: none
+
 	// Omitted is why List names an entry without describing it; nil: it does. Name is
 	// "" where the name itself cannot be shown, and the other fields say nothing.
 	// ENOENT says that the entry leads nowhere; with any other error the caller keeps

@@ -508,6 +508,7 @@ type Command struct {
 	//	*Command_AbortMultipart
 	//	*Command_AddAccessKey
 	//	*Command_RemoveAccessKey
+	//	*Command_PersistLinks
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -921,6 +922,15 @@ func (x *Command) GetRemoveAccessKey() *RemoveAccessKey {
 	return nil
 }
 
+func (x *Command) GetPersistLinks() *PersistLinks {
+	if x != nil {
+		if x, ok := x.Body.(*Command_PersistLinks); ok {
+			return x.PersistLinks
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1065,6 +1075,10 @@ type Command_RemoveAccessKey struct {
 	RemoveAccessKey *RemoveAccessKey `protobuf:"bytes,44,opt,name=remove_access_key,json=removeAccessKey,oneof"`
 }
 
+type Command_PersistLinks struct {
+	PersistLinks *PersistLinks `protobuf:"bytes,45,opt,name=persist_links,json=persistLinks,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1134,6 +1148,8 @@ func (*Command_AbortMultipart) isCommand_Body() {}
 func (*Command_AddAccessKey) isCommand_Body() {}
 
 func (*Command_RemoveAccessKey) isCommand_Body() {}
+
+func (*Command_PersistLinks) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2478,6 +2494,7 @@ func (x *OpenLog) GetRestored() bool {
 type Advance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*Step                `protobuf:"bytes,1,rep,name=steps" json:"steps,omitempty"`
+	Recent        []*RecentKey           `protobuf:"bytes,2,rep,name=recent" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2519,6 +2536,65 @@ func (x *Advance) GetSteps() []*Step {
 	return nil
 }
 
+func (x *Advance) GetRecent() []*RecentKey {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+type RecentKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mount         int64                  `protobuf:"varint,1,opt,name=mount" json:"mount,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecentKey) Reset() {
+	*x = RecentKey{}
+	mi := &file_metastore_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecentKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecentKey) ProtoMessage() {}
+
+func (x *RecentKey) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecentKey.ProtoReflect.Descriptor instead.
+func (*RecentKey) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RecentKey) GetMount() int64 {
+	if x != nil {
+		return x.Mount
+	}
+	return 0
+}
+
+func (x *RecentKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type Step struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq" json:"seq,omitempty"`
@@ -2534,13 +2610,14 @@ type Step struct {
 	Unsure        bool                   `protobuf:"varint,11,opt,name=unsure" json:"unsure,omitempty"`
 	Park          uint32                 `protobuf:"varint,12,opt,name=park" json:"park,omitempty"`
 	Reason        string                 `protobuf:"bytes,13,opt,name=reason" json:"reason,omitempty"`
+	Described     int64                  `protobuf:"varint,14,opt,name=described" json:"described,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_metastore_proto_msgTypes[19]
+	mi := &file_metastore_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2552,7 +2629,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[19]
+	mi := &file_metastore_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2565,7 +2642,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{19}
+	return file_metastore_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -2659,6 +2736,57 @@ func (x *Step) GetReason() string {
 	return ""
 }
 
+func (x *Step) GetDescribed() int64 {
+	if x != nil {
+		return x.Described
+	}
+	return 0
+}
+
+type PersistLinks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Links         []int64                `protobuf:"varint,1,rep,packed,name=links" json:"links,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PersistLinks) Reset() {
+	*x = PersistLinks{}
+	mi := &file_metastore_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PersistLinks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PersistLinks) ProtoMessage() {}
+
+func (x *PersistLinks) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PersistLinks.ProtoReflect.Descriptor instead.
+func (*PersistLinks) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PersistLinks) GetLinks() []int64 {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
 type BeginUpload struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          int64                  `protobuf:"varint,1,opt,name=file" json:"file,omitempty"`
@@ -2673,7 +2801,7 @@ type BeginUpload struct {
 
 func (x *BeginUpload) Reset() {
 	*x = BeginUpload{}
-	mi := &file_metastore_proto_msgTypes[20]
+	mi := &file_metastore_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2813,7 @@ func (x *BeginUpload) String() string {
 func (*BeginUpload) ProtoMessage() {}
 
 func (x *BeginUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[20]
+	mi := &file_metastore_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2826,7 @@ func (x *BeginUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginUpload.ProtoReflect.Descriptor instead.
 func (*BeginUpload) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{20}
+	return file_metastore_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeginUpload) GetFile() int64 {
@@ -2788,7 +2916,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_metastore_proto_msgTypes[21]
+	mi := &file_metastore_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +2928,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[21]
+	mi := &file_metastore_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +2941,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{21}
+	return file_metastore_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogRecord) GetMount() int64 {
@@ -3076,7 +3204,7 @@ type ReserveIDs struct {
 
 func (x *ReserveIDs) Reset() {
 	*x = ReserveIDs{}
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3216,7 @@ func (x *ReserveIDs) String() string {
 func (*ReserveIDs) ProtoMessage() {}
 
 func (x *ReserveIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[22]
+	mi := &file_metastore_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3229,7 @@ func (x *ReserveIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveIDs.ProtoReflect.Descriptor instead.
 func (*ReserveIDs) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{22}
+	return file_metastore_proto_rawDescGZIP(), []int{24}
 }
 
 type PublishFile struct {
@@ -3122,7 +3250,7 @@ type PublishFile struct {
 
 func (x *PublishFile) Reset() {
 	*x = PublishFile{}
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3134,7 +3262,7 @@ func (x *PublishFile) String() string {
 func (*PublishFile) ProtoMessage() {}
 
 func (x *PublishFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[23]
+	mi := &file_metastore_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3147,7 +3275,7 @@ func (x *PublishFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishFile.ProtoReflect.Descriptor instead.
 func (*PublishFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{23}
+	return file_metastore_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PublishFile) GetPath() string {
@@ -3245,7 +3373,7 @@ type PatchFile struct {
 
 func (x *PatchFile) Reset() {
 	*x = PatchFile{}
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3385,7 @@ func (x *PatchFile) String() string {
 func (*PatchFile) ProtoMessage() {}
 
 func (x *PatchFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[24]
+	mi := &file_metastore_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3398,7 @@ func (x *PatchFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchFile.ProtoReflect.Descriptor instead.
 func (*PatchFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{24}
+	return file_metastore_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PatchFile) GetNumber() int64 {
@@ -3407,7 +3535,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3547,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[25]
+	mi := &file_metastore_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3560,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{25}
+	return file_metastore_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Link) GetNumber() int64 {
@@ -3506,7 +3634,7 @@ type PutObject struct {
 
 func (x *PutObject) Reset() {
 	*x = PutObject{}
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3646,7 @@ func (x *PutObject) String() string {
 func (*PutObject) ProtoMessage() {}
 
 func (x *PutObject) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3659,7 @@ func (x *PutObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObject.ProtoReflect.Descriptor instead.
 func (*PutObject) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{26}
+	return file_metastore_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PutObject) GetPath() string {
@@ -3642,7 +3770,7 @@ type StartMultipart struct {
 
 func (x *StartMultipart) Reset() {
 	*x = StartMultipart{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3782,7 @@ func (x *StartMultipart) String() string {
 func (*StartMultipart) ProtoMessage() {}
 
 func (x *StartMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3795,7 @@ func (x *StartMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipart.ProtoReflect.Descriptor instead.
 func (*StartMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StartMultipart) GetPath() string {
@@ -3695,7 +3823,7 @@ type AddPart struct {
 
 func (x *AddPart) Reset() {
 	*x = AddPart{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3835,7 @@ func (x *AddPart) String() string {
 func (*AddPart) ProtoMessage() {}
 
 func (x *AddPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3848,7 @@ func (x *AddPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
 func (*AddPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddPart) GetPath() string {
@@ -3755,7 +3883,7 @@ type AbortMultipart struct {
 
 func (x *AbortMultipart) Reset() {
 	*x = AbortMultipart{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3895,7 @@ func (x *AbortMultipart) String() string {
 func (*AbortMultipart) ProtoMessage() {}
 
 func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3908,7 @@ func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
 func (*AbortMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AbortMultipart) GetPath() string {
@@ -3817,7 +3945,7 @@ type MultipartRecord struct {
 
 func (x *MultipartRecord) Reset() {
 	*x = MultipartRecord{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3957,7 @@ func (x *MultipartRecord) String() string {
 func (*MultipartRecord) ProtoMessage() {}
 
 func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3970,7 @@ func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
 func (*MultipartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MultipartRecord) GetOwner() string {
@@ -3888,7 +4016,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4028,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4041,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PartRecord) GetNumber() int32 {
@@ -3967,7 +4095,7 @@ type AddAccessKey struct {
 
 func (x *AddAccessKey) Reset() {
 	*x = AddAccessKey{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3979,7 +4107,7 @@ func (x *AddAccessKey) String() string {
 func (*AddAccessKey) ProtoMessage() {}
 
 func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3992,7 +4120,7 @@ func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
 func (*AddAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AddAccessKey) GetKey() *AccessKeyRecord {
@@ -4011,7 +4139,7 @@ type RemoveAccessKey struct {
 
 func (x *RemoveAccessKey) Reset() {
 	*x = RemoveAccessKey{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4151,7 @@ func (x *RemoveAccessKey) String() string {
 func (*RemoveAccessKey) ProtoMessage() {}
 
 func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4164,7 @@ func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
 func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveAccessKey) GetId() string {
@@ -4058,7 +4186,7 @@ type AccessKeyRecord struct {
 
 func (x *AccessKeyRecord) Reset() {
 	*x = AccessKeyRecord{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4198,7 @@ func (x *AccessKeyRecord) String() string {
 func (*AccessKeyRecord) ProtoMessage() {}
 
 func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4211,7 @@ func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
 func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AccessKeyRecord) GetId() string {
@@ -4123,7 +4251,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4263,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4276,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4167,7 +4295,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4307,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4320,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4214,7 +4342,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4354,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4367,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -4277,7 +4405,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4417,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4430,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -4359,7 +4487,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4499,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4512,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -4480,7 +4608,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4492,7 +4620,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4505,7 +4633,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -4567,7 +4695,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4707,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4720,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -4631,7 +4759,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4771,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4656,7 +4784,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -4771,7 +4899,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4911,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4924,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -4853,13 +4981,15 @@ type Entry struct {
 	ObjectVersion string                 `protobuf:"bytes,8,opt,name=object_version,json=objectVersion" json:"object_version,omitempty"`
 	Weak          bool                   `protobuf:"varint,9,opt,name=weak" json:"weak,omitempty"`
 	Archived      bool                   `protobuf:"varint,10,opt,name=archived" json:"archived,omitempty"`
+	Described     int64                  `protobuf:"varint,11,opt,name=described" json:"described,omitempty"`
+	Attributes    *EntryAttributes       `protobuf:"bytes,12,opt,name=attributes" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4871,7 +5001,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4884,7 +5014,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Entry) GetName() string {
@@ -4957,6 +5087,96 @@ func (x *Entry) GetArchived() bool {
 	return false
 }
 
+func (x *Entry) GetDescribed() int64 {
+	if x != nil {
+		return x.Described
+	}
+	return 0
+}
+
+func (x *Entry) GetAttributes() *EntryAttributes {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+type EntryAttributes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mode          *uint32                `protobuf:"varint,1,opt,name=mode" json:"mode,omitempty"`
+	ModTime       *int64                 `protobuf:"varint,2,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
+	ModNanos      int64                  `protobuf:"varint,3,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
+	Xattr         []*Pair                `protobuf:"bytes,4,rep,name=xattr" json:"xattr,omitempty"` // sorted by name
+	Link          string                 `protobuf:"bytes,5,opt,name=link" json:"link,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EntryAttributes) Reset() {
+	*x = EntryAttributes{}
+	mi := &file_metastore_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EntryAttributes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EntryAttributes) ProtoMessage() {}
+
+func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
+func (*EntryAttributes) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *EntryAttributes) GetMode() uint32 {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
+	}
+	return 0
+}
+
+func (x *EntryAttributes) GetModTime() int64 {
+	if x != nil && x.ModTime != nil {
+		return *x.ModTime
+	}
+	return 0
+}
+
+func (x *EntryAttributes) GetModNanos() int64 {
+	if x != nil {
+		return x.ModNanos
+	}
+	return 0
+}
+
+func (x *EntryAttributes) GetXattr() []*Pair {
+	if x != nil {
+		return x.Xattr
+	}
+	return nil
+}
+
+func (x *EntryAttributes) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
+}
+
 type Gone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
@@ -4967,7 +5187,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5199,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5212,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Gone) GetName() string {
@@ -5017,7 +5237,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5029,7 +5249,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5042,7 +5262,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 type CreateSymlink struct {
@@ -5057,7 +5277,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5069,7 +5289,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5082,7 +5302,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -5126,7 +5346,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5358,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5151,7 +5371,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetACL) GetPath() string {
@@ -5201,7 +5421,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5213,7 +5433,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5226,7 +5446,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -5267,7 +5487,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5499,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +5512,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Pair) GetName() string {
@@ -5347,13 +5567,14 @@ type InodeRecord struct {
 	Linked         bool                   `protobuf:"varint,32,opt,name=linked" json:"linked,omitempty"`
 	ModNanos       int64                  `protobuf:"varint,33,opt,name=mod_nanos,json=modNanos" json:"mod_nanos,omitempty"`
 	AccessNanos    int64                  `protobuf:"varint,34,opt,name=access_nanos,json=accessNanos" json:"access_nanos,omitempty"`
+	Described      int64                  `protobuf:"varint,35,opt,name=described" json:"described,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5365,7 +5586,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5378,7 +5599,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -5619,6 +5840,13 @@ func (x *InodeRecord) GetAccessNanos() int64 {
 	return 0
 }
 
+func (x *InodeRecord) GetDescribed() int64 {
+	if x != nil {
+		return x.Described
+	}
+	return 0
+}
+
 // ReservedRecord is about a group of ids. Its key is the group's number.
 type ReservedRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5630,7 +5858,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5642,7 +5870,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5655,7 +5883,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -5693,7 +5921,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +5933,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +5946,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -5825,7 +6053,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +6065,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +6078,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Intent) GetFrom() string {
@@ -5899,7 +6127,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5911,7 +6139,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5924,7 +6152,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6009,7 +6237,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6249,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6262,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -6076,7 +6304,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6316,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6329,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -6186,7 +6414,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6426,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6439,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -6274,7 +6502,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6286,7 +6514,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6299,7 +6527,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -6460,7 +6688,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xc3\x13\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\x8b\x14\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -6510,7 +6738,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\badd_part\x18) \x01(\v2\x1a.goosefs.metastore.AddPartH\x00R\aaddPart\x12L\n" +
 	"\x0fabort_multipart\x18* \x01(\v2!.goosefs.metastore.AbortMultipartH\x00R\x0eabortMultipart\x12G\n" +
 	"\x0eadd_access_key\x18+ \x01(\v2\x1f.goosefs.metastore.AddAccessKeyH\x00R\faddAccessKey\x12P\n" +
-	"\x11remove_access_key\x18, \x01(\v2\".goosefs.metastore.RemoveAccessKeyH\x00R\x0fremoveAccessKeyB\x06\n" +
+	"\x11remove_access_key\x18, \x01(\v2\".goosefs.metastore.RemoveAccessKeyH\x00R\x0fremoveAccessKey\x12F\n" +
+	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinksB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -6628,9 +6857,13 @@ const file_metastore_proto_rawDesc = "" +
 	"\aOpenLog\x12\x14\n" +
 	"\x05files\x18\x01 \x03(\x03R\x05files\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1a\n" +
-	"\brestored\x18\x03 \x01(\bR\brestored\"8\n" +
+	"\brestored\x18\x03 \x01(\bR\brestored\"n\n" +
 	"\aAdvance\x12-\n" +
-	"\x05steps\x18\x01 \x03(\v2\x17.goosefs.metastore.StepR\x05steps\"\xac\x02\n" +
+	"\x05steps\x18\x01 \x03(\v2\x17.goosefs.metastore.StepR\x05steps\x124\n" +
+	"\x06recent\x18\x02 \x03(\v2\x1c.goosefs.metastore.RecentKeyR\x06recent\"5\n" +
+	"\tRecentKey\x12\x14\n" +
+	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xca\x02\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -6645,7 +6878,10 @@ const file_metastore_proto_rawDesc = "" +
 	" \x01(\bR\x05stale\x12\x16\n" +
 	"\x06unsure\x18\v \x01(\bR\x06unsure\x12\x12\n" +
 	"\x04park\x18\f \x01(\rR\x04park\x12\x16\n" +
-	"\x06reason\x18\r \x01(\tR\x06reason\"\x95\x01\n" +
+	"\x06reason\x18\r \x01(\tR\x06reason\x12\x1c\n" +
+	"\tdescribed\x18\x0e \x01(\x03R\tdescribed\"$\n" +
+	"\fPersistLinks\x12\x14\n" +
+	"\x05links\x18\x01 \x03(\x03R\x05links\"\x95\x01\n" +
 	"\vBeginUpload\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6860,7 +7096,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x04gone\x18\x04 \x03(\v2\x17.goosefs.metastore.GoneR\x04gone\x12\x14\n" +
 	"\x05final\x18\x05 \x01(\bR\x05final\x12\x1d\n" +
 	"\n" +
-	"block_size\x18\x06 \x01(\x03R\tblockSize\"\xf7\x01\n" +
+	"block_size\x18\x06 \x01(\x03R\tblockSize\"\xd9\x02\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -6872,7 +7108,17 @@ const file_metastore_proto_rawDesc = "" +
 	"\x0eobject_version\x18\b \x01(\tR\robjectVersion\x12\x12\n" +
 	"\x04weak\x18\t \x01(\bR\x04weak\x12\x1a\n" +
 	"\barchived\x18\n" +
-	" \x01(\bR\barchived\"*\n" +
+	" \x01(\bR\barchived\x12\x1c\n" +
+	"\tdescribed\x18\v \x01(\x03R\tdescribed\x12B\n" +
+	"\n" +
+	"attributes\x18\f \x01(\v2\".goosefs.metastore.EntryAttributesR\n" +
+	"attributes\"\xae\x01\n" +
+	"\x0fEntryAttributes\x12\x19\n" +
+	"\x04mode\x18\x01 \x01(\rB\x05\xaa\x01\x02\b\x01R\x04mode\x12 \n" +
+	"\bmod_time\x18\x02 \x01(\x03B\x05\xaa\x01\x02\b\x01R\amodTime\x12\x1b\n" +
+	"\tmod_nanos\x18\x03 \x01(\x03R\bmodNanos\x12-\n" +
+	"\x05xattr\x18\x04 \x03(\v2\x17.goosefs.metastore.PairR\x05xattr\x12\x12\n" +
+	"\x04link\x18\x05 \x01(\tR\x04link\"*\n" +
 	"\x04Gone\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\"\x06\n" +
@@ -6895,7 +7141,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xab\b\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xc9\b\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -6936,7 +7182,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\apatched\x18\x1f \x01(\bR\apatched\x12\x16\n" +
 	"\x06linked\x18  \x01(\bR\x06linked\x12\x1b\n" +
 	"\tmod_nanos\x18! \x01(\x03R\bmodNanos\x12!\n" +
-	"\faccess_nanos\x18\" \x01(\x03R\vaccessNanos\"8\n" +
+	"\faccess_nanos\x18\" \x01(\x03R\vaccessNanos\x12\x1c\n" +
+	"\tdescribed\x18# \x01(\x03R\tdescribed\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\xf2\x03\n" +
@@ -7094,7 +7341,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -7123,47 +7370,50 @@ var file_metastore_proto_goTypes = []any{
 	(*RaiseFormat)(nil),     // 24: goosefs.metastore.RaiseFormat
 	(*OpenLog)(nil),         // 25: goosefs.metastore.OpenLog
 	(*Advance)(nil),         // 26: goosefs.metastore.Advance
-	(*Step)(nil),            // 27: goosefs.metastore.Step
-	(*BeginUpload)(nil),     // 28: goosefs.metastore.BeginUpload
-	(*LogRecord)(nil),       // 29: goosefs.metastore.LogRecord
-	(*ReserveIDs)(nil),      // 30: goosefs.metastore.ReserveIDs
-	(*PublishFile)(nil),     // 31: goosefs.metastore.PublishFile
-	(*PatchFile)(nil),       // 32: goosefs.metastore.PatchFile
-	(*Link)(nil),            // 33: goosefs.metastore.Link
-	(*PutObject)(nil),       // 34: goosefs.metastore.PutObject
-	(*StartMultipart)(nil),  // 35: goosefs.metastore.StartMultipart
-	(*AddPart)(nil),         // 36: goosefs.metastore.AddPart
-	(*AbortMultipart)(nil),  // 37: goosefs.metastore.AbortMultipart
-	(*MultipartRecord)(nil), // 38: goosefs.metastore.MultipartRecord
-	(*PartRecord)(nil),      // 39: goosefs.metastore.PartRecord
-	(*AddAccessKey)(nil),    // 40: goosefs.metastore.AddAccessKey
-	(*RemoveAccessKey)(nil), // 41: goosefs.metastore.RemoveAccessKey
-	(*AccessKeyRecord)(nil), // 42: goosefs.metastore.AccessKeyRecord
-	(*Release)(nil),         // 43: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 44: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 45: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 46: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 47: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 48: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 49: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 50: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 51: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 52: goosefs.metastore.Entry
-	(*Gone)(nil),            // 53: goosefs.metastore.Gone
-	(*Reap)(nil),            // 54: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 55: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 56: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 57: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 58: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 59: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 60: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 61: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 62: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 63: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 64: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 65: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 66: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 67: goosefs.metastore.State
+	(*RecentKey)(nil),       // 27: goosefs.metastore.RecentKey
+	(*Step)(nil),            // 28: goosefs.metastore.Step
+	(*PersistLinks)(nil),    // 29: goosefs.metastore.PersistLinks
+	(*BeginUpload)(nil),     // 30: goosefs.metastore.BeginUpload
+	(*LogRecord)(nil),       // 31: goosefs.metastore.LogRecord
+	(*ReserveIDs)(nil),      // 32: goosefs.metastore.ReserveIDs
+	(*PublishFile)(nil),     // 33: goosefs.metastore.PublishFile
+	(*PatchFile)(nil),       // 34: goosefs.metastore.PatchFile
+	(*Link)(nil),            // 35: goosefs.metastore.Link
+	(*PutObject)(nil),       // 36: goosefs.metastore.PutObject
+	(*StartMultipart)(nil),  // 37: goosefs.metastore.StartMultipart
+	(*AddPart)(nil),         // 38: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 39: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 40: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 41: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 42: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 43: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 44: goosefs.metastore.AccessKeyRecord
+	(*Release)(nil),         // 45: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 46: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 47: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 48: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 49: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 50: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 51: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 52: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 53: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 54: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 55: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 56: goosefs.metastore.Gone
+	(*Reap)(nil),            // 57: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 58: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 59: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 60: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 61: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 62: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 63: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 64: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 65: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 66: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 67: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 68: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 69: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 70: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -7175,83 +7425,87 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	51, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	54, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	55, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	56, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	53, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	57, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	58, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	59, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
 	23, // 16: goosefs.metastore.Command.end_job:type_name -> goosefs.metastore.EndJob
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
-	30, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
-	31, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	50, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
+	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
+	52, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
-	28, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
-	32, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
-	33, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	43, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	44, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
+	34, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
+	35, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	45, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	46, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	34, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
-	35, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	36, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	37, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	40, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	41, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
-	4,  // 35: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 36: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	58, // 37: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	58, // 38: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 39: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 40: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	58, // 41: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 42: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	42, // 43: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	58, // 44: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 45: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	47, // 46: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	48, // 47: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 48: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	27, // 49: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	39, // 50: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	42, // 51: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	5,  // 52: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 53: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	49, // 54: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	58, // 55: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 56: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 57: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 58: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	52, // 59: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	53, // 60: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	2,  // 61: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	57, // 62: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 63: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 64: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	58, // 65: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	57, // 66: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	57, // 67: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	58, // 68: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 69: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 70: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 71: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	62, // 72: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 73: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	47, // 74: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 75: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	48, // 76: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	65, // 77: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	66, // 78: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	59, // 79: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	61, // 80: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	36, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	37, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	38, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	39, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	42, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	43, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
+	4,  // 36: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 37: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	61, // 38: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	61, // 39: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 40: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 41: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	61, // 42: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 43: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	44, // 44: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	61, // 45: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 46: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	49, // 47: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	50, // 48: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 49: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28, // 50: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27, // 51: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	41, // 52: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	44, // 53: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	5,  // 54: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 55: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	51, // 56: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	61, // 57: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 58: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 59: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 60: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	54, // 61: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	56, // 62: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	55, // 63: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	61, // 64: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 65: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	60, // 66: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 67: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 68: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	61, // 69: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	60, // 70: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	60, // 71: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	61, // 72: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 73: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 74: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 75: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	65, // 76: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 77: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	49, // 78: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 79: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	50, // 80: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	68, // 81: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	69, // 82: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	62, // 83: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	64, // 84: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -7295,6 +7549,7 @@ func file_metastore_proto_init() {
 		(*Command_AbortMultipart)(nil),
 		(*Command_AddAccessKey)(nil),
 		(*Command_RemoveAccessKey)(nil),
+		(*Command_PersistLinks)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -7302,7 +7557,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   60,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -140,8 +140,10 @@ func (l *metadataSync) countKnown(r metastore.Resolution, max maxAge) (k knownTr
 type treeListing struct {
 	*metadataSync
 	root   metastore.Resolution
+	source *source
 	ufs    ufs.UFS
 	header metastore.Header // of the beginning: what is seen is no older
+	began  time.Time
 	look   *writeback.Look
 
 	asked comparisons
@@ -157,9 +159,7 @@ type listedDirectory struct {
 	path, rel string // in the namespace, and in the listing
 	depth     int
 	whole     bool
-	entries   []ufs.Info
-	omitted   omittedEntries
-	seen      seenEntries
+	listedPage
 }
 
 // syncFlat lists all that is below r at once.
@@ -172,7 +172,7 @@ func (l *metadataSync) syncFlat(ctx context.Context, src *source, r metastore.Re
 	if now, err := l.store.Resolve(r.Path); err != nil || now.Rel != r.Rel {
 		return cmp.Or(err, movedMeanwhile(r.Path))
 	}
-	t := &treeListing{metadataSync: l, root: r, header: l.headAfter(r.Inode), look: look}
+	t := &treeListing{metadataSync: l, root: r, source: src, header: l.headAfter(r.Inode), began: time.Now(), look: look}
 	t.open = []*listedDirectory{{path: r.Path}}
 	var refused error // by the namespace: no fault of the source
 	err = src.callFor(ctx, treeLimit, func(ctx context.Context, u ufs.UFS) error {
@@ -218,13 +218,10 @@ func (t *treeListing) add(info ufs.Info) {
 	rel := info.Name
 	info.Name = ufs.Base(rel)
 	if info.Omitted != nil {
-		dir.omitted.add(info)
-		if errnoOf(info.Omitted) != syscall.ENOENT {
-			dir.seen.keep(info.Name)
-		}
+		dir.omit(info)
 		return
 	}
-	dir.entries = append(dir.entries, info)
+	dir.infos = append(dir.infos, info)
 	t.kept++
 	if info.Dir {
 		t.open = append(t.open, &listedDirectory{path: child(dir.path, info.Name), rel: rel, depth: depth + 1})
@@ -266,9 +263,9 @@ func (t *treeListing) tell(ctx context.Context) error {
 
 // tellOf brings what is kept of one directory into the namespace.
 func (t *treeListing) tellOf(ctx context.Context, d *listedDirectory) error {
-	entries := d.entries
-	d.entries = nil
-	if len(entries) == 0 && !d.whole {
+	infos := d.infos
+	d.infos = nil
+	if len(infos) == 0 && !d.whole {
 		return nil
 	}
 	r, err := t.store.Resolve(d.path)
@@ -278,21 +275,25 @@ func (t *treeListing) tellOf(ctx context.Context, d *listedDirectory) error {
 	}
 	page := metastore.LoadEntries{Header: t.header}
 	d.seen.begin(r.Inode)
-	for _, info := range entries {
+	for _, info := range infos {
 		if d.seen.before {
 			if err := t.keepUnchanged(ctx, t.look, t.ufs, r, info, &t.asked); err != nil {
 				return err
 			}
 		}
 		d.seen.add(info)
-		page.Entries = append(page.Entries, entryOf(info))
-		if len(page.Entries) == listPage {
-			if err := t.loadEntries(ctx, t.look, r, page); err != nil {
-				return t.unlessReplaced(err)
-			}
-			page.Entries = nil
+	}
+	entries, err := t.take(ctx, t.ufs, r, &d.listedPage, infos, t.began)
+	if err != nil {
+		return t.source.failure(err)
+	}
+	for ; len(entries) >= listPage; entries = entries[listPage:] {
+		page.Entries = entries[:listPage:listPage]
+		if err := t.loadEntries(ctx, t.look, r, page); err != nil {
+			return t.unlessReplaced(err)
 		}
 	}
+	page.Entries = entries
 	if !d.whole {
 		if len(page.Entries) > 0 {
 			err = t.loadEntries(ctx, t.look, r, page)

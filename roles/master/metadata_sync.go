@@ -1,7 +1,6 @@
 package master
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -199,16 +198,26 @@ func (l *metadataSync) trySyncPath(ctx context.Context, target string) error {
 	name := path.Base(target)
 	var info ufs.Info
 	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
-		if info, err = u.Stat(ctx, path.Join(parent.Rel, name)); err != nil || before.Inode == nil {
+		began := time.Now()
+		if info, err = u.Stat(ctx, path.Join(parent.Rel, name)); err != nil {
 			return err
 		}
 		info.Name = name
-		return l.keepUnchanged(ctx, look, u, parent, info, &comparisons{})
+		if before.Inode != nil {
+			if err := l.keepUnchanged(ctx, look, u, parent, info, &comparisons{}); err != nil {
+				return err
+			}
+		}
+		found := []ufs.Info{info}
+		err := l.describe(ctx, u, parent, found, began, true)
+		if info = found[0]; err == nil {
+			err = info.Omitted
+		}
+		return err
 	})
 	load := metastore.LoadEntries{Header: l.head(nil)}
 	switch {
 	case err == nil:
-		info.Name = name
 		load.Entries = []metastore.Entry{entryOf(info)}
 	case errnoOf(err) != syscall.ENOENT && errnoOf(err) != syscall.ENOTDIR:
 		return err
@@ -233,7 +242,7 @@ func (l *metadataSync) loadEntries(ctx context.Context, look *writeback.Look, r 
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(child(r.Path, e.Name)) })
 		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(child(r.Path, g.Name)) })
-		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.knowFormat(metastore.FormatOf(c))) { // only renames care
+		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.knowFormat(metastore.LogFormat)) { // only renames care
 			for i := range c.Entries {
 				c.Entries[i].Archived = false
 			}
@@ -301,59 +310,49 @@ func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, 
 	page := metastore.LoadEntries{Header: l.headAfter(r.Inode)} // of now: what is seen is no older
 	var (
 		refused error // by the namespace: no fault of the source
-		omitted omittedEntries
-		seen    seenEntries
+		listed  listedPage
 		asked   comparisons
 	)
-	seen.begin(r.Inode)
-	err = src.callFor(ctx, listLimit, func(ctx context.Context, u ufs.UFS) error {
+	listed.seen.begin(r.Inode)
+	err = src.callFor(ctx, listLimit, func(ctx context.Context, u ufs.UFS) (err error) {
+		began := time.Now()
 		for info, err := range u.List(ctx, r.Rel) {
 			if err != nil {
 				return err
 			}
 			if info.Omitted != nil {
 				if !l.showsAsLink(r.Path, info.Name) {
-					omitted.add(info)
-				}
-				if errnoOf(info.Omitted) != syscall.ENOENT {
-					seen.keep(info.Name)
+					listed.omit(info)
 				}
 				continue
 			}
-			if seen.before {
+			if listed.seen.before {
 				if refused = l.keepUnchanged(ctx, look, u, r, info, &asked); refused != nil {
 					return nil
 				}
 			}
-			seen.add(info)
-			page.Entries = append(page.Entries, entryOf(info))
-			if len(page.Entries) == listPage {
-				refused = l.loadEntries(ctx, look, r, page)
-				if page.Entries = page.Entries[:0]; refused != nil {
-					return nil
-				}
+			listed.seen.add(info)
+			if listed.infos = append(listed.infos, info); len(listed.infos) < listPage {
+				continue
+			}
+			if page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began); err != nil {
+				return err
+			}
+			listed.infos = listed.infos[:0]
+			if refused = l.loadEntries(ctx, look, r, page); refused != nil {
+				return nil
 			}
 		}
-		return nil
+		page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began)
+		return err
 	})
 	if err = errors.Join(err, refused); err != nil {
 		return err
 	}
-	if err := l.finish(ctx, look, r, page, &seen); err != nil {
+	if err := l.finish(ctx, look, r, page, &listed.seen); err != nil {
 		return err
 	}
-	return l.recordOmitted(ctx, r, &omitted)
-}
-
-func entryOf(i ufs.Info) metastore.Entry {
-	e := metastore.Entry{
-		Name: i.Name, Dir: i.Dir, Length: i.Size, Mode: modeBitsOf(i), Owner: i.Owner, Group: i.Group,
-		Version: string(i.Version), Weak: i.Weak, Archived: i.Archived,
-	}
-	if !i.ModTime.IsZero() {
-		e.ModTime = cmp.Or(i.ModTime.UnixMilli(), 1) // 0 would be no time at all
-	}
-	return e
+	return l.recordOmitted(ctx, r, &listed.omitted)
 }
 
 // outdated says that the namespace refused what was seen, because the directory is not the one it was any more.

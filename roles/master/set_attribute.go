@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes and
-// times gets those too.
+// SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes,
+// times or extended attributes gets those too.
 func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePRequest) (*pb.SetAttributePResponse, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
@@ -51,8 +51,9 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 		return nil, err
 	}
 	_, err = s.change(ctx, writeback.Change{
-		Path: set.Path, Header: set.Header, CacheOnly: set.Mode == nil && set.ModTime == nil, Wait: s.waitsForStore(ctx, set.Path), Touched: []string{clean(set.Path)},
-		Command: func(h metastore.Header) writeback.Command { set.Header = h; return set },
+		Path: set.Path, Header: set.Header, Wait: s.waitsForStore(ctx, set.Path), Touched: []string{clean(set.Path)},
+		CacheOnly: set.Mode == nil && set.ModTime == nil && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
+		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})
 	return &pb.SetAttributePResponse{}, err
 }

@@ -38,8 +38,8 @@ func (l logLeader) Propose(ctx context.Context, c writeback.Command, paths ...st
 
 func (l logLeader) Confirm(ctx context.Context) error { return l.m.linearize(ctx) }
 
-func (l logLeader) KnowsLog(ctx context.Context) bool {
-	return l.m.meetFormat(ctx, metastore.LogFormat).refusal == ""
+func (l logLeader) KnowsFormat(ctx context.Context, format int) bool {
+	return l.m.meetFormat(ctx, format).refusal == ""
 }
 
 func (l logLeader) Use(mount metastore.Mount, do func(ufs.UFS) error) error {

@@ -93,7 +93,7 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 		for _, c := range all {
 			if c.busy && c.Point == r.Point {
 				say("warning: process %d still serves an earlier mount of this point, for a bind mount, a container or open files; "+
-					"this mount starts without its cache, links and pending changes, which are in %s", c.PID, c.dir)
+					"this mount starts without its cache and pending changes, which are in %s", c.PID, c.dir)
 			}
 		}
 		if free, _, err := diskspace.Free(f.Dir); err == nil && f.unused && r.Size > free {

@@ -66,7 +66,7 @@ func TestTakeWaitsForAMountThatEnds(t *testing.T) {
 
 		beside, said := take(t, cache, "/none/a", false) // next does not end, and has no mount here
 		defer beside.Close()
-		if beside.Dir == next.Dir || !strings.Contains(said, "starts without its cache, links and pending changes, which are in "+next.Dir) {
+		if beside.Dir == next.Dir || !strings.Contains(said, "starts without its cache and pending changes, which are in "+next.Dir) {
 			t.Errorf("the second mount has %s, the first %s; said %q", beside.Dir, next.Dir, said)
 		}
 	})

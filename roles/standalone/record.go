@@ -32,6 +32,7 @@ type Record struct {
 	Stopping bool   `json:"stopping,omitempty"` // the mount has ended
 	Status   string `json:"status,omitempty"`   // what it waits for then
 	Failure  string `json:"failure,omitempty"`  // why it gave up
+	Unstored string `json:"unstored,omitempty"` // what the source cannot hold
 
 	Pins map[string]string `json:"pins,omitempty"` // see [Identity]
 }

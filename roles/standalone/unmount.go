@@ -68,6 +68,8 @@ func finish(ctx context.Context, server candidate, flush func(dir string) error,
 		return fmt.Errorf("%s is unmounted; process %d goes on with its pending changes", server.Point, server.PID)
 	case last.Pending:
 		return fmt.Errorf("%s is unmounted, but %s", server.Point, last.Left(server.dir))
+	case last.Unstored != "":
+		say("%s", last.Unstored)
 	}
 	return nil
 }

@@ -66,7 +66,15 @@ func (a *actor) pause() {
 // step does one thing that programs do.
 func (a *actor) step(in *area) {
 	file, dir := a.existing(in, content.isFile), a.existing(in, isDir)
-	switch n := a.r.IntN(100); {
+	kinds := 100
+	if a.w.plan.Profile != "" { // whose stores keep links and attributes
+		kinds += 35
+	}
+	switch n := a.r.IntN(kinds); {
+	case n >= 115:
+		a.setAttribute(in, oneOf(a.r, file, file, dir))
+	case n >= 100:
+		a.link(in, file)
 	case n < 14:
 		a.write(in, a.fresh(in, "f", "g", "h"))
 	case n < 28:
@@ -86,7 +94,7 @@ func (a *actor) step(in *area) {
 	case n < 80: // a log is rotated
 		_ = a.do(in, change{verb: replace, from: file, name: ufs.Parent(file) + "/h"}) && a.write(in, file)
 	case n < 84:
-		a.chmod(in, oneOf(a.r, file, file, dir))
+		a.setAttribute(in, oneOf(a.r, file, file, dir))
 	case n < 91:
 		a.read(in, file)
 	case n < 97:
@@ -219,16 +227,6 @@ func (a *actor) do(in *area, c change) bool {
 			return a.fs.Replace(a.ctx, from, path)
 		default:
 			return a.fs.Remove(a.ctx, path, client.RemoveOptions{Recursive: c.verb == removeAll})
-		}
-	})
-}
-
-func (a *actor) chmod(in *area, name string) {
-	err := a.fs.Chmod(a.ctx, "/"+name, oneOf[uint32](a.r, 0o700, 0o750, 0o755))
-	a.w.locked(func() {
-		a.w.note("%s: chmod %s: %s", a.name, name, outcome(err))
-		if in.exact && (err == nil) != (in.tree[name] != absent) && (err == nil || !a.mayFail()) {
-			a.w.complain("chmod of %s, which has %v: %s", name, in.tree[name], outcome(err))
 		}
 	})
 }

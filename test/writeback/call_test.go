@@ -1,7 +1,9 @@
 package writeback
 
 import (
+	"errors"
 	"slices"
+	"syscall"
 	"time"
 
 	"goosefs/client"
@@ -97,9 +99,9 @@ func (a *actor) call(in *area, c change, h *harm, how string, do func() error) b
 		}
 	case err == nil:
 		if a.kind != client.AsyncThrough && how != ", unfinished" && !(movesDir && w.plan.Bucket) {
-			a.checkStored(in, c, c.content == absent && (w.troubles != troubles || w.refused || w.plan.Outsider))
+			a.checkStored(in, c, (c.content == absent || c.content.isLink()) && (w.troubles != troubles || w.refused || w.plan.Outsider))
 		}
-	case !a.mayFail():
+	case !a.mayFail() && !(w.refused && errors.Is(err, syscall.EACCES) && c.content != absent): // a new file, while the store is known to refuse
 		w.complain("%v fails: %v", c, err)
 	case stays:
 		w.counts["excused: a file stays whose close failed"]++

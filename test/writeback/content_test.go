@@ -19,6 +19,11 @@ const (
 	garbage   content = -3 // nobody has written these bytes
 )
 
+// firstLink is added to the number of a version that is a symbolic link. Its bytes are its target.
+const firstLink content = 1_000_000
+
+func (c content) isLink() bool { return c >= firstLink }
+
 func (c content) String() string {
 	if c > 0 {
 		return fmt.Sprint("#", int(c))
@@ -41,6 +46,8 @@ type version struct {
 	length int
 	stored bool // the store has had it
 
+	attributes attributes
+
 	next    content // that took its place in the namespace
 	removed bool    // from the namespace, with nothing in its place
 
@@ -60,6 +67,9 @@ func bytesOf(c content, length int) []byte {
 	if c == empty {
 		return nil
 	}
+	if c.isLink() {
+		return fmt.Appendf(nil, "../%d", int(c))
+	}
 	b := bytes.Clone(noise()[c:][:length])
 	binary.BigEndian.PutUint32(b, uint32(c))
 	return b
@@ -72,6 +82,20 @@ func (w *world) newVersion(length int) content {
 	}
 	c := content(len(w.versions) + 1)
 	w.versions[c] = &version{length: length}
+	return c
+}
+
+func (w *world) newLink() content {
+	c := firstLink + content(len(w.versions)+1)
+	w.versions[c] = &version{length: len(bytesOf(c, 0))}
+	return c
+}
+
+// identifyLink says whose target this is.
+func (w *world) identifyLink(target string) (c content) {
+	if _, err := fmt.Sscanf(target, "../%d", (*int)(&c)); err != nil || !c.isLink() || w.versions[c] == nil {
+		return garbage
+	}
 	return c
 }
 

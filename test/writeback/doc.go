@@ -25,7 +25,8 @@
 //
 // After each call of a client: the answer is the tree's; a call that writes through has reached the store; a call that does not has not
 // failed. At the end (end_test.go): only conflicts, refusals and dropped files have parked anything; when that is resolved either way, every client
-// sees what the store has, which is what the trees say; and no upload is left.
+// sees what the store has, which is what the trees say; and no upload is left. With a profile, clients also make symbolic links, and a
+// second cluster that starts empty on the same store has the same trees, modes, times and extended attributes (attributes_test.go).
 //
 // # What is excused
 //

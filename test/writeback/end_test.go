@@ -64,6 +64,9 @@ func (w *world) end() {
 			w.fail("%d uploads are left", w.owner.Uploads())
 		}
 	}
+	if w.vendor != nil && !w.failed() {
+		w.compareNewCluster()
+	}
 }
 
 // operate does what an operator does meanwhile.
@@ -162,33 +165,39 @@ func (a *actor) resolve(in *area, c client.LoggedChange, keep client.Keep) error
 var errIncomplete = errors.New("it was never completed")
 
 // compare says how what clients see differs from what the store has, and from what they have written.
-func (w *world) compare() (wrong error) {
+func (w *world) compare() error {
 	for i, in := range w.areas {
-		a := w.actors[i%len(w.actors)]
-		seen := tree{in.name: directory}
-		for _, info := range a.walk(in, in.name, client.StatOptions{Sync: in.contested && w.plan.Outsider}) {
-			name, c := info.Path[1:], directory
-			if !info.Completed && in.turn == nil {
-				return fmt.Errorf("%s: %w", name, errIncomplete)
-			}
-			if !info.Dir {
-				var err error
-				if c, err = a.contentOf(name); err != nil {
-					return fmt.Errorf("%s cannot be read: %w", name, err)
-				}
-			}
-			if seen[name] = c; info.Persistence != "PERSISTED" {
-				return fmt.Errorf("%s is %s", name, info.Persistence)
+		if wrong := w.actors[i%len(w.actors)].compare(in, client.StatOptions{Sync: in.contested && w.plan.Outsider}); wrong != nil {
+			return wrong
+		}
+	}
+	return nil
+}
+
+func (a *actor) compare(in *area, o client.StatOptions) (wrong error) {
+	seen := tree{in.name: directory}
+	for _, info := range a.walk(in, in.name, o) {
+		name, c := info.Path[1:], directory
+		if !info.Completed && in.turn == nil {
+			return fmt.Errorf("%s: %w", name, errIncomplete)
+		}
+		if !info.Dir {
+			var err error
+			if c, err = a.contentOf(name); err != nil {
+				return fmt.Errorf("%s cannot be read: %w", name, err)
 			}
 		}
-		w.locked(func() {
-			if d := seen.differences(w.store, in.name); d != "" {
-				wrong = fmt.Errorf("the namespace differs from the store: %s", d)
-			}
-			if d := seen.differences(in.tree, in.name); d != "" && in.exact {
-				wrong = fmt.Errorf("the namespace differs from what clients have made: %s", d)
-			}
-		})
+		if seen[name] = c; info.Persistence != "PERSISTED" {
+			return fmt.Errorf("%s is %s", name, info.Persistence)
+		}
 	}
+	a.w.locked(func() {
+		if d := seen.differences(a.w.store, in.name); d != "" {
+			wrong = fmt.Errorf("the namespace differs from the store: %s", d)
+		}
+		if d := seen.differences(in.tree, in.name); d != "" && in.exact {
+			wrong = fmt.Errorf("the namespace differs from what clients have made: %s", d)
+		}
+	})
 	return wrong
 }

@@ -63,6 +63,12 @@ func (a *actor) contentOf(name string) (c content, err error) {
 	if errors.Is(err, syscall.EISDIR) {
 		return directory, nil
 	}
+	if errors.Is(err, syscall.EINVAL) {
+		if info, _ := a.fs.Stat(a.ctx, "/"+name, client.StatOptions{}); info.Symlink != "" {
+			a.w.locked(func() { c = a.w.identifyLink(info.Symlink) })
+			return c, nil
+		}
+	}
 	if err != nil {
 		return absent, err
 	}

@@ -88,7 +88,7 @@ func (t tree) allows(c change) bool {
 	}
 	switch c.verb {
 	case write:
-		return there != directory
+		return there != directory && !there.isLink()
 	case create, mkdir:
 		return there == absent
 	case remove:

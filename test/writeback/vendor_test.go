@@ -5,7 +5,9 @@ import (
 	"errors"
 	"iter"
 	"net/http"
+	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"goosefs/test/standin"
@@ -44,12 +46,20 @@ func (v *vendor) MakeDir(name string) { v.bucket.Put(name+"/", nil) }
 func (v *vendor) Delete(name string)  { v.bucket.Delete(name) }
 func (v *vendor) Uploads() int        { return v.bucket.Uploads() }
 
+// isLink reports whether s3fs would take an object for a symbolic link.
+func isLink(o *standin.Object) bool {
+	mode, err := strconv.Atoi(o.Header.Get("X-Amz-Meta-Mode"))
+	return err == nil && mode&syscall.S_IFMT == syscall.S_IFLNK
+}
+
 // look reads the store. A directory hides an object of the same name, which only the outsider may cause.
 func (v *vendor) look() tree {
 	w, t, objects := v.w, tree{}, v.bucket.Objects()
 	for key := range objects {
 		for dir := ufs.Parent(key); dir != ""; dir = ufs.Parent(dir) {
-			t[dir] = directory
+			if !strings.HasPrefix(ufs.Base(dir), ".goosefs-attrs-") {
+				t[dir] = directory
+			}
 		}
 	}
 	for key, o := range objects {
@@ -58,6 +68,9 @@ func (v *vendor) look() tree {
 		}
 		if _, known := v.contents[o]; !known {
 			v.contents[o] = w.identify(o.Data)
+			if isLink(o) {
+				v.contents[o] = w.identifyLink(string(o.Data))
+			}
 		}
 		c, hidden := v.contents[o], t[key] == directory
 		if c > 0 {
@@ -195,6 +208,11 @@ func (m *vendorMount) Complete(ctx context.Context, d ufs.Draft, upload, receipt
 func (m *vendorMount) MoveFile(ctx context.Context, from, to ufs.Object) (ufs.Info, error) {
 	defer m.compare()()
 	return m.UFS.MoveFile(ctx, from, to)
+}
+
+func (m *vendorMount) ReplaceAttributes(ctx context.Context, o ufs.Object, a ufs.Attributes) (ufs.Info, error) {
+	defer m.compare()()
+	return m.UFS.ReplaceAttributes(ctx, o, a)
 }
 
 func (m *vendorMount) MoveDir(ctx context.Context, from, to string, step ufs.Step) error {

@@ -5,6 +5,7 @@ import (
 
 	"goosefs/ufs/internal/keys"
 	"goosefs/ufs/limit"
+	"goosefs/ufs/object"
 	"goosefs/ufs/options"
 )
 
@@ -46,7 +47,7 @@ func Options() options.Table {
 		{Name: partSize, Default: "8MB", Meaning: "length of an upload's parts, from 1MB"},
 		{Name: uploads, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
 		{Name: cleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
-	}, limit.Options("", connections), foreign(), refused())
+	}, limit.Options("", connections), object.AttributeOptions(), foreign(), refused())
 }
 
 // refused are options about security that goosefs cannot follow.

@@ -34,7 +34,7 @@ func (u *UFS) Create(ctx context.Context, name string, _ fs.FileMode) (ufs.Write
 		return nil, err
 	}
 	w := u.newUpload(ctx, name)
-	w.options = u.nextVersion(old, name, w.token, nil)
+	w.options = u.nextVersion(old, name, ufs.Draft{Token: w.token}, nil)
 	return &writer{upload: w}, nil
 }
 

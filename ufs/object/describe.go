@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
+
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
@@ -67,19 +70,26 @@ func (u *UFS) like(o minio.ObjectInfo, name, token string) minio.PutObjectOption
 	return options
 }
 
-// nextVersion describes a file that replaces old, which may be nil. start is the beginning of its bytes, if they are known.
-func (u *UFS) nextVersion(old *minio.ObjectInfo, name, token string, start []byte) minio.PutObjectOptions {
-	if old == nil {
-		return u.newFile(name, token)
+// nextVersion describes the file of a draft, which replaces old unless that is nil. start is the beginning of its bytes, if they are known.
+func (u *UFS) nextVersion(old *minio.ObjectInfo, name string, d ufs.Draft, start []byte) minio.PutObjectOptions {
+	options := u.newFile(name, d.Token)
+	if old != nil {
+		options = u.like(*old, name, d.Token)
 	}
-	options := u.like(*old, name, token)
+	if d.Attributes != nil {
+		maps.Copy(options.UserMetadata, s3fs.Encode(*d.Attributes, false))
+	}
+	if old == nil {
+		return options
+	}
+	keepsAttributes := d.Attributes == nil && !s3fs.IsLink(old.UserMetadata)
 	if old.ContentEncoding == "gzip" && bytes.HasPrefix(start, []byte("\x1f\x8b")) {
 		options.ContentEncoding = old.ContentEncoding
 	}
 	room := mostMetadata - sizeOf(options.UserMetadata)
 	for _, key := range slices.Sorted(maps.Keys(old.UserMetadata)) {
 		switch size := len(key) + len(old.UserMetadata[key]); {
-		case ofOneVersion(key):
+		case ofOneVersion(key), s3fs.IsKey(key) && !keepsAttributes:
 		case size > room:
 			u.warn("a rewritten object has no room for all its metadata", "bucket", u.opt.Bucket, "key", u.key(name), "dropped", key)
 		default:

@@ -17,6 +17,8 @@ type handle struct {
 	Upload string `json:"upload,omitempty"`
 	Token  string `json:"token,omitempty"`
 	CRC    bool   `json:"crc,omitempty"` // its parts are checked by CRC32C
+	// Begun is the store's time at the start, if the object has attributes. Some stores make that the object's time.
+	Begun int64 `json:"begun,omitempty"`
 	partPlan
 
 	// Of what a worker of journal format 7 has left:
@@ -50,7 +52,10 @@ func (u *UFS) Begin(ctx context.Context, d ufs.Draft) (string, error) {
 	if h.Part > mostPart {
 		return "", u.failed("begin", name, syscall.EFBIG, "")
 	}
-	if h.Upload, h.CRC, err = u.beginOver(ctx, name, u.nextVersion(old, name, d.Token, nil), d.Over); err != nil {
+	if d.Attributes != nil {
+		h.Begun = u.clock.now()
+	}
+	if h.Upload, h.CRC, err = u.beginOver(ctx, name, u.nextVersion(old, name, d, nil), d.Over); err != nil {
 		return "", err
 	}
 	return encode(h), nil
@@ -128,6 +133,11 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	if err == nil {
 		err = u.decode(op, name, receipt, &n)
 	}
+	if h.Begun == 0 {
+		d.Attributes = nil
+	} else if err == nil {
+		err = u.markParent(ctx, name, h.Begun, false)
+	}
 	if err != nil {
 		return ufs.Info{}, err
 	}
@@ -142,7 +152,7 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	default:
 		var o minio.ObjectInfo
 		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o minio.ObjectInfo) bool { return made(o, d, n) })
-		info = u.info(name, o)
+		info = u.written(name, o, d)
 		if n.Uneven && errors.Is(err, errPartsRefused) {
 			u.equalParts.Store(true)
 			u.warn("the store refuses parts of different sizes: later uploads have equal ones", "bucket", u.opt.Bucket)
@@ -214,7 +224,7 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info
 	if !made(o, d, n) {
 		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "the object is of another write")
 	}
-	return u.info(name, o), nil
+	return u.written(name, o, d), nil
 }
 
 // Cancel implements [ufs.Changer]. A token leads to no upload: a store does not show their metadata.

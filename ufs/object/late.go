@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"strings"
+	"sync"
 	"syscall"
 
 	"goosefs/ufs"
@@ -37,6 +38,32 @@ func (u *UFS) Recheck(names ...string) {
 	for _, name := range names {
 		u.noteKey(recentKey{key: u.key(name), presence: uncertain}, nil)
 	}
+}
+
+// changedNames collects names for [UFS.TakeChanged].
+type changedNames struct {
+	mu struct {
+		sync.Mutex
+		wanted bool
+		names  []string
+	}
+}
+
+func (c *changedNames) add(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.wanted {
+		c.mu.names = append(c.mu.names, name)
+	}
+}
+
+// TakeChanged implements [ufs.LateLister].
+func (u *UFS) TakeChanged() (names []string) {
+	c := &u.changed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	names, c.mu.names, c.mu.wanted = c.mu.names, nil, true
+	return names
 }
 
 // Exists implements [ufs.LateLister].
@@ -87,7 +114,10 @@ func (u *UFS) noteOutcome(intended recentKey, err error) {
 		u.noteKey(intended, nil)
 	case ufs.Retryable(err) || ufs.Errno(err) == syscall.ECANCELED:
 		u.noteKey(recentKey{key: intended.key, presence: uncertain}, nil)
+	default:
+		return
 	}
+	u.changed.add(strings.TrimPrefix(intended.key, u.prefix))
 }
 
 // noteVacated records that a directory loses keys, and so may vanish, with the directories in it that lead to these keys.
@@ -103,6 +133,7 @@ func (u *UFS) noteVacated(dir string, keys ...minio.ObjectInfo) {
 	}
 	for folder := range seen {
 		u.noteKey(recentKey{key: folder, presence: vacated}, func(old recentKey) bool { return old.presence == vacated })
+		u.changed.add(strings.TrimPrefix(folder, u.prefix))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/ufs"
 
@@ -22,7 +23,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 		return ufs.Info{}, err
 	}
 	if name == "" {
-		_, err := u.holdsKeys(ctx, op, name, u.prefix)
+		_, err := u.listMarks(ctx, name) // which lookups in it will need
 		return ufs.Info{Dir: err == nil}, err
 	}
 	if ufs.IsStaged(ufs.Base(name)) {
@@ -104,7 +105,14 @@ func (u *UFS) list(ctx context.Context, name string, flat bool) iter.Seq2[ufs.In
 			return
 		}
 		prefix, there := u.folder(name), name == ""
-		entries := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) bool { return yield(info, nil) }}
+		marks := &markScan{u: u, began: time.Now()}
+		marks.enter(prefix)
+		entries := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) bool {
+			if flat && info.Dir {
+				marks.enter(prefix + info.Name + "/")
+			}
+			return yield(info, nil)
+		}}
 		q, usable := query{prefix: prefix, flat: flat}, byKey|byTree
 		if u.opt.Versioned {
 			usable = byKey
@@ -120,11 +128,15 @@ func (u *UFS) list(ctx context.Context, name string, flat bool) iter.Seq2[ufs.In
 			}
 			there = true
 			for _, l := range batch {
-				if !entries.add(l.object()) {
+				o := l.object()
+				marks.pass(o.Key)
+				if !entries.add(o) {
 					return
 				}
+				marks.add(o)
 			}
 		}
+		marks.pass("")
 		if !there {
 			if o, err := u.folderMarker(ctx, op, name); o.Key == "" {
 				yield(ufs.Info{}, cmp.Or(err, u.failed(op, name, syscall.ENOENT, "")))
@@ -167,11 +179,12 @@ func (c *collation) add(o minio.ObjectInfo) bool {
 	}
 	at := 0 // where an element begins
 	for element := range strings.SplitSeq(name, "/") {
-		staged := ufs.IsStaged(element)
-		if !staged && !ufs.ValidElement(element) {
+		_, mark := parseMark(element)
+		hidden := ufs.IsStaged(element) || mark && at+len(element) < len(rel)
+		if !hidden && !ufs.ValidElement(element) {
 			c.u.warn("a key that cannot be shown was left out of a listing", "bucket", c.u.opt.Bucket, "key", o.Key)
 		}
-		if staged || !ufs.ValidElement(element) {
+		if hidden || !ufs.ValidElement(element) {
 			return c.enter(strings.TrimSuffix(name[:at], "/")) // which it made all the same
 		}
 		at += len(element) + 1

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io/fs"
+	"time"
 
 	"goosefs/ufs"
 )
@@ -26,16 +27,37 @@ func (u *UFS) Mkdir(ctx context.Context, name string, _ fs.FileMode) error {
 
 // mark puts the marker of a directory, or puts it again.
 func (u *UFS) mark(ctx context.Context, name string) error {
+	_, err := u.putMarker(ctx, name, nil)
+	return err
+}
+
+// directoryType is the content type by which s3fs knows the marker of a directory.
+const directoryType = "application/x-directory"
+
+// putMarker is mark with metadata. It returns the store's time.
+func (u *UFS) putMarker(ctx context.Context, name string, metadata map[string]string) (made time.Time, err error) {
 	if err := u.CheckName("mkdir", name+"/"); err != nil {
-		return err
+		return made, err
+	}
+	options := u.put("")
+	for key, value := range metadata {
+		options.UserMetadata[metaPrefix+key], options.ContentType = value, directoryType
 	}
 	u.writes.wait(ctx, name+"/")
-	err := u.do(ctx, "mkdir", name, func(ctx context.Context, _ *call) error {
-		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", u.put(""))
+	err = u.do(ctx, "mkdir", name, func(ctx context.Context, c *call) error {
+		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", options)
+		made = c.made("", 0).LastModified.Truncate(time.Second)
 		return err
 	})
-	u.noteWrite(name+"/", "", err)
-	return err
+	if u.noteWrite(name+"/", "", err); err != nil {
+		return time.Time{}, err
+	}
+	u.markings.update(u.folder(name), func(m *marking) {
+		if m.own, m.read = metadata[madeKey] != "", made.Unix(); m.own {
+			m.confirmed = time.Now()
+		}
+	})
+	return made, nil
 }
 
 // keepParent sees to it that the directory which name was in outlives it.

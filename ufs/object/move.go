@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -38,6 +39,10 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 		err = u.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
 	var o minio.ObjectInfo
+	described := u.KeepsAttributes() && s3fs.Decode(source.UserMetadata) != nil
+	if err == nil && described {
+		err = u.markParent(ctx, to.Name, u.clock.now(), s3fs.IsLink(source.UserMetadata))
+	}
 	if err == nil {
 		o, err = u.copyOver(ctx, op, from.Name, to, source)
 	}
@@ -52,14 +57,21 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	if err != nil {
 		return info, err
 	}
-	return u.info(to.Name, o), nil
+	if info = u.info(to.Name, o); described {
+		info.Described = info.ModTime
+	}
+	return info, nil
 }
 
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
 func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo) (o minio.ObjectInfo, err error) {
-	ours := func(o minio.ObjectInfo) bool { return u.twins(source, o) }
+	inPlace := from == to.Name // which changes the attributes
+	ours := func(o minio.ObjectInfo) bool {
+		link := s3fs.IsLink(source.UserMetadata)
+		return u.twins(source, o) && s3fs.IsLink(o.UserMetadata) == link && (!inPlace || sameAttributes(source.UserMetadata, o.UserMetadata))
+	}
 	ch := change{
-		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested,
+		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,
 		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
 			return u.copyWhole(ctx, c, from, to.Name, source)
 		},

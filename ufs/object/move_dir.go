@@ -181,10 +181,10 @@ func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error 
 // copyPair copies the source of a pair, as it is now, unless that has been done.
 func (u *UFS) copyPair(ctx context.Context, op, from, to string, p pair) error {
 	switch {
+	case p.marker():
+		return u.copyMarker(ctx, strings.TrimSuffix(from+"/"+p.rest, "/"), strings.TrimSuffix(to+"/"+p.rest, "/"), p.taken)
 	case p.taken:
 		return u.checkPair(ctx, op, from, to, p)
-	case p.marker():
-		return u.mark(ctx, strings.TrimSuffix(to+"/"+p.rest, "/"))
 	case ufs.IsStaged(ufs.Base(p.rest)):
 		return nil
 	}
@@ -216,6 +216,7 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 	if err != nil {
 		return 0, err
 	}
+	defer u.markings.forget(func(folder string) bool { return strings.HasPrefix(folder, u.folder(from)) })
 	var mu sync.Mutex
 	var proved []minio.ObjectInfo
 	shared, leave := u.removing.enter(ufs.Parent(from))

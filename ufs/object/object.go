@@ -15,7 +15,7 @@
 // late.go how they are corrected where they lag.
 //
 // A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
-// Buckets keep no permissions; those live in the cluster's own metadata.
+// Links, modes and times are metadata of objects: marks.go says where they are looked for.
 //
 // # Versions
 //
@@ -77,6 +77,8 @@ type Options struct {
 	EqualParts      bool    // all parts of an upload but the last must have one size
 	SingleRemovals  bool    // the store removes one key in a request
 
+	NoAttributes bool // neither store nor read links, modes, times and extended attributes
+
 	RequesterPays bool
 	Versioned     bool // pin reads by version id, and list versions to know them
 	ListV1        bool // list by marker
@@ -131,7 +133,11 @@ type UFS struct {
 	trust    [requests][2]trust // in each request's condition: that a name is free, that it has a version
 	removing removing
 	recent   recentKeys
+	changed  changedNames
 	writes   spacing
+	clock    storeClock
+	markings markings
+	marking  nameLocks // of directories that are getting a mark
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }

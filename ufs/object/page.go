@@ -91,6 +91,7 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 		if strings.HasPrefix(c.header.Get("Server"), "SeaweedFS") {
 			u.leftovers.Store(true)
 		}
+		u.clock.set(c.header)
 		token, more = at.asked, c.pages > 1
 		return ctx.Err()
 	})

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -23,16 +24,22 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 	if err != nil {
 		return ufs.Info{}, err
 	}
+	link := d.Attributes != nil && d.Attributes.Link != ""
+	if d.Attributes != nil {
+		if err := u.markParent(ctx, name, u.clock.now(), link); err != nil {
+			return ufs.Info{}, err
+		}
+	}
 	size, sum := int64(len(content)), contentMD5(content)
 	o, err := u.apply(ctx, change{
 		op: op, name: name, over: d.Over, request: putting, testable: true, inherits: true,
 		send: func(ctx context.Context, c *call, old *minio.ObjectInfo) (minio.ObjectInfo, error) {
-			options := u.nextVersion(old, name, d.Token, content)
+			options := u.nextVersion(old, name, d, content)
 			made, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(content), size, sum, "", options)
 			return c.made(made.ETag, size), err
 		},
 		ours: func(ctx context.Context, o minio.ObjectInfo) (bool, error) {
-			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) {
+			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.UserMetadata) != link {
 				return own && o.Size == size, nil
 			}
 			return u.holds(ctx, name, o, content)
@@ -41,7 +48,7 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	return u.info(name, o), nil
+	return u.written(name, o, d), nil
 }
 
 func hasToken(o minio.ObjectInfo, token string) bool {

@@ -41,6 +41,7 @@ func (u *UFS) Remove(ctx context.Context, name string) error {
 func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 	folder := u.folder(name)
 	var staged []string
+	var marks []minio.ObjectInfo
 	for next, more := (query{prefix: folder}), true; more; {
 		var keys []minio.ObjectInfo
 		var err error
@@ -50,6 +51,8 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 		for _, o := range keys {
 			switch rest := strings.TrimPrefix(o.Key, folder); {
 			case rest == "":
+			case isMark(o.Key):
+				marks = append(marks, minio.ObjectInfo{Key: o.Key})
 			case ufs.IsStaged(rest):
 				staged = append(staged, name+"/"+rest)
 			default:
@@ -61,6 +64,10 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 		if err := u.discard(ctx, op, one); err != nil && ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
+	}
+	defer u.markings.forget(func(other string) bool { return other == folder })
+	if err := u.removeKeys(ctx, op, marks); err != nil {
+		return err
 	}
 	if err := u.removeFolderMarker(ctx, op, name); err != nil {
 		return err

@@ -85,6 +85,11 @@ func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error
 	if dir == "" || s.marked || s.others && !shared {
 		return nil
 	}
+	if u.ListsLate() { // a marker with attributes may not be listed yet
+		if o, _, err := u.readMarker(ctx, dir); o.Key != "" || err != nil {
+			return err
+		}
+	}
 	if err := u.mark(ctx, dir); ufs.Errno(err) != syscall.EACCES { // removing needs no right to write
 		return err
 	}
@@ -109,7 +114,7 @@ type removal struct {
 	key  minio.ObjectInfo // that is to go; no Key: none
 	err  error
 
-	beside minio.ObjectInfo // the folder marker of a directory; no Key: none
+	before []minio.ObjectInfo // the marks and the folder marker of a directory, which go first
 }
 
 // byDirectory calls f for the removals in each directory that have no error yet, for several directories at a time. Its error is that
@@ -152,8 +157,11 @@ func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
 			keys, at = append(keys, r.key), append(at, i)
 		}
 	}
-	for j, err := range u.removeBatch(ctx, op, keys) {
-		errs[at[j]] = err
+	for chunk := range slices.Chunk(keys, mostKeys) {
+		for j, err := range u.removeBatch(ctx, op, chunk) {
+			errs[at[j]] = err
+		}
+		at = at[len(chunk):]
 	}
 	return errs
 }
@@ -224,7 +232,7 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 	}
 	inside := make([][]int, len(names)) // the directories of this call that each one holds
 	_ = inParallel(ctx, u, at, func(ctx context.Context, i int) error {
-		all[i].key, inside[i], all[i].err = u.emptied(ctx, op, all[i].name, named)
+		inside[i], all[i].err = u.emptied(ctx, op, &all[i], named)
 		return nil
 	})
 	failing := make([]bool, len(names))
@@ -248,24 +256,28 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 					o, err = u.folderMarker(ctx, op, all[i].name)
 				}
 				if _, marks := folderOf(o); marks {
-					all[i].beside = o
+					all[i].before = append(all[i].before, o)
 				}
 				return err
 			})
 		}
-		there := func(i int) bool { return all[i].key.Key != "" || all[i].beside.Key != "" || len(inside[i]) > 0 }
+		there := func(i int) bool { return all[i].key.Key != "" || len(all[i].before) > 0 || len(inside[i]) > 0 }
 		if j, goes := named[u.folder(dir)]; err != nil || !slices.ContainsFunc(at, there) || goes && !failing[j] {
 			return err
 		}
 		return u.keep(ctx, dir, s, shared)
 	})
 	defer leave()
-	markers := make([]removal, len(all))
+	defer u.markings.forget(func(folder string) bool { _, goes := named[folder]; return goes })
+	var first []removal
+	var owners []int
 	for i, r := range all {
-		markers[i] = removal{key: r.beside, err: r.err}
+		for _, o := range r.before {
+			first, owners = append(first, removal{key: o, err: r.err}), append(owners, i)
+		}
 	}
-	for i, err := range u.removeAll(ctx, op, markers) {
-		all[i].err = err
+	for j, err := range u.removeAll(ctx, op, first) {
+		all[owners[j]].err = cmp.Or(all[owners[j]].err, err)
 	}
 	errs := u.removeAll(ctx, op, all)
 	for i := range errs {
@@ -285,16 +297,16 @@ func (u *UFS) RemoveDirs(ctx context.Context, names []string) []error {
 	return errs
 }
 
-// emptied lists a directory that should hold nothing but its marker, if it has one, and directories that are named.
-func (u *UFS) emptied(ctx context.Context, op, name string, named map[string]int) (marker minio.ObjectInfo, inside []int, err error) {
-	folder := u.folder(name)
+// emptied lists a directory that should hold nothing but directories that are named. It adds the marker and the marks to the removal.
+func (u *UFS) emptied(ctx context.Context, op string, r *removal, named map[string]int) (inside []int, err error) {
+	name, folder := r.name, u.folder(r.name)
 	if u.ListsLate() {
 		u.Recheck(name + "/")
 	}
 	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys), confirm: u.ListsLate()}), true; more; {
 		var keys []minio.ObjectInfo
 		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
-			return marker, nil, err
+			return nil, err
 		}
 		for _, o := range keys {
 			if key, marks := folderOf(o); marks {
@@ -302,13 +314,15 @@ func (u *UFS) emptied(ctx context.Context, op, name string, named map[string]int
 			}
 			switch j, goes := named[o.Key]; {
 			case o.Key == folder:
-				marker.Key = folder
+				r.key.Key = folder
+			case isMark(o.Key):
+				r.before = append(r.before, minio.ObjectInfo{Key: o.Key})
 			case goes:
 				inside = append(inside, j)
 			default:
-				return marker, nil, u.failed(op, name, syscall.ENOTEMPTY, "")
+				return nil, u.failed(op, name, syscall.ENOTEMPTY, "")
 			}
 		}
 	}
-	return marker, inside, nil
+	return inside, nil
 }

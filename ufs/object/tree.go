@@ -77,7 +77,7 @@ func isCopy(copied, o minio.ObjectInfo) bool {
 // copyKey copies one object of a directory, or a marker in it.
 func (u *UFS) copyKey(ctx context.Context, op, from, to, rest string, o minio.ObjectInfo) error {
 	if o.Size == 0 && (rest == "" || strings.HasSuffix(rest, "/")) {
-		return u.mark(ctx, strings.TrimSuffix(to+"/"+rest, "/"))
+		return u.copyMarker(ctx, strings.TrimSuffix(from+"/"+rest, "/"), strings.TrimSuffix(to+"/"+rest, "/"), false)
 	}
 	o, err := u.head(ctx, op, from+"/"+rest)
 	if err != nil {
@@ -143,10 +143,12 @@ func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.
 // removeMarkers removes the markers in a directory below which nothing else is left and, if staged, what waits for a name. It
 // says how many objects stay.
 func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, staged bool) (kept int, err error) {
-	var open []string // markers, each within the one before
+	type marker struct{ key, folder string } // a mark stays and goes with the directory that it is in
+	var open []marker                        // each within the one before
+	stays := ""                              // the last key that does
 	leave := func(key string) (err error) {
-		for last := len(open) - 1; err == nil && last >= 0 && !strings.HasPrefix(key, open[last]); last-- {
-			err = r.add(open[last])
+		for last := len(open) - 1; err == nil && last >= 0 && !strings.HasPrefix(key, open[last].folder); last-- {
+			err = r.add(open[last].key)
 			open = open[:last]
 		}
 		return err
@@ -160,12 +162,16 @@ func (u *UFS) removeMarkers(ctx context.Context, op, name string, r *removals, s
 			return kept, err
 		case marks: // what stays in its directory keeps that
 			err = r.add(o.Key)
+		case isMark(o.Key):
+			if folder, _, _ := markOf(o.Key); !strings.HasPrefix(stays, folder) {
+				open = append(open, marker{o.Key, folder})
+			}
 		case strings.HasSuffix(o.Key, "/") && (staged || o.Size == 0):
-			open = append(open, o.Key)
+			open = append(open, marker{o.Key, o.Key})
 		case staged && ufs.IsStaged(ufs.Base(o.Key)):
 			err = r.add(o.Key)
 		default:
-			open, kept = open[:0], kept+1
+			open, kept, stays = open[:0], kept+1, o.Key
 		}
 		if err != nil {
 			return kept, err

@@ -55,6 +55,9 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if opt.CleanAge, err = v.Age(cleanAge, 0); err != nil {
 		return opt, err
 	}
+	if err := opt.ReadAttributeOptions(v); err != nil {
+		return opt, err
+	}
 	if opt.Limits, err = limit.Read(v, connections); err != nil {
 		return opt, err
 	}

@@ -69,7 +69,7 @@ func (x ResolveRequest_Keep) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResolveRequest_Keep.Descriptor instead.
 func (ResolveRequest_Keep) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{4, 0}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type BacklogRequest struct {
@@ -78,6 +78,7 @@ type BacklogRequest struct {
 	Flush         bool                   `protobuf:"varint,2,opt,name=flush,proto3" json:"flush,omitempty"`           // start the changes now, and answer when they are over, or after a second
 	UpTo          uint64                 `protobuf:"varint,3,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"` // leave out changes that came after an earlier answer with this number; 0: none
 	Most          int32                  `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`             // changes to name, parked and failing ones first
+	Unstored      bool                   `protobuf:"varint,5,opt,name=unstored,proto3" json:"unstored,omitempty"`     // also tell what under file systems cannot hold
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,11 +141,19 @@ func (x *BacklogRequest) GetMost() int32 {
 	return 0
 }
 
+func (x *BacklogRequest) GetUnstored() bool {
+	if x != nil {
+		return x.Unstored
+	}
+	return false
+}
+
 type BacklogReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mounts        []*MountBacklog        `protobuf:"bytes,1,rep,name=mounts,proto3" json:"mounts,omitempty"` // that have pending changes, by path
 	Changes       []*LoggedChange        `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	UpTo          uint64                 `protobuf:"varint,3,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
+	Unstored      *Unstored              `protobuf:"bytes,4,opt,name=unstored,proto3" json:"unstored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +209,90 @@ func (x *BacklogReport) GetUpTo() uint64 {
 	return 0
 }
 
+func (x *BacklogReport) GetUnstored() *Unstored {
+	if x != nil {
+		return x.Unstored
+	}
+	return nil
+}
+
+// Unstored counts what only the namespace has.
+type Unstored struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Links         int64                  `protobuf:"varint,1,opt,name=links,proto3" json:"links,omitempty"`
+	Specials      int64                  `protobuf:"varint,2,opt,name=specials,proto3" json:"specials,omitempty"`     // pipes, sockets and devices
+	Attributes    int64                  `protobuf:"varint,3,opt,name=attributes,proto3" json:"attributes,omitempty"` // files and directories
+	More          bool                   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`             // counting has stopped
+	Example       string                 `protobuf:"bytes,5,opt,name=example,proto3" json:"example,omitempty"`        // a path, if the request asks for names
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unstored) Reset() {
+	*x = Unstored{}
+	mi := &file_cluster_writeback_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unstored) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unstored) ProtoMessage() {}
+
+func (x *Unstored) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_writeback_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unstored.ProtoReflect.Descriptor instead.
+func (*Unstored) Descriptor() ([]byte, []int) {
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Unstored) GetLinks() int64 {
+	if x != nil {
+		return x.Links
+	}
+	return 0
+}
+
+func (x *Unstored) GetSpecials() int64 {
+	if x != nil {
+		return x.Specials
+	}
+	return 0
+}
+
+func (x *Unstored) GetAttributes() int64 {
+	if x != nil {
+		return x.Attributes
+	}
+	return 0
+}
+
+func (x *Unstored) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *Unstored) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 type MountBacklog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -216,7 +309,7 @@ type MountBacklog struct {
 
 func (x *MountBacklog) Reset() {
 	*x = MountBacklog{}
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -228,7 +321,7 @@ func (x *MountBacklog) String() string {
 func (*MountBacklog) ProtoMessage() {}
 
 func (x *MountBacklog) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[2]
+	mi := &file_cluster_writeback_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,7 +334,7 @@ func (x *MountBacklog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountBacklog.ProtoReflect.Descriptor instead.
 func (*MountBacklog) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{2}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MountBacklog) GetPath() string {
@@ -315,7 +408,7 @@ type LoggedChange struct {
 
 func (x *LoggedChange) Reset() {
 	*x = LoggedChange{}
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +420,7 @@ func (x *LoggedChange) String() string {
 func (*LoggedChange) ProtoMessage() {}
 
 func (x *LoggedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[3]
+	mi := &file_cluster_writeback_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +433,7 @@ func (x *LoggedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoggedChange.ProtoReflect.Descriptor instead.
 func (*LoggedChange) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{3}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LoggedChange) GetKind() string {
@@ -402,7 +495,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +507,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[4]
+	mi := &file_cluster_writeback_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +520,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{4}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ResolveRequest) GetPath() string {
@@ -454,7 +547,7 @@ type ResolveReply struct {
 
 func (x *ResolveReply) Reset() {
 	*x = ResolveReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +559,7 @@ func (x *ResolveReply) String() string {
 func (*ResolveReply) ProtoMessage() {}
 
 func (x *ResolveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[5]
+	mi := &file_cluster_writeback_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +572,7 @@ func (x *ResolveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveReply.ProtoReflect.Descriptor instead.
 func (*ResolveReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{5}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ResolveReply) GetChanges() []*LoggedChange {
@@ -505,7 +598,7 @@ type DiscardMountRequest struct {
 
 func (x *DiscardMountRequest) Reset() {
 	*x = DiscardMountRequest{}
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +610,7 @@ func (x *DiscardMountRequest) String() string {
 func (*DiscardMountRequest) ProtoMessage() {}
 
 func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[6]
+	mi := &file_cluster_writeback_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +623,7 @@ func (x *DiscardMountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountRequest.ProtoReflect.Descriptor instead.
 func (*DiscardMountRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{6}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DiscardMountRequest) GetPath() string {
@@ -550,7 +643,7 @@ type DiscardMountReply struct {
 
 func (x *DiscardMountReply) Reset() {
 	*x = DiscardMountReply{}
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +655,7 @@ func (x *DiscardMountReply) String() string {
 func (*DiscardMountReply) ProtoMessage() {}
 
 func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_writeback_proto_msgTypes[7]
+	mi := &file_cluster_writeback_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +668,7 @@ func (x *DiscardMountReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardMountReply.ProtoReflect.Descriptor instead.
 func (*DiscardMountReply) Descriptor() ([]byte, []int) {
-	return file_cluster_writeback_proto_rawDescGZIP(), []int{7}
+	return file_cluster_writeback_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DiscardMountReply) GetChanges() int64 {
@@ -596,16 +689,26 @@ var File_cluster_writeback_proto protoreflect.FileDescriptor
 
 const file_cluster_writeback_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"c\n" +
+	"\x17cluster/writeback.proto\x12\x12goosefs.cluster.v1\"\x7f\n" +
 	"\x0eBacklogRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05flush\x18\x02 \x01(\bR\x05flush\x12\x13\n" +
 	"\x05up_to\x18\x03 \x01(\x04R\x04upTo\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\x05R\x04most\"\x9a\x01\n" +
+	"\x04most\x18\x04 \x01(\x05R\x04most\x12\x1a\n" +
+	"\bunstored\x18\x05 \x01(\bR\bunstored\"\xd4\x01\n" +
 	"\rBacklogReport\x128\n" +
 	"\x06mounts\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountBacklogR\x06mounts\x12:\n" +
 	"\achanges\x18\x02 \x03(\v2 .goosefs.cluster.v1.LoggedChangeR\achanges\x12\x13\n" +
-	"\x05up_to\x18\x03 \x01(\x04R\x04upTo\"\xda\x01\n" +
+	"\x05up_to\x18\x03 \x01(\x04R\x04upTo\x128\n" +
+	"\bunstored\x18\x04 \x01(\v2\x1c.goosefs.cluster.v1.UnstoredR\bunstored\"\x8a\x01\n" +
+	"\bUnstored\x12\x14\n" +
+	"\x05links\x18\x01 \x01(\x03R\x05links\x12\x1a\n" +
+	"\bspecials\x18\x02 \x01(\x03R\bspecials\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x03 \x01(\x03R\n" +
+	"attributes\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12\x18\n" +
+	"\aexample\x18\x05 \x01(\tR\aexample\"\xda\x01\n" +
 	"\fMountBacklog\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\achanges\x18\x02 \x01(\x03R\achanges\x12\x14\n" +
@@ -656,34 +759,36 @@ func file_cluster_writeback_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_writeback_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_cluster_writeback_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_cluster_writeback_proto_goTypes = []any{
 	(ResolveRequest_Keep)(0),    // 0: goosefs.cluster.v1.ResolveRequest.Keep
 	(*BacklogRequest)(nil),      // 1: goosefs.cluster.v1.BacklogRequest
 	(*BacklogReport)(nil),       // 2: goosefs.cluster.v1.BacklogReport
-	(*MountBacklog)(nil),        // 3: goosefs.cluster.v1.MountBacklog
-	(*LoggedChange)(nil),        // 4: goosefs.cluster.v1.LoggedChange
-	(*ResolveRequest)(nil),      // 5: goosefs.cluster.v1.ResolveRequest
-	(*ResolveReply)(nil),        // 6: goosefs.cluster.v1.ResolveReply
-	(*DiscardMountRequest)(nil), // 7: goosefs.cluster.v1.DiscardMountRequest
-	(*DiscardMountReply)(nil),   // 8: goosefs.cluster.v1.DiscardMountReply
+	(*Unstored)(nil),            // 3: goosefs.cluster.v1.Unstored
+	(*MountBacklog)(nil),        // 4: goosefs.cluster.v1.MountBacklog
+	(*LoggedChange)(nil),        // 5: goosefs.cluster.v1.LoggedChange
+	(*ResolveRequest)(nil),      // 6: goosefs.cluster.v1.ResolveRequest
+	(*ResolveReply)(nil),        // 7: goosefs.cluster.v1.ResolveReply
+	(*DiscardMountRequest)(nil), // 8: goosefs.cluster.v1.DiscardMountRequest
+	(*DiscardMountReply)(nil),   // 9: goosefs.cluster.v1.DiscardMountReply
 }
 var file_cluster_writeback_proto_depIdxs = []int32{
-	3, // 0: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
-	4, // 1: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	0, // 2: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
-	4, // 3: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
-	1, // 4: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
-	5, // 5: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
-	7, // 6: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
-	2, // 7: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
-	6, // 8: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
-	8, // 9: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	4, // 0: goosefs.cluster.v1.BacklogReport.mounts:type_name -> goosefs.cluster.v1.MountBacklog
+	5, // 1: goosefs.cluster.v1.BacklogReport.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	3, // 2: goosefs.cluster.v1.BacklogReport.unstored:type_name -> goosefs.cluster.v1.Unstored
+	0, // 3: goosefs.cluster.v1.ResolveRequest.keep:type_name -> goosefs.cluster.v1.ResolveRequest.Keep
+	5, // 4: goosefs.cluster.v1.ResolveReply.changes:type_name -> goosefs.cluster.v1.LoggedChange
+	1, // 5: goosefs.cluster.v1.Writeback.Backlog:input_type -> goosefs.cluster.v1.BacklogRequest
+	6, // 6: goosefs.cluster.v1.Writeback.Resolve:input_type -> goosefs.cluster.v1.ResolveRequest
+	8, // 7: goosefs.cluster.v1.Writeback.DiscardMount:input_type -> goosefs.cluster.v1.DiscardMountRequest
+	2, // 8: goosefs.cluster.v1.Writeback.Backlog:output_type -> goosefs.cluster.v1.BacklogReport
+	7, // 9: goosefs.cluster.v1.Writeback.Resolve:output_type -> goosefs.cluster.v1.ResolveReply
+	9, // 10: goosefs.cluster.v1.Writeback.DiscardMount:output_type -> goosefs.cluster.v1.DiscardMountReply
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_cluster_writeback_proto_init() }
@@ -697,7 +802,7 @@ func file_cluster_writeback_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_writeback_proto_rawDesc), len(file_cluster_writeback_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,11 +19,11 @@ type Names struct{ PartSize, Uploads, CleanAge, Connections string }
 
 // Options are the rows of these options.
 func (n Names) Options() options.Table {
-	return append(options.Table{
+	return slices.Concat(options.Table{
 		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
 		{Name: n.Uploads, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
 		{Name: n.CleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
-	}, limit.Options("", n.Connections)...)
+	}, limit.Options("", n.Connections), object.AttributeOptions())
 }
 
 // Read reads them.
@@ -37,6 +37,9 @@ func (n Names) Read(opt *object.Options, v options.Values) (err error) {
 	}
 	opt.Parallel = int(parallel)
 	if opt.CleanAge, err = v.Age(n.CleanAge, 0); err != nil {
+		return err
+	}
+	if err := opt.ReadAttributeOptions(v); err != nil {
 		return err
 	}
 	opt.Limits, err = limit.Read(v, n.Connections)

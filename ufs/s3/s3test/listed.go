@@ -101,6 +101,7 @@ func (l *Listed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	objects := l.mu.objects
 	l.mu.Unlock()
 	if !list {
+		w.Header().Set("X-Amz-Request-Id", "1")
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}

@@ -29,7 +29,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if open, _ := l.Store.LogState(); open {
 			break
 		}
-		if stores && l.Leader.KnowsLog(ctx) {
+		if stores && l.Leader.KnowsFormat(ctx, metastore.LogFormat) {
 			if err := l.open(ctx); err != nil {
 				return nil, err
 			}
@@ -47,7 +47,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 				return nil, err
 			}
 		}
-		h.Wait, h.Store = c.Wait, l.abilities(m)
+		h.Wait, h.Store = c.Wait, l.abilities(ctx, m)
 	}
 	before := l.Store.LastRecord()
 	result, err := l.Leader.Propose(ctx, c.Command(h), c.Touched...)

@@ -3,6 +3,7 @@ package writeback
 import (
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"goosefs/metastore"
@@ -10,31 +11,61 @@ import (
 )
 
 // A store that lists late corrects its listings for the changes that were made through it ([ufs.LateLister]). What a former leader
-// did, or this one before the mount's options changed, it cannot know. For as long as listings may lack that, a move or a removal of
-// a directory tells it the names that the namespace and the log know, and a listing changes the namespace only if a lookup agrees
-// (confirm_listing.go).
+// did, or this one before the mount's options changed, it cannot know. So the keys that it changes are logged with the steps of their
+// records ([metastore.RecentKey]), and its successor is told of them. That leaves the work of tries that never ended, and of leaders before
+// format 12. For as long as listings may lack that, a move or a removal of a directory tells the store the names that the namespace and
+// the log know, and a listing changes the namespace only if a lookup agrees (confirm_listing.go).
 
 // firstUse is when a leadership first used one instance of the store of a mount.
 type firstUse struct {
-	store ufs.LateLister
-	at    time.Time
+	store    ufs.LateLister
+	at       time.Time
+	informed *sync.Once // of the recent keys
 }
 
-// lagging returns the store of a mount if its listings may lack changes that it does not know of, and otherwise nil.
+// lagging returns the store of a mount if its listings may lack changes that it does not know of, and otherwise nil. The first call tells
+// the store which keys were changed before its time.
 func (l *Log) lagging(mount int64, u ufs.UFS) ufs.LateLister {
 	late, able := u.(ufs.LateLister)
 	if !able || !late.ListsLate() {
 		return nil
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.mu.firstUses[mount].store != late {
-		l.mu.firstUses[mount] = firstUse{late, time.Now()}
+		l.mu.firstUses[mount] = firstUse{late, time.Now(), new(sync.Once)}
 	}
-	if time.Since(l.mu.firstUses[mount].at) > ufs.ListingLag {
+	first := l.mu.firstUses[mount]
+	l.mu.Unlock()
+	first.informed.Do(func() {
+		late.TakeChanged()
+		names, _ := l.Store.RecentKeys(mount, time.Now()) // a closed store takes no listing either
+		late.Recheck(names...)
+	})
+	if time.Since(first.at) > ufs.ListingLag {
 		return nil
 	}
 	return late
+}
+
+// mostRecentKeys is how many keys go into one command.
+const mostRecentKeys = 2000
+
+// takeRecentKeys returns the keys that stores have changed since the last call, for the next Advance. It logs those that are too many.
+func (l *Log) takeRecentKeys() (keys []metastore.RecentKey, err error) {
+	l.mu.Lock()
+	for mount, first := range l.mu.firstUses {
+		for _, name := range first.store.TakeChanged() {
+			keys = append(keys, metastore.RecentKey{Mount: mount, Name: name})
+		}
+	}
+	l.mu.Unlock()
+	if l.Store.Format() < metastore.MetadataFormat {
+		return nil, nil
+	}
+	for ; len(keys) > mostRecentKeys && err == nil; keys = keys[mostRecentKeys:] {
+		_, err = l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Recent: keys[:mostRecentKeys]})
+	}
+	return keys, err
 }
 
 // recheckKnown has the listings of a task's directories include every name that is known in them.

@@ -8,6 +8,7 @@
 //	try.go        one try: claim, perform, and say what came of it
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
+//	attributes.go, unstored.go   links and attributes, and those that a store lacks
 //	doubt.go      what a failed request of a waiting caller has done
 //	late.go       removals that a store may still carry out after they have failed
 //	known_names.go, confirm_listing.go   stores whose listings lag
@@ -44,8 +45,8 @@ type Leader interface {
 	Propose(ctx context.Context, c Command, paths ...string) (*metastore.Result, error)
 	// Confirm returns nil if a quorum says that this master still leads.
 	Confirm(ctx context.Context) error
-	// KnowsLog says whether all masters know [metastore.LogFormat].
-	KnowsLog(ctx context.Context) bool
+	// KnowsFormat reports whether all masters know a format of the journal.
+	KnowsFormat(ctx context.Context, format int) bool
 	// Use calls do with the under file system of a mount.
 	Use(m metastore.Mount, do func(ufs.UFS) error) error
 	// Describe tells a worker how to reach the mount of a put, and where the blocks of its file are.
@@ -141,6 +142,7 @@ func (l *Log) Run() {
 	l.running.Go(l.proposeSteps)
 	l.running.Go(l.runOlder)
 	l.running.Go(l.allowOvertaking)
+	l.running.Go(l.persistOlderLinks)
 	watch := l.Store.WatchLog()
 	defer watch.End()
 	timer := time.NewTimer(l.Every)
@@ -181,7 +183,10 @@ func (l *Log) mountOf(id int64) metastore.Mount {
 
 // use calls do with the store of a mount.
 func (l *Log) use(m metastore.Mount, do func(store) error) error {
-	return l.Leader.Use(m, func(u ufs.UFS) error { return do(store{ufs.ChangerOf(u), u}) })
+	return l.Leader.Use(m, func(u ufs.UFS) error {
+		l.lagging(m.ID, u)
+		return do(store{ufs.ChangerOf(u), u})
+	})
 }
 
 // store is an under file system that can be changed.
@@ -191,7 +196,7 @@ type store struct {
 }
 
 // abilities says what the store of a mount can do; nothing if it cannot be opened.
-func (l *Log) abilities(m metastore.Mount) (a metastore.Abilities) {
+func (l *Log) abilities(ctx context.Context, m metastore.Mount) (a metastore.Abilities) {
 	_ = l.use(m, func(s store) error { // the record will fail, and say why
 		if s.Copies() {
 			a |= metastore.CopiesToMove
@@ -201,6 +206,9 @@ func (l *Log) abilities(m metastore.Mount) (a metastore.Abilities) {
 		}
 		if _, able := s.plain.(ufs.Linker); able {
 			a |= metastore.KeepsLinks
+		}
+		if ufs.KeeperOf(s.plain) != nil && (l.keeper(s) != nil || l.Leader.KnowsFormat(ctx, metastore.MetadataFormat)) {
+			a |= metastore.KeepsMetadata | metastore.KeepsAttributes | metastore.KeepsLinks
 		}
 		return nil
 	})

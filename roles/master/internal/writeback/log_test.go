@@ -94,7 +94,7 @@ func (s *stand) Confirm(context.Context) error {
 	return nil
 }
 
-func (s *stand) KnowsLog(context.Context) bool                       { return !s.older.Load() }
+func (s *stand) KnowsFormat(context.Context, int) bool               { return !s.older.Load() }
 func (s *stand) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
 func (s *stand) Lost(*metastore.Record) bool                         { return true }
 func (s *stand) Uploaders() map[int64]bool                           { return nil }

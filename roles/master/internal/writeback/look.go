@@ -30,6 +30,9 @@ func (l *Log) Look(ctx context.Context, dir string) (*Look, error) {
 	if err := l.AwaitPlace(ctx, dir); err != nil {
 		return nil, err
 	}
+	if m := l.Store.MountAt(dir); m.ID != 0 && l.Store.LastRecord() > 0 {
+		_ = l.use(m, func(store) error { return nil }) // so that the store knows the recent keys; if it fails, so does the reading
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.looks[k] = true

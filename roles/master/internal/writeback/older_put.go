@@ -67,7 +67,7 @@ func (l *Log) unlogged(ctx context.Context) ([]*metastore.Record, error) {
 	if err != nil || len(records) == 0 && l.Store.LastRecord() == 0 {
 		return nil, err
 	}
-	if l.Leader.KnowsLog(ctx) {
+	if l.Leader.KnowsFormat(ctx, metastore.LogFormat) {
 		return nil, l.open(ctx)
 	}
 	return records, nil

@@ -67,32 +67,13 @@ func (t *try) mkdir(s store, k *task) error {
 			return err
 		}
 	}
-	return s.PutDir(t.ctx, k.Name, modeOf(k.Record))
-}
-
-// setAttributes gives up where the store refuses, as a folder does for files of other owners. The namespace keeps the attributes.
-func (t *try) setAttributes(s store, k *task) error {
-	attributer, able := s.plain.(ufs.Attributer)
-	if !able || !k.Dir && k.Over.Version == "" {
-		return nil
+	a := t.attributes(s, k)
+	if a == nil {
+		return s.PutDir(t.ctx, k.Name, modeOf(k.Record))
 	}
-	if err := t.confirm(k); err != nil {
-		return err
-	}
-	var mode *fs.FileMode
-	if k.HasMode {
-		mode = new(modeOf(k.Record))
-	}
-	info, err := attributer.SetAttributes(t.ctx, object(k.Name, k.Over), mode, timeOf(k.ModTime))
-	if err == nil {
-		k.settled.Version = string(info.Version)
-		return nil
-	}
-	if judge(k.Record, err) == passing && ufs.Errno(err) != syscall.ENOENT {
-		return err
-	}
-	t.Logger.Warn("an under file system keeps its own mode and time of a file", "path", t.pathOf(k.Record), "reason", err)
-	return nil
+	info, err := t.keeper(s).PutDirWith(t.ctx, k.Name, *a)
+	k.noteDescribed(info)
+	return err
 }
 
 // refusalsToLeave is how often a store has to refuse to cancel an upload before that is left there: for about a quarter of an hour.

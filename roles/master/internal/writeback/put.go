@@ -20,6 +20,7 @@ func (t *try) put(s store, k *task) error {
 	info, err := t.write(s, k)
 	if err == nil {
 		k.upload, k.settled.Version, k.settled.Weak = "", string(info.Version), info.Weak
+		k.noteDescribed(info)
 	}
 	return err
 }
@@ -27,6 +28,7 @@ func (t *try) put(s store, k *task) error {
 // write gives the store a file, unless an earlier try has.
 func (t *try) write(s store, k *task) (ufs.Info, error) {
 	d := draftOf(k.Record)
+	d.Attributes = t.attributes(s, k)
 	if k.Link != "" {
 		return t.link(s, k, d)
 	}
@@ -73,6 +75,9 @@ func (t *try) earlier(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 }
 
 func (t *try) link(s store, k *task, d ufs.Draft) (ufs.Info, error) {
+	if d.Attributes != nil {
+		return t.putFile(s, k, d, []byte(k.Link))
+	}
 	linker, able := s.plain.(ufs.Linker)
 	if !able {
 		return ufs.Info{}, errorf(k.Name, syscall.EOPNOTSUPP, "the under file system of %s has no symbolic links", t.mount.Path)

@@ -105,6 +105,11 @@ func (l *Log) obstacles(waiting []*pending) (others []*pending) {
 
 // Backlog tells what is pending, as the call of that name does.
 func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
+	if req.GetFlush() && req.GetUpTo() == 0 {
+		if _, err := l.logOlderLinks(ctx); err != nil {
+			return nil, err
+		}
+	}
 	upTo := cmp.Or(req.GetUpTo(), l.Store.LastRecord())
 	all, err := l.pendingAt(ctx, req.GetPath(), upTo)
 	if err == nil && req.GetFlush() && len(all) > 0 {
@@ -129,7 +134,10 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 	for _, p := range all[:min(len(all), int(max(req.GetMost(), 0)))] {
 		report.Changes = append(report.Changes, p.described())
 	}
-	return report, nil
+	if req.GetUnstored() {
+		report.Unstored, err = l.unstoredAt(ctx, req.GetPath(), req.GetMost() > 0)
+	}
+	return report, err
 }
 
 // flush starts changes now, and waits a moment for them. With retry, those that have failed are tried again.

@@ -28,7 +28,11 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 		return "", "", err
 	}
 	err = l.use(r.Mount, func(s store) (err error) {
-		upload, err = s.Begin(ctx, draftOf(draft))
+		d := draftOf(draft)
+		if l.keeper(s) != nil {
+			d.Attributes = &ufs.Attributes{Mode: r.Inode.StoredMode(), HasMode: true}
+		}
+		upload, err = s.Begin(ctx, d)
 		return err
 	})
 	if err != nil {
@@ -44,7 +48,7 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 
 // AwaitName returns when the directory of a path has its name in a store that keeps unfinished files beside their targets.
 func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) error {
-	if l.abilities(m)&metastore.CopiesToMove != 0 {
+	if l.abilities(ctx, m)&metastore.CopiesToMove != 0 {
 		return nil
 	}
 	return l.await(ctx, l.Store.LastTouching(m.ID, nameIn(m, path)))

@@ -235,6 +235,10 @@ func (l *Log) proposeSteps() {
 
 // propose logs steps. Looks at the store hear of those that end a record before they can tell the namespace anything again.
 func (l *Log) propose(list []metastore.Step) error {
+	recent, err := l.takeRecentKeys()
+	if err != nil {
+		return err
+	}
 	var ended []outcome
 	var sent []int64
 	for _, s := range list {
@@ -242,7 +246,10 @@ func (l *Log) propose(list []metastore.Step) error {
 		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note {
 			continue
 		}
-		ended = append(ended, outcome{paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall, rereads: s.Stale || s.Kind != metastore.Settle})
+		ended = append(ended, outcome{
+			paths: l.Store.PathsOf(r), moves: r.Dir && r.Kind != metastore.Attributes && s.Kind != metastore.Stall,
+			rereads: s.Stale || s.Kind != metastore.Settle || r.Kind == metastore.Move && r.Unchecked,
+		})
 		if s.Kind == metastore.Settle && r.Bytes() > 0 && l.Store.Content(r.File) == nil {
 			sent = append(sent, r.File)
 		}
@@ -254,7 +261,7 @@ func (l *Log) propose(list []metastore.Step) error {
 		defer l.gate.Release(whole)
 		defer l.tellLooks(ended...)
 	}
-	result, err := l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list})
+	result, err := l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,167 @@
+package metastore
+
+import (
+	"bytes"
+	"maps"
+	"strings"
+
+	"goosefs/metastore/metapb"
+)
+
+// MetadataFormat is the first format in which a bucket keeps links and attributes: see [KeepsMetadata].
+const MetadataFormat = 12
+
+// NamespaceOnly is the [Inode.Described] of a link, or of attributes, that the UFS has not taken. They are not read from it again.
+const NamespaceOnly = -1
+
+// innerReadType is the read type of a directory, as [InnerWriteType] is its write type.
+const innerReadType = "innerReadType"
+
+// EntryAttributes are what a UFS that [KeepsMetadata] has of an [Entry] besides its bytes. A nil field says nothing.
+type EntryAttributes struct {
+	Mode     *uint32
+	ModTime  *int64
+	ModNanos int64
+	Xattr    map[string][]byte // all that users have set
+	Link     string            // the target, if it is a symbolic link
+}
+
+// isUserXattr reports whether an extended attribute means nothing to goosefs. Only those go to a UFS, and come from it.
+func isUserXattr(name string) bool {
+	return name != InnerWriteType && name != innerReadType && !strings.HasPrefix(name, "goosefs.") &&
+		name != "" && len(name) <= maxXattrName && strings.IndexByte(name, 0) < 0
+}
+
+// UserXattr returns the extended attributes that users have set; nil if there are none.
+func (n *Inode) UserXattr() (own map[string][]byte) {
+	for name, value := range n.Xattr {
+		if !isUserXattr(name) {
+			continue
+		}
+		if own == nil {
+			own = map[string][]byte{}
+		}
+		own[name] = value
+	}
+	return own
+}
+
+// setUserXattr replaces the extended attributes of users, and reports whether that has changed any.
+func (n *Inode) setUserXattr(own map[string][]byte) (changed bool) {
+	all := map[string][]byte{}
+	for name, value := range n.Xattr {
+		if !isUserXattr(name) {
+			all[name] = value
+		}
+	}
+	maps.Copy(all, (&Inode{Xattr: own}).UserXattr())
+	if maps.EqualFunc(all, n.Xattr, bytes.Equal) {
+		return false
+	}
+	if n.Xattr = all; len(all) == 0 {
+		n.Xattr = nil
+	}
+	return true
+}
+
+// StoredMode is the mode of an inode for a UFS that [KeepsMetadata]. Such a UFS has no owners, so a file has no set-id bits there.
+func (n *Inode) StoredMode() uint32 { return n.UFSMode() | n.Mode&n.storedBits()&^0o777 }
+
+func (n *Inode) storedBits() uint32 {
+	if n.Dir {
+		return 0o3777
+	}
+	return 0o777
+}
+
+func (e Entry) link() string {
+	if e.Attributes == nil || e.Dir {
+		return ""
+	}
+	return e.Attributes.Link
+}
+
+// describe gives an inode, which is not shared, the attributes of its entry. It reports whether programs will see a change.
+func (e Entry) describe(n *Inode) (changed bool) {
+	if e.Described == 0 {
+		return false
+	}
+	n.Described = e.Described
+	a := e.Attributes
+	if a == nil {
+		return false
+	}
+	if bits := n.storedBits(); a.Mode != nil && *a.Mode&bits != n.StoredMode() {
+		old := *n
+		n.Mode, changed = n.Mode&^bits|*a.Mode&bits, true
+		n.keepACL(&old, true)
+	}
+	if a.ModTime != nil && (*a.ModTime != n.ModTime || a.ModNanos != n.ModNanos) {
+		n.ModTime, n.ModNanos, changed = *a.ModTime, a.ModNanos, true
+	}
+	return n.setUserXattr(a.Xattr) || changed
+}
+
+// refresh updates a known file or directory that its entry has shown unchanged, but perhaps for its attributes.
+func (l *loading) refresh(old *Inode, e Entry) {
+	n := *old
+	if !e.Dir {
+		n.SyncTime = l.header.Time
+		e.markArchived(&n)
+	}
+	if old.Described == NamespaceOnly || e.Described <= old.Described || !e.describe(&n) {
+		l.update(&n)
+		return
+	}
+	l.update(l.stamp(&n))
+	l.mirror(&n, nil)
+	l.changed++
+}
+
+// noteDescribed records up to when the UFS has the attributes of the inode that a record has settled.
+func (t *tree) noteDescribed(r *Record, s Step) {
+	old := t.inode(r.File)
+	if r.Held != "" && r.Kind == Mkdir { // which has made the inode only now
+		old = t.walk(t.pathNow(r, r.Name)).inode
+	}
+	switch {
+	case old == nil || old.Described == s.Described:
+	case r.Kind != Put && s.Described == 0:
+	case r.Kind == Move && old.Described <= 0: // a copy has the attributes of its source, which are not known
+	default:
+		n := *old
+		n.Described = s.Described
+		t.update(&n)
+	}
+}
+
+// awaitsAttributes reports whether a record that has not started will send the attributes that an inode has then.
+func (l *logIndex) awaitsAttributes(id int64) bool {
+	for _, seq := range l.byFile[id] {
+		if r := l.records[seq]; r.File == id && r.mergeable() && (r.Kind == Put || r.Kind == Mkdir || r.Kind == Attributes) {
+			return true
+		}
+	}
+	return false
+}
+
+func (a *EntryAttributes) record() *metapb.EntryAttributes {
+	if a == nil {
+		return nil
+	}
+	return &metapb.EntryAttributes{Mode: a.Mode, ModTime: a.ModTime, ModNanos: a.ModNanos, Xattr: pairs(a.Xattr), Link: a.Link}
+}
+
+func entryAttributesOf(m *metapb.EntryAttributes) *EntryAttributes {
+	if m == nil {
+		return nil
+	}
+	a := &EntryAttributes{Mode: m.Mode, ModTime: m.ModTime, ModNanos: m.ModNanos, Link: m.Link}
+	if len(m.Xattr) > 0 {
+		a.Xattr = make(map[string][]byte, len(m.Xattr))
+		for _, p := range m.Xattr {
+			a.Xattr[p.Name] = p.Value
+		}
+	}
+	return a
+}

@@ -1,0 +1,47 @@
+package ufs
+
+import (
+	"context"
+	"time"
+)
+
+// Attributes are what a store keeps of a file, a directory or a symbolic link besides its bytes.
+type Attributes struct {
+	Mode    uint32 // permission, set-id and sticky bits, as chmod takes them
+	HasMode bool
+	ModTime time.Time         // zero: none
+	Xattr   map[string][]byte // by their names without "user."
+	Link    string            // the target, if this is a symbolic link. It is also the object's content
+}
+
+// AttributeKeeper is an ability of a [Changer] that stores [Attributes] with its objects, but shows none in a listing. A file or a link
+// gets them by [Draft.Attributes]. A link is an object like any other: it is moved, replaced and removed by its version.
+//
+// A call that has stored or read attributes sets [Info.Described].
+type AttributeKeeper interface {
+	// KeepsAttributes reports whether the mount's options allow the other methods.
+	KeepsAttributes() bool
+
+	// HasRoomFor reports whether an object can hold these extended attributes.
+	HasRoomFor(xattr map[string][]byte) bool
+
+	// PutDirWith is [Changer.PutDir] with attributes.
+	PutDirWith(ctx context.Context, name string, a Attributes) (Info, error)
+
+	// ReplaceAttributes gives other attributes to a file of that version, or to a directory if the version is empty. The file may get
+	// another version by that, as by a move. ESTALE means that something else has the name.
+	ReplaceAttributes(ctx context.Context, o Object, a Attributes) (Info, error)
+
+	// Describe reads the attributes of those entries of a directory that may have some, and that wanted accepts. The entries come from a
+	// Stat or a listing that began at the given time, and are changed in place. A link that cannot be read gets [Info.Omitted].
+	Describe(ctx context.Context, dir string, entries []Info, began time.Time, wanted func(Info) bool) error
+}
+
+// KeeperOf returns u as an [AttributeKeeper], or nil if it keeps no attributes in that way.
+func KeeperOf(u UFS) AttributeKeeper {
+	keeper, able := u.(AttributeKeeper)
+	if !able || !keeper.KeepsAttributes() {
+		return nil
+	}
+	return keeper
+}

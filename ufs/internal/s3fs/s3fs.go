@@ -1,0 +1,122 @@
+// Package s3fs encodes the attributes of a file as the metadata of an object, in the convention of s3fs-fuse:
+//
+//	x-amz-meta-mode   st_mode in decimal, with the type of the file. The content of a symbolic link is its target
+//	x-amz-meta-mtime  seconds since 1970, a dot, and nine digits. rclone reads and writes this one too
+//	x-amz-meta-xattr  a JSON object of names and base64 values, percent-encoded
+package s3fs
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+)
+
+// The names of the metadata, as an HTTP library spells them, without their prefix.
+const (
+	modeKey  = "Mode"
+	timeKey  = "Mtime"
+	xattrKey = "Xattr"
+)
+
+const (
+	userPrefix     = "user."
+	permissionBits = 0o7777
+)
+
+// IsKey reports whether metadata of this name holds an attribute.
+func IsKey(name string) bool { return name == modeKey || name == timeKey || name == xattrKey }
+
+// Encode returns the metadata of a file or link, or of a directory's marker.
+func Encode(a ufs.Attributes, dir bool) map[string]string {
+	kind := uint32(syscall.S_IFREG)
+	if dir {
+		kind = syscall.S_IFDIR
+	} else if a.Link != "" {
+		kind = syscall.S_IFLNK
+	}
+	metadata := map[string]string{}
+	if a.HasMode || a.Link != "" {
+		metadata[modeKey] = strconv.FormatUint(uint64(kind|a.Mode&permissionBits), 10)
+	}
+	if !a.ModTime.IsZero() {
+		metadata[timeKey] = fmt.Sprintf("%d.%09d", a.ModTime.Unix(), a.ModTime.Nanosecond())
+	}
+	if len(a.Xattr) > 0 {
+		metadata[xattrKey] = EncodeXattr(a.Xattr)
+	}
+	return metadata
+}
+
+// EncodeXattr returns the value of the metadata that holds extended attributes.
+func EncodeXattr(xattr map[string][]byte) string {
+	full := make(map[string][]byte, len(xattr))
+	for name, value := range xattr {
+		full[userPrefix+name] = append([]byte{}, value...) // nil would be null
+	}
+	text, _ := json.Marshal(full) // strings and bytes
+	return strings.ReplaceAll(url.QueryEscape(string(text)), "+", "%20")
+}
+
+// Decode returns the attributes in some metadata, without the target of a link, or nil if there are none. Other programs may use the same
+// names for other things, so values that cannot be parsed are ignored.
+func Decode(metadata map[string]string) *ufs.Attributes {
+	a := &ufs.Attributes{ModTime: parseTime(metadata[timeKey]), Xattr: parseXattr(metadata[xattrKey])}
+	mode, ok := parseMode(metadata[modeKey])
+	if a.Mode, a.HasMode = mode&permissionBits, ok; !ok && a.ModTime.IsZero() && a.Xattr == nil {
+		return nil
+	}
+	return a
+}
+
+// IsLink reports whether an object with this metadata is a symbolic link.
+func IsLink(metadata map[string]string) bool {
+	mode, ok := parseMode(metadata[modeKey])
+	return ok && mode&syscall.S_IFMT == syscall.S_IFLNK
+}
+
+// parseMode also takes rclone's octal form. With the type of a file or a link, that is too large for a decimal mode.
+func parseMode(text string) (mode uint32, ok bool) {
+	for _, base := range []int{10, 8} {
+		n, err := strconv.ParseUint(text, base, 16)
+		if kind := n & syscall.S_IFMT; err == nil && (kind == syscall.S_IFREG || kind == syscall.S_IFDIR || kind == syscall.S_IFLNK) {
+			return uint32(n), true
+		}
+	}
+	return 0, false
+}
+
+func parseTime(text string) time.Time {
+	whole, fraction, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(whole, 10, 40) // larger numbers are milliseconds of another program
+	if err != nil {
+		return time.Time{}
+	}
+	nanos, err := strconv.ParseUint((fraction + "000000000")[:9], 10, 32)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, int64(nanos))
+}
+
+func parseXattr(text string) map[string][]byte {
+	var full, xattr map[string][]byte
+	plain, err := url.PathUnescape(text)
+	if err != nil || json.Unmarshal([]byte(plain), &full) != nil {
+		return nil
+	}
+	for name, value := range full {
+		if name, ok := strings.CutPrefix(name, userPrefix); ok {
+			if xattr == nil {
+				xattr = map[string][]byte{}
+			}
+			xattr[name] = value
+		}
+	}
+	return xattr
+}

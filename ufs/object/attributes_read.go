@@ -1,0 +1,212 @@
+package object
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
+
+	"github.com/minio/minio-go/v7"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	readsAtOnce   = 32   // of attributes, in one call
+	longestTarget = 4095 // of a link, in bytes
+	marksPage     = 64   // keys at the start of a directory, which nearly always include its marks
+
+	// unmarkedFor is for how many seconds a lookup of a directory believes that its parent has no mark. A file's own time tells that.
+	unmarkedFor = 60
+)
+
+// Describe implements [ufs.AttributeKeeper].
+func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
+	dir, err := u.enter(ctx, "stat", dir)
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	var newest int64
+	for _, e := range entries {
+		if e.Dir {
+			newest = max(newest, u.clock.now()-unmarkedFor)
+		} else {
+			newest = max(newest, e.ModTime.Unix())
+		}
+	}
+	since, err := u.attributesSince(ctx, dir, began, newest)
+	if err != nil || since == never {
+		return err
+	}
+	group, inner := errgroup.WithContext(ctx)
+	group.SetLimit(readsAtOnce)
+	for i := range entries {
+		e := &entries[i]
+		if e.Omitted != nil || !e.Dir && e.ModTime.Unix() < since || !wanted(*e) {
+			continue
+		}
+		group.Go(func() error {
+			if e.Dir {
+				return u.describeDir(inner, path.Join(dir, e.Name), e)
+			}
+			return u.describeFile(inner, path.Join(dir, e.Name), e)
+		})
+	}
+	return group.Wait()
+}
+
+// attributesSince returns the time from which on the entries of a directory may have attributes, or never. It relies on a listing from began
+// on, or on any that is later than the newest entry in question.
+func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, newest int64) (int64, error) {
+	m := u.markings.update(u.folder(dir), nil)
+	if m.since() > newest && m.listed.Before(began) && m.checked <= newest {
+		var err error
+		if m, err = u.listMarks(ctx, dir); err != nil {
+			return 0, err
+		}
+	}
+	if m.marker <= m.read {
+		return m.since(), nil
+	}
+	if dir != "" {
+		above, err := u.attributesSince(ctx, ufs.Parent(dir), began, m.marker)
+		if err != nil || above > m.marker {
+			return m.since(), err
+		}
+	}
+	_, m, err := u.readMarker(ctx, dir)
+	return m.since(), err
+}
+
+// listMarks asks the store for the marker and the marks of a directory.
+func (u *UFS) listMarks(ctx context.Context, dir string) (marking, error) {
+	const op = "stat"
+	folder, scan := u.folder(dir), &markScan{u: u, began: time.Now()}
+	scan.enter(folder)
+	keys, _, more, err := u.page(ctx, op, dir, query{prefix: folder, most: marksPage})
+	passed := !more
+	for _, o := range keys {
+		scan.add(o)
+		passed = passed || o.Key > folder+markPrefix+"~" && u.keeps(byKey|byTree) != 0
+	}
+	if err == nil && !passed {
+		keys, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix})
+		for _, o := range keys {
+			scan.add(o)
+		}
+	}
+	if err != nil {
+		return marking{}, err
+	}
+	scan.pass("")
+	return u.markings.update(folder, nil), nil
+}
+
+// readMarker looks up the marker of a directory, and notes whether that is goosefs's own. Its Key is empty if there is none to read.
+func (u *UFS) readMarker(ctx context.Context, dir string) (minio.ObjectInfo, marking, error) {
+	name, asked := dir+"/", time.Now()
+	if dir == "" {
+		name = ""
+	}
+	o, err := u.head(ctx, "stat", name)
+	if unreadable(err) {
+		o, err = minio.ObjectInfo{}, nil
+	}
+	if err != nil {
+		return o, marking{mark: never}, err
+	}
+	m := u.markings.update(u.folder(dir), func(m *marking) {
+		if o.Key == "" && m.confirmed.After(asked) { // it has been written meanwhile
+			return
+		}
+		if m.own, m.read = o.UserMetadata[madeKey] != "", max(m.marker, o.LastModified.Unix()); m.own {
+			m.confirmed = asked
+		}
+	})
+	return o, m, nil
+}
+
+// unreadable reports whether the store has nothing to tell of one object. It may be listed all the same.
+func unreadable(err error) bool {
+	return ufs.Errno(err) == syscall.ENOENT || ufs.Refused(err)
+}
+
+// describedAt returns the time up to which a HEAD has shown the attributes of an object. The store's times are whole seconds, so an object
+// that is new could change again without getting a later one.
+func describedAt(o minio.ObjectInfo) time.Time {
+	modified := o.LastModified.Truncate(time.Second)
+	date, err := http.ParseTime(o.Headers.Get("Date"))
+	if err != nil {
+		date = time.Now().Truncate(time.Second)
+	}
+	if !date.After(modified) {
+		return modified.Add(-time.Millisecond)
+	}
+	return modified
+}
+
+func (u *UFS) describeDir(ctx context.Context, name string, e *ufs.Info) error {
+	if u.CheckName("stat", name+"/") != nil {
+		return nil
+	}
+	o, _, err := u.readMarker(ctx, name)
+	if e.Described = time.Unix(u.clock.now()-1, 0); o.Key != "" {
+		e.Attributes, e.Described = s3fs.Decode(o.UserMetadata), describedAt(o)
+	}
+	return err
+}
+
+func (u *UFS) describeFile(ctx context.Context, name string, e *ufs.Info) error {
+	const op = "stat"
+	for range 3 {
+		o, err := u.head(ctx, op, name)
+		if unreadable(err) {
+			e.Described = e.ModTime
+			return nil
+		} else if err != nil {
+			return err
+		}
+		found := u.info(name, o)
+		if u.pinOf(o).etag == "" || found.Version == e.Version { // what a HEAD lacks stays as it was listed
+			found = *e
+		}
+		found.Attributes, found.Described = s3fs.Decode(o.UserMetadata), describedAt(o)
+		if s3fs.IsLink(o.UserMetadata) {
+			found.Attributes, err = u.readLink(ctx, name, found)
+		}
+		switch errno := ufs.Errno(err); {
+		case errno == syscall.ESTALE || errno == syscall.ENOENT:
+			continue
+		case unreadable(err):
+			found.Omitted = err
+		case err != nil:
+			return err
+		}
+		*e = found
+		return nil
+	}
+	return u.unsettled(change{op: op, name: name})
+}
+
+// readLink adds the target to the attributes of a link. An object whose content cannot be a target is a file without attributes.
+func (u *UFS) readLink(ctx context.Context, name string, link ufs.Info) (*ufs.Attributes, error) {
+	if link.Size == 0 || link.Size > longestTarget {
+		return nil, nil
+	}
+	body, err := u.Open(ctx, name, link.Version, 0, link.Size)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	target, err := io.ReadAll(body)
+	if err != nil || slices.Contains(target, 0) {
+		return nil, err
+	}
+	link.Attributes.Link = string(target)
+	return link.Attributes, nil
+}

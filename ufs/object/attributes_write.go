@@ -1,0 +1,230 @@
+package object
+
+import (
+	"context"
+	"maps"
+	"path"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
+	"goosefs/ufs/options"
+
+	"github.com/minio/minio-go/v7"
+)
+
+var _ ufs.AttributeKeeper = (*UFS)(nil)
+
+const (
+	// mostXattr is how many bytes of an object's metadata the encoded extended attributes may take.
+	mostXattr = 1536
+	// roomForWas is what a copy needs to note the version before it.
+	roomForWas = 128
+
+	// How long a writer believes that a directory is still marked. Without the mark, a link would be read as a file.
+	markedFor     = time.Hour
+	linkMarkedFor = 10 * time.Second
+)
+
+const attributesOption = "goosefs.underfs.attributes.enabled"
+
+// AttributeOptions are the rows about attributes in the table of a kind of bucket.
+func AttributeOptions() options.Table {
+	return options.Table{{Name: attributesOption, Default: "true", Meaning: "store and read symbolic links, modes, times and extended attributes"}}
+}
+
+// ReadAttributeOptions reads those options.
+func (o *Options) ReadAttributeOptions(v options.Values) error {
+	enabled, err := v.Bool(attributesOption, true)
+	o.NoAttributes = !enabled
+	return err
+}
+
+// KeepsAttributes implements [ufs.AttributeKeeper].
+func (u *UFS) KeepsAttributes() bool { return !u.opt.NoAttributes }
+
+// HasRoomFor implements [ufs.AttributeKeeper].
+func (u *UFS) HasRoomFor(xattr map[string][]byte) bool {
+	return len(s3fs.EncodeXattr(xattr)) <= mostXattr
+}
+
+// markParent sees to it that readers look for the attributes of a name, if its object is no older than a time. See marks.go.
+// A store that refuses the mark may still take a file, which is worth more than its attributes.
+func (u *UFS) markParent(ctx context.Context, name string, at int64, link bool) error {
+	believed := markedFor
+	if link {
+		believed = linkMarkedFor
+	}
+	dir := ufs.Parent(name)
+	marked := func() bool {
+		m := u.markings.update(u.folder(dir), nil)
+		return m.since() <= at && time.Since(m.confirmed) < believed
+	}
+	if marked() {
+		return nil
+	}
+	unlock, err := u.marking.lock(ctx, dir)
+	if err != nil {
+		return ufs.Ended("mkdir", u.path(dir), err)
+	}
+	defer unlock()
+	if marked() {
+		return nil
+	}
+	err = u.addMark(ctx, dir, at, believed)
+	if !link && (unreadable(err) || ufs.Errno(err) == syscall.ENAMETOOLONG) {
+		u.warn("the store refuses the mark of a directory: other clusters will not see attributes there", "bucket", u.opt.Bucket, "err", err)
+		return nil
+	}
+	return err
+}
+
+// addMark puts a mark into a directory, unless the store shows that it needs none.
+func (u *UFS) addMark(ctx context.Context, dir string, at int64, believed time.Duration) (err error) {
+	m, before := u.markings.update(u.folder(dir), nil), u.clock.now()
+	if time.Since(m.listed) >= believed {
+		m, err = u.listMarks(ctx, dir)
+		at += min(u.clock.now()-before, 0) // that may have been the first answer with the store's time
+	}
+	if err == nil && m.since() > at && m.marker > m.read {
+		_, m, err = u.readMarker(ctx, dir)
+	}
+	if err != nil || m.since() <= at {
+		return err
+	}
+	since := at - 1 // the servers of a store may differ a little
+	if err := u.mark(ctx, path.Join(dir, markName(since))); err != nil {
+		return err
+	}
+	u.markings.update(u.folder(dir), func(m *marking) { m.mark, m.confirmed = min(m.mark, since), time.Now() })
+	return nil
+}
+
+// PutDirWith implements [ufs.AttributeKeeper].
+func (u *UFS) PutDirWith(ctx context.Context, name string, a ufs.Attributes) (ufs.Info, error) {
+	name, err := u.enterTarget(ctx, "mkdir", name)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	metadata := s3fs.Encode(a, true)
+	metadata[madeKey] = "true"
+	return u.putMarkerWith(ctx, name, metadata)
+}
+
+// putMarkerWith puts a marker that has attributes.
+func (u *UFS) putMarkerWith(ctx context.Context, name string, metadata map[string]string) (ufs.Info, error) {
+	if err := u.markParent(ctx, name, u.clock.now(), false); err != nil {
+		return ufs.Info{}, err
+	}
+	made, err := u.putMarker(ctx, name, metadata)
+	return ufs.Info{Name: ufs.Base(name), Dir: true, Described: made}, err
+}
+
+// copyMarker gives a directory the marker of another one. taken says that it has a marker already.
+func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error {
+	var source minio.ObjectInfo
+	if !isMark(from + "/") {
+		var err error
+		if source, _, err = u.readMarker(ctx, from); err != nil {
+			return err
+		}
+	}
+	var err error
+	if s3fs.Decode(source.UserMetadata) != nil {
+		_, err = u.putMarkerWith(ctx, to, source.UserMetadata)
+	} else if !taken {
+		_, err = u.putMarker(ctx, to, source.UserMetadata)
+	}
+	return err
+}
+
+// withAttributes returns metadata in which attributes take the place of those that it had.
+func withAttributes(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
+	merged := s3fs.Encode(a, dir)
+	for key, value := range metadata {
+		if !s3fs.IsKey(key) {
+			merged[key] = value
+		}
+	}
+	return merged
+}
+
+// sameAttributes reports whether the metadata of two objects hold the same attributes.
+func sameAttributes(a, b map[string]string) bool {
+	only := func(metadata map[string]string) map[string]string {
+		metadata = maps.Clone(metadata)
+		maps.DeleteFunc(metadata, func(key, _ string) bool { return !s3fs.IsKey(key) })
+		return metadata
+	}
+	return maps.Equal(only(a), only(b))
+}
+
+// ReplaceAttributes implements [ufs.AttributeKeeper]. A store changes metadata only by copying an object onto itself.
+func (u *UFS) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attributes) (info ufs.Info, err error) {
+	const op = "setattr"
+	if file.Name, err = u.enterTarget(ctx, op, file.Name); err != nil {
+		return info, err
+	}
+	if file.Version == "" {
+		return u.replaceMarker(ctx, op, file.Name, a)
+	}
+	old, err := u.head(ctx, op, file.Name)
+	if err != nil {
+		return info, err
+	}
+	if !u.is(old, file.Version) || s3fs.IsLink(old.UserMetadata) != (a.Link != "") {
+		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
+	}
+	wanted, now := old, old
+	if wanted.UserMetadata = withAttributes(old.UserMetadata, a, false); sizeOf(wanted.UserMetadata)-len(old.UserMetadata[wasKey]) > mostMetadata-roomForWas {
+		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
+	}
+	if !sameAttributes(old.UserMetadata, wanted.UserMetadata) {
+		if err := u.markParent(ctx, file.Name, u.clock.now(), false); err != nil {
+			return info, err
+		}
+		if now, err = u.copyOver(ctx, op, file.Name, file, wanted); err != nil {
+			return info, err
+		}
+	}
+	info = u.info(file.Name, now)
+	info.Described = info.ModTime
+	if u.markings.update(u.folder(ufs.Parent(file.Name)), nil).since() <= old.LastModified.Unix() {
+		return info, nil
+	}
+	if now, err = u.head(ctx, op, file.Name); err != nil { // some stores leave the object its old time
+		return info, err
+	}
+	return info, u.markParent(ctx, file.Name, now.LastModified.Unix(), false)
+}
+
+// replaceMarker is ReplaceAttributes for a directory.
+func (u *UFS) replaceMarker(ctx context.Context, op, name string, a ufs.Attributes) (ufs.Info, error) {
+	old, _, err := u.readMarker(ctx, name)
+	there := old.Key != ""
+	if err == nil && !there {
+		there, err = u.holdsKeys(ctx, op, name, u.folder(name))
+	}
+	metadata := withAttributes(old.UserMetadata, a, true)
+	switch {
+	case err != nil:
+		return ufs.Info{}, err
+	case !there:
+		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "")
+	case old.Size > 0 && old.ContentType != directoryType:
+		return ufs.Info{}, u.failed(op, name, syscall.EINVAL, "the marker of the directory has content")
+	case old.Key != "" && sameAttributes(old.UserMetadata, metadata):
+		return ufs.Info{Name: ufs.Base(name), Dir: true, Described: old.LastModified}, nil
+	}
+	return u.putMarkerWith(ctx, name, metadata)
+}
+
+// written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
+func (u *UFS) written(name string, o minio.ObjectInfo, d ufs.Draft) ufs.Info {
+	info := u.info(name, o)
+	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && s3fs.Decode(o.UserMetadata) != nil) {
+		info.Described = info.ModTime
+	}
+	return info
+}

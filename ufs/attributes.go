@@ -25,7 +25,7 @@ type AttributeKeeper interface {
 	// HasRoomFor reports whether an object can hold these extended attributes.
 	HasRoomFor(xattr map[string][]byte) bool
 
-	// PutDirWith is [Changer.PutDir] with attributes.
+	// PutDirWith is [Changer.PutDir] with attributes. [Info.Described] is zero if the store keeps none of directories.
 	PutDirWith(ctx context.Context, name string, a Attributes) (Info, error)
 
 	// ReplaceAttributes gives other attributes to a file of that version, or to a directory if the version is empty. The file may get

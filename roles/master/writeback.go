@@ -100,6 +100,7 @@ func (m *Master) change(ctx context.Context, c writeback.Change) (result *metast
 		return nil, err
 	}
 	defer done()
+	c.Repeated = m.retryCache.applied(c.Header.OpID, m.now())
 	if err := m.checkExpected(ctx); err != nil && !m.retryCache.applied(c.Header.OpID, m.now()) {
 		return nil, err
 	}

@@ -156,7 +156,7 @@ func (u *UFS) describeDir(ctx context.Context, name string, e *ufs.Info) error {
 	}
 	o, _, err := u.readMarker(ctx, name)
 	if e.Described = time.Unix(u.clock.now()-1, 0); o.Key != "" {
-		e.Attributes, e.Described = s3fs.Decode(o.UserMetadata), describedAt(o)
+		e.ModTime, e.Attributes, e.Described = o.LastModified, s3fs.Decode(o.UserMetadata), describedAt(o)
 	}
 	return err
 }

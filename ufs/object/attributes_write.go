@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"path"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -118,6 +119,16 @@ func (u *UFS) putMarkerWith(ctx context.Context, name string, metadata map[strin
 		return ufs.Info{}, err
 	}
 	made, err := u.putMarker(ctx, name, metadata)
+	if err == nil && !u.markerMetadata.seen.Load() {
+		var o minio.ObjectInfo
+		if o, _, err = u.readMarker(ctx, name); o.Key != "" {
+			u.markerMetadata.learn(len(o.UserMetadata) > 0)
+		}
+	}
+	if err != nil || u.markerMetadata.lacked.Load() { // so the directory will get a mark, like one of another program
+		u.markings.update(u.folder(name), func(m *marking) { m.own = false })
+		made = time.Time{}
+	}
 	return ufs.Info{Name: ufs.Base(name), Dir: true, Described: made}, err
 }
 
@@ -135,6 +146,15 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 		_, err = u.putMarkerWith(ctx, to, source.UserMetadata)
 	} else if !taken {
 		_, err = u.putMarker(ctx, to, source.UserMetadata)
+	}
+	return err
+}
+
+// dropAttributes takes the attributes from the marker of a directory.
+func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
+	marker, _, err := u.readMarker(ctx, dir)
+	if err == nil && s3fs.Decode(marker.UserMetadata) != nil {
+		_, err = u.putMarker(ctx, dir, withAttributes(marker.UserMetadata, ufs.Attributes{}, true))
 	}
 	return err
 }
@@ -181,22 +201,36 @@ func (u *UFS) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attr
 		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
 	}
 	if !sameAttributes(old.UserMetadata, wanted.UserMetadata) {
-		if err := u.markParent(ctx, file.Name, u.clock.now(), false); err != nil {
-			return info, err
-		}
-		if now, err = u.copyOver(ctx, op, file.Name, file, wanted); err != nil {
+		if now, err = u.copyInPlace(ctx, op, file, wanted); err != nil {
 			return info, err
 		}
 	}
 	info = u.info(file.Name, now)
 	info.Described = info.ModTime
-	if u.markings.update(u.folder(ufs.Parent(file.Name)), nil).since() <= old.LastModified.Unix() {
-		return info, nil
+	return info, nil
+}
+
+// copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
+// keeps the old one.
+func (u *UFS) copyInPlace(ctx context.Context, op string, file ufs.Object, wanted minio.ObjectInfo) (minio.ObjectInfo, error) {
+	began, tested := u.clock.now(), u.copyRenewsTime.seen.Load()
+	if err := u.markParent(ctx, file.Name, began, false); err != nil {
+		return wanted, err
 	}
-	if now, err = u.head(ctx, op, file.Name); err != nil { // some stores leave the object its old time
-		return info, err
+	made, err := u.copyOver(ctx, op, file.Name, file, wanted)
+	if err != nil || tested || began <= wanted.LastModified.Unix() {
+		return made, err
 	}
-	return info, u.markParent(ctx, file.Name, now.LastModified.Unix(), false)
+	now, err := u.head(ctx, op, file.Name)
+	if err != nil || !u.is(now, file.Version) {
+		return made, nil // the next change finds out
+	}
+	renewed := now.LastModified.After(wanted.LastModified)
+	u.copyRenewsTime.learn(renewed)
+	if renewed {
+		return made, nil
+	}
+	return u.copyOver(ctx, op, file.Name, file, now)
 }
 
 // replaceMarker is ReplaceAttributes for a directory.
@@ -217,7 +251,11 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, a ufs.Attribut
 	case old.Key != "" && sameAttributes(old.UserMetadata, metadata):
 		return ufs.Info{Name: ufs.Base(name), Dir: true, Described: old.LastModified}, nil
 	}
-	return u.putMarkerWith(ctx, name, metadata)
+	info, err := u.putMarkerWith(ctx, name, metadata)
+	if err == nil && info.Described.IsZero() {
+		err = u.failed(op, name, syscall.EOPNOTSUPP, "the store keeps no metadata of directories")
+	}
+	return info, err
 }
 
 // written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
@@ -227,4 +265,12 @@ func (u *UFS) written(name string, o minio.ObjectInfo, d ufs.Draft) ufs.Info {
 		info.Described = info.ModTime
 	}
 	return info
+}
+
+// trait is something that a store does or does not, as the mount has seen once. The zero value has not seen it.
+type trait struct{ seen, lacked atomic.Bool }
+
+func (t *trait) learn(has bool) {
+	t.lacked.Store(!has)
+	t.seen.Store(true)
 }

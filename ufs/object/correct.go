@@ -78,6 +78,11 @@ func (u *UFS) correct(ctx context.Context, op, name string, q query, page []mini
 	if err != nil {
 		return nil, err
 	}
+	for _, s := range suspects {
+		if s.listed != (s.found.Key != "") { // the work of a predecessor, which a successor may not hear of otherwise
+			u.changed.add(strings.TrimPrefix(s.entry, u.prefix))
+		}
+	}
 	return c.merge(page, suspects, sorted), nil
 }
 

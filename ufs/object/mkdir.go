@@ -44,12 +44,20 @@ func (u *UFS) putMarker(ctx context.Context, name string, metadata map[string]st
 		options.UserMetadata[metaPrefix+key], options.ContentType = value, directoryType
 	}
 	u.writes.wait(ctx, name+"/")
+	tries := 0
 	err = u.do(ctx, "mkdir", name, func(ctx context.Context, c *call) error {
+		tries++
 		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", options)
 		made = c.made("", 0).LastModified.Truncate(time.Second)
 		return err
 	})
-	if u.noteWrite(name+"/", "", err); err != nil {
+	if tries > 1 && ufs.Refused(err) { // an earlier try may have made it
+		if o, failed := u.head(ctx, "mkdir", name+"/"); failed == nil && sameAttributes(o.UserMetadata, metadata) {
+			made, err = o.LastModified, nil
+		}
+	}
+	u.noteWrite(name+"/", "", err)
+	if err != nil {
 		return time.Time{}, err
 	}
 	u.markings.update(u.folder(name), func(m *marking) {

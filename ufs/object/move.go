@@ -66,7 +66,11 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
 func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo) (o minio.ObjectInfo, err error) {
 	inPlace := from == to.Name // which changes the attributes
+	inParts := inPlace && u.copyRenewsTime.lacked.Load()
 	ours := func(o minio.ObjectInfo) bool {
+		if inParts && o.ETag == source.ETag && !o.LastModified.After(source.LastModified) {
+			return false
+		}
 		link := s3fs.IsLink(source.UserMetadata)
 		return u.twins(source, o) && s3fs.IsLink(o.UserMetadata) == link && (!inPlace || sameAttributes(source.UserMetadata, o.UserMetadata))
 	}
@@ -84,7 +88,7 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 			return err
 		},
 	}
-	whole := source.Size <= u.opt.MostCopy
+	whole := source.Size <= u.opt.MostCopy && !inParts
 	if !whole || u.unmatched.Load() {
 		a, done := &attempts{}, false
 		if err := u.retry(ctx, func() (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
@@ -98,6 +102,9 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 		return err
 	}
 	err = u.copyOrResend(ctx, op, from, to.Name, source, func() (err error) {
+		if inParts && source.Size <= mostTested { // also an empty one, which has no range to copy
+			return u.resend(ctx, op, from, to.Name, source, complete)
+		}
 		if !whole {
 			return u.copyParts(ctx, op, from, to.Name, source, complete)
 		}

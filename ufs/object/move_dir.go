@@ -129,6 +129,10 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 		return u.failed(op, to, syscall.EEXIST, "")
 	case count == 0:
 		return u.mark(ctx, to)
+	case there.Dir:
+		if err := u.dropAttributes(ctx, to); err != nil { // of the directory that is replaced
+			return err
+		}
 	}
 	var mu sync.Mutex
 	last := map[int][]pair{} // the files called ufs.Marker, by their depth

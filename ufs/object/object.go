@@ -127,6 +127,9 @@ type UFS struct {
 	equalParts    atomic.Bool // the store refused parts of different sizes
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
 
+	markerMetadata trait // the store keeps the metadata of a directory's marker
+	copyRenewsTime trait // a copy of an object onto itself gives it a new time
+
 	broken atomic.Uint32 // the orders that a listing has broken
 
 	ranges   trust              // in the condition and the range of a copy into a part

@@ -202,6 +202,7 @@ func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) 
 	switch {
 	case u.ListsLate():
 		if o, err = u.observe(ctx, op, u.key(file.Name)); o.Key == "" {
+			u.changed.add(file.Name) // by an earlier try
 			return key, err
 		}
 	case !listed && s.whole:

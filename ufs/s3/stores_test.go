@@ -71,6 +71,9 @@ func TestSeaweedFS(t *testing.T) {
 	}
 	t.Run("Suite", func(t *testing.T) { ufstest.Run(t, open) })
 	t.Run("Changer", func(t *testing.T) { ufstest.RunChanger(t, open) })
+	t.Run("Attributes", func(t *testing.T) {
+		testAttributes(t, func() ufs.UFS { return mount(t, g, "s3://"+bucket+"/attributes", nil).UFS })
+	})
 	t.Run("EmptiedDirectories", func(t *testing.T) {
 		f := open(t)
 		f.Put(t, "a/b/f", nil)

@@ -19,6 +19,7 @@ type Change struct {
 	CacheOnly bool // no store has to follow
 	Wait      bool // for the store, as [metastore.Header] says
 	Adds      bool // it gives the store bytes to take
+	Repeated  bool // it has been applied, and its caller has not had the answer
 }
 
 // Apply makes a change. If it was held, the result has nothing but [metastore.Result.Held].
@@ -56,6 +57,8 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		return nil, err
 	case result.Held != 0:
 		return result, l.awaitOutcome(ctx, m, result.Held)
+	case h.Wait && c.Repeated:
+		return result, l.awaitLogged(ctx, m, append([]string{c.Path}, c.Touched...))
 	case h.Wait && l.Store.LastRecord() > before:
 		return result, l.awaitLogged(ctx, m, c.Touched)
 	}
@@ -94,10 +97,11 @@ func (l *Log) awaitLogged(ctx context.Context, m metastore.Mount, paths []string
 
 // awaitRest waits for a record whose change the namespace has made. The call has succeeded, so a failure is left to the log.
 func (l *Log) awaitRest(ctx context.Context, seq uint64) error {
-	if err := l.await(ctx, seq); errors.Is(err, ErrNotLeading) || ctx.Err() != nil {
+	err := l.await(ctx, seq)
+	if err == nil || errors.Is(err, ErrNotLeading) || ctx.Err() != nil {
 		return err
 	}
-	return nil
+	return l.Leader.Confirm(ctx) // a try also fails when the leadership ends, and then the caller asks the next leader
 }
 
 // openBatch is how many files one command gives their records.

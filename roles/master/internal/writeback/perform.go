@@ -58,6 +58,9 @@ func object(name string, s metastore.Stored) ufs.Object {
 	return ufs.Object{Name: name, Version: ufs.Version(s.Version)}
 }
 
+// usualDirMode is what a directory gets whose store tells no mode.
+const usualDirMode = 0o755
+
 func (t *try) mkdir(s store, k *task) error {
 	if err := t.confirm(k); err != nil {
 		return err
@@ -73,6 +76,9 @@ func (t *try) mkdir(s store, k *task) error {
 	}
 	info, err := t.keeper(s).PutDirWith(t.ctx, k.Name, *a)
 	k.noteDescribed(info)
+	if info.Described.IsZero() && (a.Mode != usualDirMode || len(a.Xattr) > 0) { // the store has dropped them
+		k.settled.Described = metastore.NamespaceOnly
+	}
 	return err
 }
 

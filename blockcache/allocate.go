@@ -147,7 +147,7 @@ func (c *Cache) create(e *entry, d *dir, form bodyForm, cost int64, content []by
 		return nil, false, failed
 	}
 	if k != nil {
-		d.touch(k, c.touches.Add(1))
+		d.put(k, c.touches.Add(1), e.info.Length)
 	}
 	return b, k != nil, nil
 }

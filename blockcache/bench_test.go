@@ -12,15 +12,18 @@ import (
 func BenchmarkTouch(b *testing.B) {
 	const blocks = 100_000
 	uses := zipf(rand.New(rand.NewPCG(1, 2)), blocks, 0.9, 1<<20)
-	for _, policy := range []string{TINYLFU, LRU} {
+	for _, policy := range []string{ADAPTIVE, TINYLFU, LRU} {
 		b.Run(policy, func(b *testing.B) {
 			file := &body{entry: &entry{info: FileInfo{ID: 1}}}
 			var before, after runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&before)
 			all := make([]*block, blocks)
-			o := newPolicy(policy)
+			o := newPolicy(policy, &history{dirs: 1})
 			o.resize(blocks * mib)
+			if a, ok := o.(*adaptive); ok {
+				a.room = blocks * mib
+			}
 			for i := range all {
 				all[i] = &block{body: file, index: int64(i)}
 				all[i].charge.Store(mib)

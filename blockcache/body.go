@@ -8,7 +8,8 @@ import (
 // entry is what the cache knows of one file id: while somebody has acquired it,
 // or while something of it is on disk.
 type entry struct {
-	info FileInfo
+	info   FileInfo
+	wanted atomic.Int32 // handles on which [File.Want] was called
 
 	// names is held while the file's pair on disk is made, opened, punched or
 	// unlinked, so that a pair never meets the names of its predecessor.
@@ -75,6 +76,8 @@ type block struct {
 	retired  atomic.Bool  // never to be ranked again; set under dir.mu
 	touched  uint64       // as of Cache.touches; dir.mu
 	place    position     // in dir's order; dir.mu
+	use      use          // dir.mu
+	standing standing     // dir.mu
 }
 
 func newBody(e *entry, d *dir) *body {

@@ -24,6 +24,7 @@ type Cache struct {
 	spool   *dir    // nil: none is open
 	evicts  bool    // the policy evicts
 	pack    bool    // see Options
+	past    history // of the adaptive policy
 
 	fds        *descriptors
 	changes    *changeLog
@@ -73,6 +74,7 @@ type File struct {
 	cache    *Cache
 	entry    *entry
 	released atomic.Bool
+	wants    atomic.Bool // it counts in entry.wanted
 }
 
 // Acquire returns a handle, whether or not anything is cached; the caller
@@ -135,6 +137,9 @@ func (c *Cache) expel(e *entry) (dropped int64) {
 func (f *File) Release() {
 	if f.released.Swap(true) {
 		return
+	}
+	if f.wants.Load() {
+		f.entry.wanted.Add(-1)
 	}
 	f.entry.mu.Lock()
 	f.entry.mu.handles--

@@ -3,6 +3,8 @@ package blockcache
 import (
 	"fmt"
 	"hash/crc32"
+	"iter"
+	"math"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -35,6 +37,8 @@ type dir struct {
 
 	packer packer
 
+	adaptive *adaptive // mu.policy, if it is that one; guarded by mu
+
 	evicting   sync.Mutex   // one at a time frees space here
 	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
 	readErrors atomic.Int32 // in a row; see maxReadErrors
@@ -46,6 +50,8 @@ type dir struct {
 		limit  int64 // the quota or, if less, what the disk has room for
 		failed error
 		policy policy
+		put    int64           // bytes that were ever put
+		idle   uint64          // blocks that were last touched up to then are not being read
 		near   queue           // near copies, which the policy does not know
 		shards map[string]bool // sub-directories of blocks that exist
 		// orphans are unlinked pairs of which somebody holds a descriptor;
@@ -125,25 +131,61 @@ func (d *dir) setLimitLocked(limit int64) {
 	}
 }
 
-// touch ranks a block that was read or put. Only blocks with space on disk are ranked.
-func (d *dir) touch(b *block, now uint64) { d.rank(b, now, policy.touch) }
+// touch ranks a block that has become evictable. Only blocks with space on disk are ranked.
+func (d *dir) touch(b *block, now uint64) { d.rank(b, now, func() { d.mu.policy.touch(b) }) }
 
 // found ranks a block that was on disk when the cache was opened.
-func (d *dir) found(b *block, now uint64) { d.rank(b, now, policy.found) }
+func (d *dir) found(b *block, now uint64) {
+	d.rank(b, now, func() {
+		b.use.first = anyOffset
+		d.mu.policy.found(b)
+	})
+}
 
-func (d *dir) rank(b *block, now uint64, how func(policy, *block)) {
+// rank calls tell under dir.mu, if the policy is to know the block.
+func (d *dir) rank(b *block, now uint64, tell func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.failed == nil && !b.retired.Load() && !b.body.kept.Load() {
-		b.touched = now
-		if b.near.Load() {
-			d.mu.near.push(b)
-			return
-		}
-		if b.place.queue == &d.mu.near {
-			b.place.remove()
-		}
-		how(d.mu.policy, b)
+	if d.mu.failed != nil || b.retired.Load() || b.body.kept.Load() {
+		return
+	}
+	b.touched = now
+	if b.near.Load() {
+		d.mu.near.push(b)
+		return
+	}
+	if b.place.queue == &d.mu.near {
+		b.place.remove()
+	}
+	d.fitLocked(b)
+	tell()
+	b.use.put = d.mu.put
+}
+
+// passingPart is the part of a directory below its high watermark that the adaptive policy leaves to blocks which pass through.
+const passingPart = 32
+
+// fitLocked tells the adaptive policy how much room its blocks have, before it is told of b.
+func (d *dir) fitLocked(b *block) {
+	a := d.adaptive
+	if a == nil {
+		return
+	}
+	ranked := a.bytes() + b.charge.Load()
+	if b.place.queue != nil {
+		ranked -= b.place.bytes
+	}
+	others := max(0, d.mu.used-d.mu.owed-d.mu.near.bytes-ranked)
+	high := int64(d.tier.high * float64(d.mu.limit))
+	a.room = high - min(d.mu.limit/passingPart, high/2) - others
+}
+
+// evicted tells the adaptive policy that a candidate is gone.
+func (d *dir) evicted(v candidate) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.adaptive != nil && v.heat.class != nearClass {
+		d.adaptive.evicted(v.block, v.bytes, v.spared)
 	}
 }
 
@@ -167,34 +209,84 @@ func (d *dir) state() dirState {
 		s.coldest = heat{class, b.touched}
 		break
 	}
+	if a := d.adaptive; a != nil && s.near == 0 && a.oldest() != nil {
+		s.coldest = heat{keptClass, a.oldest().touched} // what passes through does not tell which directory has stale blocks
+	}
 	return s
 }
 
-// cold lists the coldest blocks until those that are not in use make up need bytes.
+// cold lists the coldest blocks until those that are neither in use nor busy make up need bytes.
 func (d *dir) cold(need int64) []candidate {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var list []candidate
-	var h heat
-	for class, b := range d.coldestLocked() {
+	for c := range d.candidatesLocked() {
 		if need <= 0 {
 			break
 		}
-		if class != h.class {
-			h = heat{class: class}
-		}
-		h.touched = max(h.touched, b.touched)
-		c := candidate{
-			file: b.body.entry.info.ID, index: b.index,
-			bytes: b.charge.Load(), heat: h,
-			inUse: b.pins.Load() > 0 || b.body.shared.Load() || b.isPinned(), block: b,
-		}
-		if !c.inUse {
+		if !c.inUse && !c.busy {
 			need -= c.bytes
 		}
 		list = append(list, c)
 	}
 	return list
+}
+
+// surplus is cold for a round of the evictor. Of the spared blocks, which may be millions, it lists only those above the high watermark.
+func (d *dir) surplus(need int64) []candidate {
+	if need <= 0 {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var list []candidate
+	var stuck int64
+	above := d.mu.used - d.mu.owed - int64(d.tier.high*float64(d.mu.limit))
+	for c := range d.candidatesLocked() {
+		if need <= 0 || c.spared && above <= 0 {
+			break
+		}
+		switch {
+		case c.busy:
+			above -= c.bytes
+		case !c.inUse:
+			need, above = need-c.bytes, above-c.bytes
+		case c.heat.class == leavingClass:
+			stuck += c.bytes
+		}
+		list = append(list, c)
+	}
+	if d.adaptive != nil {
+		d.adaptive.stuck = stuck
+	}
+	return list
+}
+
+// candidatesLocked yields all ranked blocks, the coldest first.
+func (d *dir) candidatesLocked() iter.Seq[candidate] {
+	return func(yield func(candidate) bool) {
+		var h heat
+		var unspared int64 = math.MaxInt64 // bytes before the first spared block
+		if a := d.adaptive; a != nil {
+			unspared = d.mu.near.bytes + a.bytes() - a.sparedBytes()
+		}
+		for class, b := range d.coldestLocked() {
+			if class != h.class {
+				h = heat{class: class}
+			}
+			h.touched = max(h.touched, b.touched)
+			c := candidate{
+				file: b.body.entry.info.ID, index: b.index, bytes: b.charge.Load(), heat: h, block: b,
+				inUse:  b.pins.Load() > 0 || b.body.shared.Load() || b.isPinned(),
+				spared: unspared <= 0,
+			}
+			c.busy = class != keptClass && d.busyLocked(b)
+			unspared -= b.place.bytes
+			if !yield(c) {
+				return
+			}
+		}
+	}
 }
 
 func shardName(b byte) string { return fmt.Sprintf("%02x", b) }

@@ -17,12 +17,17 @@ const roundInterval = time.Second
 func (c *Cache) run(ctx context.Context) {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
+	var ages ages
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.kick:
 		case <-tick.C:
+			idle, expired := ages.next(c.touches.Load(), c.past.now())
+			for _, d := range c.dirs {
+				d.age(idle, expired)
+			}
 		}
 		c.checkDirs()
 		if c.evicts || c.aboveQuota() {
@@ -86,7 +91,7 @@ func (c *Cache) round(ctx context.Context) {
 			}
 			d := v.block.body.dir
 			d.evicting.Lock()
-			freed += c.evictBlock(v.block)
+			freed += c.evict(v)
 			d.evicting.Unlock()
 		}
 		if freed == 0 {
@@ -101,7 +106,7 @@ func (c *Cache) victims() []candidate {
 	for i, t := range tiers {
 		tier, dirs := t.needs()
 		for j := range t.dirs {
-			t.dirs[j].cold = c.tiers[i].dirs[j].cold(max(tier, dirs[j]))
+			t.dirs[j].cold = c.tiers[i].dirs[j].surplus(max(tier, dirs[j]))
 		}
 	}
 	return plan(tiers)
@@ -143,11 +148,33 @@ func (c *Cache) makeRoom(d *dir, n int64, near bool) bool {
 		if victims == nil {
 			return false
 		}
+		if victims[len(victims)-1].spared && c.pollShared(s.cold) {
+			continue
+		}
 		for _, v := range victims {
-			c.evictBlock(v.block)
+			c.evict(v)
 		}
 	}
 	return false
+}
+
+// pollShared reports whether other processes have closed the file of a candidate that is not spared, since the last poll.
+func (c *Cache) pollShared(cold []candidate) (closed bool) {
+	for _, k := range cold {
+		if b := k.block.body; !k.spared && b.shared.Load() {
+			c.shared.pollBody(b) // a change is found again when the evictor looks
+			closed = closed || !b.shared.Load()
+		}
+	}
+	return closed
+}
+
+// evict is evictBlock for a block that has to make room, which the policy remembers.
+func (c *Cache) evict(v candidate) (freed int64) {
+	if freed = c.evictBlock(v.block); freed > 0 {
+		v.block.body.dir.evicted(v)
+	}
+	return freed
 }
 
 // evictBlock frees a block that is not in use and returns how many bytes were

@@ -33,10 +33,11 @@ func Open(o Options) (*Cache, error) {
 	for _, t := range o.Tiers {
 		tt := &tier{alias: t.Alias, high: t.High, low: t.Low}
 		for _, od := range t.Dirs {
-			c.dirs = append(c.dirs, tt.addDir(od, o.Policy))
+			c.dirs = append(c.dirs, tt.addDir(od, newPolicy(o.Policy, &c.past)))
 		}
 		c.tiers = append(c.tiers, tt)
 	}
+	c.past.dirs = len(c.dirs)
 	if err := c.start(o); err != nil {
 		for _, d := range c.dirs {
 			d.closePack()
@@ -47,10 +48,11 @@ func Open(o Options) (*Cache, error) {
 	return c, nil
 }
 
-func (t *tier) addDir(o Dir, policy string) *dir {
+func (t *tier) addDir(o Dir, p policy) *dir {
 	d := &dir{path: o.Path, tier: t}
 	d.quota.Store(o.Quota)
-	d.mu.policy, d.mu.shards = newPolicy(policy), map[string]bool{}
+	d.mu.policy, d.mu.shards = p, map[string]bool{}
+	d.adaptive, _ = p.(*adaptive)
 	d.setLimitLocked(o.Quota)
 	t.dirs = append(t.dirs, d)
 	return d

@@ -33,10 +33,10 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.SharedFiles = cmp.Or(o.SharedFiles, o.Handouts, defaultSharedFiles)
 	if o.Policy == "" {
-		o.Policy = LRU
+		o.Policy = ADAPTIVE
 	}
-	if o.Policy != TINYLFU && o.Policy != LRU && o.Policy != NONE {
-		return o, refuse(o.Policy, "no such eviction policy, use %s, %s or %s", TINYLFU, LRU, NONE)
+	if !slices.Contains([]string{ADAPTIVE, TINYLFU, LRU, NONE}, o.Policy) {
+		return o, refuse(o.Policy, "no such eviction policy, use %s, %s, %s or %s", ADAPTIVE, TINYLFU, LRU, NONE)
 	}
 	tiers := make([]Tier, len(o.Tiers))
 	seen := map[string]bool{}

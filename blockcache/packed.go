@@ -213,7 +213,7 @@ func (c *Cache) replacePacked(s span, content []byte) error {
 		c.retire(b)
 		return err
 	}
-	d.touch(k, c.touches.Add(1))
+	d.succeed(k, s.block, c.touches.Add(1))
 	return nil
 }
 

@@ -26,7 +26,9 @@ type candidate struct {
 	file, index int64
 	bytes       int64
 	heat        heat
-	inUse       bool
+	inUse       bool   // it cannot be evicted now
+	busy        bool   // it is being read, and can go in a moment
+	spared      bool   // it is expected to be read again
 	block       *block // for the executor
 }
 
@@ -51,6 +53,14 @@ func (t tierState) needs() (tier int64, dirs []int64) {
 	return excess(used, limit, t.high, t.low), dirs
 }
 
+// aboveHigh is by how much each directory exceeds the high watermark.
+func (t tierState) aboveHigh() (dirs []int64) {
+	for _, d := range t.dirs {
+		dirs = append(dirs, d.used-d.owed-int64(t.high*float64(d.limit)))
+	}
+	return dirs
+}
+
 // withoutNear is the tier as if it had no near copies.
 func (t tierState) withoutNear() tierState {
 	t.dirs = slices.Clone(t.dirs)
@@ -61,7 +71,8 @@ func (t tierState) withoutNear() tierState {
 }
 
 // plan chooses the victims that bring every tier and every directory that is
-// above high down to low: the coldest first, none that is in use.
+// above high down to low: the coldest first, none that is in use or busy. Spared blocks go only as far as their
+// directory would stay above high, and never in the place of busy ones.
 func plan(tiers []tierState) []candidate {
 	var victims []candidate
 	for _, t := range tiers {
@@ -77,14 +88,20 @@ func plan(tiers []tierState) []candidate {
 		}
 		slices.SortStableFunc(all, func(a, b choice) int { return a.heat.compare(b.heat) })
 		tier, dirs := t.needs()
+		above := t.aboveHigh()
 		own := slices.IndexFunc(all, func(c choice) bool { return c.heat.class != nearClass })
 		for i, c := range all {
 			if i == own { // near copies cost no other block its place
 				tier, dirs = t.withoutNear().needs()
+				above = t.withoutNear().aboveHigh()
 			}
-			if c.inUse || tier <= 0 && dirs[c.dir] <= 0 {
+			if c.busy {
+				above[c.dir] -= c.bytes
+			}
+			if c.inUse || c.busy || tier <= 0 && dirs[c.dir] <= 0 || c.spared && above[c.dir] <= 0 {
 				continue
 			}
+			above[c.dir] -= c.bytes
 			tier -= c.bytes
 			dirs[c.dir] -= c.bytes
 			victims = append(victims, c.candidate)
@@ -94,19 +111,17 @@ func plan(tiers []tierState) []candidate {
 }
 
 // planRoom chooses the victims that make room for need more bytes in one
-// directory, or none if that cannot be.
+// directory, or none if that cannot be. Busy blocks go last.
 func planRoom(d dirState, need int64) []candidate {
 	need -= d.limit - d.used
 	var victims []candidate
-	for _, c := range d.cold {
-		if need <= 0 {
-			break
+	for _, busy := range []bool{false, true} {
+		for _, c := range d.cold {
+			if need > 0 && !c.inUse && c.busy == busy {
+				need -= c.bytes
+				victims = append(victims, c)
+			}
 		}
-		if c.inUse {
-			continue
-		}
-		need -= c.bytes
-		victims = append(victims, c)
 	}
 	if need > 0 {
 		return nil

@@ -13,7 +13,7 @@ import (
 //
 //	tier HDD high=0.8 low=0.7
 //	dir a limit=100 used=85 owed=5
-//	block 1/0 bytes=10 class=1 at=3 in-use
+//	block 1/0 bytes=10 class=1 at=3 in-use busy spared
 //
 // Regenerate with -rewrite, and commit only differences that you understand.
 func TestPlan(t *testing.T) {
@@ -67,6 +67,10 @@ func parseTiers(t *testing.T, text string) (tiers []tierState, names [][]string)
 				"owed": &d.owed, "near": &d.near, "bytes": &c.bytes, "class": &c.heat.class, "at": &c.heat.touched}[key]
 			if key == "in-use" {
 				c.inUse = true
+			} else if key == "busy" {
+				c.busy = true
+			} else if key == "spared" {
+				c.spared = true
 			} else if _, err := fmt.Sscan(value, to); err != nil {
 				t.Fatalf("%q: %v", line, err)
 			}

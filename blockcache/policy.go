@@ -23,8 +23,11 @@ type policy interface {
 }
 
 // newPolicy returns the policy with a name. NONE has one too, because a smaller quota makes it evict once.
-func newPolicy(name string) policy {
-	if name == TINYLFU {
+func newPolicy(name string, past *history) policy {
+	switch name {
+	case ADAPTIVE:
+		return newAdaptive(past)
+	case TINYLFU:
 		return newTinyLFU()
 	}
 	return &lru{}

@@ -213,7 +213,7 @@ func (c *Cache) write(cl claim, p []byte) bool {
 		cl.block.bytes += int64(len(p))
 	}
 	e.mu.Unlock()
-	b.dir.touch(cl.block, c.touches.Add(1))
+	b.dir.put(cl.block, c.touches.Add(1), int64(len(p)))
 	if err == nil {
 		c.changes.note(blockKey{e.info.ID, cl.block.index})
 		return true

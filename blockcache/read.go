@@ -28,7 +28,7 @@ func (f *File) ReadAt(p []byte, off int64) (n int, err error) {
 	defer c.running.RUnlock()
 	want := p[:min(int64(len(p)), info.Length-off)]
 	for n < len(want) {
-		m, ok := c.readSpan(f.entry, want[n:], off+int64(n))
+		m, ok := c.readSpan(f.entry, want[n:], off+int64(n), true)
 		n += m
 		if !ok {
 			c.counts.misses.Add(1)
@@ -54,8 +54,8 @@ type span struct {
 }
 
 // readSpan reads the start of p: the rest of one chunk, or a run of whole ones.
-// ok is false if the byte after those n is not to be had.
-func (c *Cache) readSpan(e *entry, p []byte, off int64) (n int, ok bool) {
+// ok is false if the byte after those n is not to be had. forReader is false if the cache reads for itself, which ranks nothing.
+func (c *Cache) readSpan(e *entry, p []byte, off int64, forReader bool) (n int, ok bool) {
 	work := c.takeScratch()
 	defer c.scratch.Put(work)
 	if c.closed {
@@ -66,7 +66,9 @@ func (c *Cache) readSpan(e *entry, p []byte, off int64) (n int, ok bool) {
 		return 0, false
 	}
 	defer c.unpin(s.body, s.block)
-	s.body.dir.touch(s.block, c.touches.Add(1))
+	if forReader {
+		s.body.dir.read(s.block, c.touches.Add(1), off, min(int64(len(p)), (s.first+int64(len(s.records)))*ChunkSize-off))
+	}
 	files, err := c.fds.get(s.body)
 	if err != nil {
 		c.openFailed(s.body, err)

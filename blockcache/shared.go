@@ -1,11 +1,8 @@
 package blockcache
 
 import (
-	"cmp"
 	"errors"
-	"maps"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -23,6 +20,23 @@ var errReplaced = errors.New("another program replaced or truncated the file")
 // The errors ErrMiss, ErrPartial, ErrUnverified and ErrTooMany give the reason. After ErrUnverified the file is verified in
 // the background.
 func (c *Cache) OpenShared(id int64) (*os.File, error) {
+	f, err := c.openWhole(id)
+	if err == nil {
+		c.Used(id) // reads through the descriptor are not seen
+	}
+	return f, err
+}
+
+// CheckShared returns the error that [Cache.OpenShared] would. It does not count as a use of the file.
+func (c *Cache) CheckShared(id int64) error {
+	f, err := c.openWhole(id)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func (c *Cache) openWhole(id int64) (*os.File, error) {
 	c.running.RLock()
 	defer c.running.RUnlock()
 	e := c.lookup(id)
@@ -35,9 +49,7 @@ func (c *Cache) OpenShared(id int64) (*os.File, error) {
 	}
 	f, err := c.openShared(b)
 	switch err {
-	case nil:
-		c.touchAll(b)
-	case ErrMiss, ErrPartial, ErrTooMany:
+	case nil, ErrMiss, ErrPartial, ErrTooMany:
 	case ErrUnverified:
 		c.unverified.add(id)
 	default:
@@ -45,16 +57,6 @@ func (c *Cache) OpenShared(id int64) (*os.File, error) {
 		err = ErrMiss
 	}
 	return f, err
-}
-
-// touchAll ranks all blocks of a file as used, because reads through a shared descriptor are not seen.
-func (c *Cache) touchAll(b *body) {
-	b.entry.mu.Lock()
-	blocks := slices.SortedFunc(maps.Values(b.blocks), func(x, y *block) int { return cmp.Compare(x.index, y.index) })
-	b.entry.mu.Unlock()
-	for _, k := range blocks {
-		b.dir.touch(k, c.touches.Add(1))
-	}
 }
 
 // openShared holds entry.names, so that nothing is punched or unlinked before the descriptor has its lock.
@@ -275,10 +277,7 @@ func (c *Cache) verifyChanged(b *body) {
 	info := b.entry.info
 	c.log.Warn("another program changed a cached file that is open for short-circuit reads; the worker verifies it, and its readers should open it again",
 		"path", b.dataPath())
-	f, err := c.OpenShared(info.ID)
-	if err == nil { // it was dropped and came back meanwhile
-		_ = f.Close()
-	}
+	_ = c.CheckShared(info.ID)
 }
 
 // drop removes an unlinked file. Its witness tells whether a process still has it open.

@@ -53,14 +53,14 @@ func (c *Cache) openSharedRange(b *body, off, n int64, have SharedID) (ready int
 		return 0, nil, 0, err
 	}
 	if held := b.shared.Load(); lent != have || !held {
-		if !held && !c.shared.hasRoom(b) {
+		if !held && (b.crowdsOut() || !c.shared.hasRoom(b)) {
 			return 0, nil, 0, ErrTooMany
 		}
 		if file, err = c.openLocked(b, files, func(diskState) bool { return true }); err != nil {
 			return 0, nil, 0, err
 		}
 	}
-	b.dir.touch(k, c.touches.Add(1))
+	b.dir.read(k, c.touches.Add(1), off, ready)
 	return ready, file, lent, nil
 }
 
@@ -101,4 +101,16 @@ func (h *sharedFiles) hasRoom(b *body) bool {
 		return len(h.mu.probes) < h.max && h.mu.bytes[b.dir]+whole(b.entry.info) <= limit/2
 	}
 	return fits() || h.pollNow() && fits()
+}
+
+// crowdsOut reports whether the rest of a file could be put only at the cost of blocks that the policy spares, if nothing of
+// the file could be evicted meanwhile.
+func (b *body) crowdsOut() bool {
+	b.entry.mu.Lock()
+	complete := b.bytesLocked() == b.entry.info.Length
+	b.entry.mu.Unlock()
+	d := b.dir
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !complete && d.adaptive != nil && whole(b.entry.info) > (d.mu.limit-d.adaptive.sparedBytes())/2
 }

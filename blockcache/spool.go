@@ -61,7 +61,7 @@ func (c *Cache) findDisks(o Options) {
 		return
 	}
 	t := &tier{high: 1, low: 1}
-	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, LRU)
+	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, &lru{})
 	c.dirs = append(c.dirs, c.spool)
 	if err := c.openSpool(); err != nil {
 		c.failDir(c.spool, err) // the tiers work without it
@@ -170,7 +170,7 @@ func (c *Cache) copyToTier(b *body, buf []byte) error {
 	w.replaces = b
 	for w.length < info.Length {
 		c.running.RLock()
-		n, ok := c.readSpan(b.entry, buf[:min(int64(len(buf)), info.Length-w.length)], w.length)
+		n, ok := c.readSpan(b.entry, buf[:min(int64(len(buf)), info.Length-w.length)], w.length, false)
 		c.running.RUnlock()
 		if !ok {
 			return ErrMiss

@@ -132,10 +132,10 @@ func (t *tinyLFU) main() int64 { return t.keep - int64(windowShare*float64(t.kee
 // excess is by how much they take more. Protected alone never does.
 func (t *tinyLFU) excess() int64 { return t.probation.bytes + t.protected.bytes - t.main() }
 
-// hash names a block to the sketch: the same before and after it was evicted.
-func (b *block) hash() uint64 {
-	return mix(mix(uint64(b.body.entry.info.ID)) + uint64(b.index))
-}
+// hash names a block to the sketch and the history: the same before and after it was evicted.
+func (b *block) hash() uint64 { return blockHash(b.body.entry.info.ID, b.index) }
+
+func blockHash(id, index int64) uint64 { return mix(mix(uint64(id)) + uint64(index)) }
 
 // mix is the finalizer of splitmix64.
 func mix(x uint64) uint64 {

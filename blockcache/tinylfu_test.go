@@ -29,7 +29,7 @@ func scanned(t *testing.T, policy string) (c *Cache, hot *File) {
 }
 
 func TestTheHotSetSurvivesAScan(t *testing.T) {
-	for policy, want := range map[string]int64{TINYLFU: 6 * mib, LRU: 0, NONE: 6 * mib} {
+	for policy, want := range map[string]int64{ADAPTIVE: 6 * mib, TINYLFU: 6 * mib, LRU: 0, NONE: 6 * mib} {
 		t.Run(policy, func(t *testing.T) {
 			c, hot := scanned(t, policy)
 			if n := c.CachedBytes(1); n != want {
@@ -96,7 +96,7 @@ func TestCondemnedBlocksInUseStayRanked(t *testing.T) {
 func TestOrdersRankEachBlockOnce(t *testing.T) {
 	for _, policy := range []string{TINYLFU, LRU} {
 		r := rand.New(rand.NewPCG(3, 4))
-		o := newPolicy(policy)
+		o := newPolicy(policy, nil)
 		known := map[*block]bool{}
 		var blocks []*block
 		for id := range int64(300) {

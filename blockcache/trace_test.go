@@ -1,6 +1,7 @@
 package blockcache
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math"
@@ -59,6 +60,18 @@ var traces = []struct {
 		return moving(r, 20_000)
 	}},
 	{"hot-set-runs", "the same, each read some 10 times", func(r *rand.Rand) []int64 { return moving(r, 5_000) }},
+	{"epochs-large", "5 shuffled epochs over 10,000 blocks", func(r *rand.Rand) []int64 { return epochs(r, 0, 10_000, 5) }},
+	{"two-jobs", "two jobs read at the same pace: 20 shuffled epochs over 600 blocks, and 4 over 3,000", func(r *rand.Rand) []int64 {
+		return interleave(epochs(r, 0, 600, 20), epochs(r, 10_000, 3_000, 4))
+	}},
+	{"epochs-then-model", "shuffled epochs over 2,000 blocks; from the fourth on, every second request is for the next of 300 blocks of a model", func(r *rand.Rand) []int64 {
+		return append(epochs(r, 0, 2_000, 3), interleave(epochs(r, 0, 2_000, 6), slices.Repeat(numbers(10_000, 300), 40))...)
+	}},
+	{"epochs-and-scan", "10 shuffled epochs over 2,000 blocks; every second request is for a block that nobody reads again", func(r *rand.Rand) []int64 {
+		return interleave(epochs(r, 0, 2_000, 10), numbers(10_000, 20_000))
+	}},
+	{"next-dataset", "6 shuffled epochs over 2,000 blocks, then over 2,000 others; four datasets in all", func(r *rand.Rand) []int64 { return datasets(r, 2_000) }},
+	{"next-dataset-fits", "the same with 600 blocks each", func(r *rand.Rand) []int64 { return datasets(r, 600) }},
 }
 
 // zipf draws blocks of which the i-th is asked for 1/i^s as often as the first.
@@ -91,6 +104,52 @@ func moving(r *rand.Rand, n int) (all []int64) {
 	return all
 }
 
+// epochs reads n blocks so many times, each time in another order.
+func epochs(r *rand.Rand, first, n int64, times int) (all []int64) {
+	for range times {
+		all = append(all, shuffled(r, first, n)...)
+	}
+	return all
+}
+
+// datasets are epochs over n blocks, and then over the next n.
+func datasets(r *rand.Rand, n int64) (all []int64) {
+	for i := range int64(4) {
+		all = append(all, epochs(r, i*n, n, 6)...)
+	}
+	return all
+}
+
+// interleave takes turns between two traces of one length.
+func interleave(a, b []int64) (all []int64) {
+	for i := range a {
+		all = append(all, a[i], b[i])
+	}
+	return all
+}
+
+// optimum is the hit ratio of Belady's policy, which knows the future: of the cached blocks and the new one, it drops the one
+// that is needed last.
+func optimum(requests []int64, room int) float64 {
+	next, seen := make([]int, len(requests)), map[int64]int{}
+	for i, id := range slices.Backward(requests) {
+		next[i] = cmp.Or(seen[id], len(requests))
+		seen[id] = i
+	}
+	var due []int // when each cached block is needed, in order
+	hits := 0
+	for i := range requests {
+		if len(due) > 0 && due[0] == i {
+			due = due[1:]
+			hits++
+		}
+		at, _ := slices.BinarySearch(due, next[i])
+		due = slices.Insert(due, at, next[i])
+		due = due[:min(len(due), room)]
+	}
+	return float64(hits) / float64(len(requests))
+}
+
 func numbers(first, n int64) (all []int64) {
 	for i := range n {
 		all = append(all, first+i)
@@ -113,19 +172,19 @@ type paper struct {
 
 const (
 	paperBlocks = 1_000 // in two directories
+	paperHigh   = 950   // below the high watermark
 	paperStep   = 256 * kib
+
+	belady = "optimum" // beside the names of policies
 )
 
 func newPaper(policy string, quotas ...int64) *paper {
 	c := &Cache{evicts: policy != NONE}
 	t := &tier{high: 0.95, low: 0.7}
 	for _, quota := range quotas {
-		d := &dir{tier: t}
-		d.quota.Store(quota)
-		d.mu.policy = newPolicy(policy)
-		d.setLimitLocked(quota)
-		t.dirs = append(t.dirs, d)
+		t.addDir(Dir{Quota: quota}, newPolicy(policy, &c.past))
 	}
+	c.past.dirs = len(quotas)
 	c.tiers, c.dirs = []*tier{t}, t.dirs
 	return &paper{c, map[int64]*block{}}
 }
@@ -133,24 +192,32 @@ func newPaper(policy string, quotas ...int64) *paper {
 // read asks for a block, in steps as a reader does, and says whether it was there. If not, it is put.
 func (p *paper) read(id int64) (hit bool) {
 	if b := p.blocks[id]; b != nil {
-		for range mib / paperStep {
-			b.body.dir.touch(b, p.cache.touches.Add(1))
+		for off := int64(0); off < mib; off += paperStep {
+			b.body.dir.read(b, p.cache.touches.Add(1), off, paperStep)
 		}
 		return true
 	}
+	if b := p.fetch(id); b != nil {
+		b.use.note(0, mib)
+	}
+	return false
+}
+
+// fetch puts a block that nobody has read yet. It returns nil if there is no room.
+func (p *paper) fetch(id int64) *block {
 	tier, i, _ := planDir(statesOf(p.cache.tiers), mib)
 	d := p.cache.tiers[tier].dirs[i]
 	b := &block{body: &body{entry: &entry{info: FileInfo{ID: id + 1, Length: mib, BlockSize: mib}}, dir: d}}
 	for range mib / paperStep {
 		if !p.reserve(d) {
-			p.evict(b) // and it is not kept
-			return false
+			p.forget(b) // and it is not kept
+			return nil
 		}
 		b.charge.Add(paperStep)
-		d.touch(b, p.cache.touches.Add(1))
+		d.put(b, p.cache.touches.Add(1), paperStep)
 		p.blocks[id] = b
 	}
-	return false
+	return b
 }
 
 func (p *paper) reserve(d *dir) bool {
@@ -159,19 +226,24 @@ func (p *paper) reserve(d *dir) bool {
 		s := d.state()
 		s.cold = d.cold(paperStep)
 		for _, v := range planRoom(s, paperStep) {
-			p.evict(v.block)
+			p.evict(v)
 		}
 		ok, nearFull = d.reserve(paperStep, false)
 	}
 	if p.cache.evicts && nearFull {
 		for _, v := range p.cache.victims() {
-			p.evict(v.block)
+			p.evict(v)
 		}
 	}
 	return ok
 }
 
-func (p *paper) evict(b *block) {
+func (p *paper) evict(v candidate) {
+	p.forget(v.block)
+	v.block.body.dir.evicted(v)
+}
+
+func (p *paper) forget(b *block) {
 	b.body.dir.retire(b)
 	b.body.dir.release(b.charge.Swap(0))
 	delete(p.blocks, b.body.entry.info.ID-1)
@@ -205,9 +277,15 @@ func TestTraces(t *testing.T) {
 	ratios := map[string]map[string]float64{}
 	for _, trace := range traces {
 		ratios[trace.name] = map[string]float64{}
-		for _, policy := range []string{TINYLFU, LRU, NONE} {
-			p := newPaper(policy, paperBlocks/2*mib, paperBlocks/2*mib)
-			ratios[trace.name][policy] = p.run(trace.requests(rand.New(rand.NewPCG(1, 2))))
+		requests := trace.requests(rand.New(rand.NewPCG(1, 2)))
+		ratios[trace.name][belady] = optimum(requests, paperHigh)
+		for _, policy := range []string{ADAPTIVE, TINYLFU, LRU, NONE} {
+			quota := int64(paperBlocks / 2 * mib)
+			if policy == NONE { // which knows no watermarks
+				quota = paperHigh / 2 * mib
+			}
+			p := newPaper(policy, quota, quota)
+			ratios[trace.name][policy] = p.run(requests)
 			for _, d := range p.cache.dirs {
 				ranked := 0
 				for range d.mu.policy.coldest() {
@@ -219,7 +297,10 @@ func TestTraces(t *testing.T) {
 			}
 		}
 		r := ratios[trace.name]
-		t.Logf("%-17s TINYLFU %.3f  LRU %.3f  NONE %.3f", trace.name, r[TINYLFU], r[LRU], r[NONE])
+		t.Logf("%-17s ADAPTIVE %.3f  TINYLFU %.3f  LRU %.3f  NONE %.3f  optimum %.3f", trace.name, r[ADAPTIVE], r[TINYLFU], r[LRU], r[NONE], r[belady])
+		if best := max(r[TINYLFU], r[LRU], r[NONE]); r[ADAPTIVE] < 0.9*best {
+			t.Errorf("%s: ADAPTIVE has %.3f, less than 0.9 of %.3f", trace.name, r[ADAPTIVE], best)
+		}
 	}
 	for _, want := range []struct {
 		trace, better, than string
@@ -262,10 +343,10 @@ func publishRatios(path string, ratios map[string]map[string]float64) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s; the same touches give the same figures everywhere.\n\n", time.Now().Format("2006-01-02"), runtime.Version())
-	b.WriteString("| trace | what is asked for | TINYLFU | LRU | NONE |\n|---|---|--:|--:|--:|\n")
+	b.WriteString("| trace | what is asked for | ADAPTIVE | TINYLFU | LRU | NONE | optimum |\n|---|---|--:|--:|--:|--:|--:|\n")
 	for _, trace := range traces {
 		r := ratios[trace.name]
-		fmt.Fprintf(&b, "| %s | %s | %.3f | %.3f | %.3f |\n", trace.name, trace.what, r[TINYLFU], r[LRU], r[NONE])
+		fmt.Fprintf(&b, "| %s | %s | %.3f | %.3f | %.3f | %.3f | %.3f |\n", trace.name, trace.what, r[ADAPTIVE], r[TINYLFU], r[LRU], r[NONE], r[belady])
 	}
 	return os.WriteFile(path, []byte(head+begin+b.String()+end+tail), 0o644)
 }
@@ -274,7 +355,7 @@ func publishRatios(path string, ratios map[string]map[string]float64) error {
 // to those of the scan that share all their counters in the sketch with others.
 func TestAScanDoesNotEmptyTheHotSet(t *testing.T) {
 	hot := numbers(0, 400)
-	for policy, most := range map[string]bool{TINYLFU: true, LRU: false} {
+	for policy, most := range map[string]bool{ADAPTIVE: true, TINYLFU: true, LRU: false} {
 		p := newPaper(policy, paperBlocks/2*mib, paperBlocks/2*mib)
 		for i := range int64(5) {
 			for range 3 {

@@ -109,7 +109,7 @@ func (c *Cache) verifyFrom(id, off int64, buf []byte) (next int64) {
 	if !ok {
 		return -1
 	}
-	n, ok := c.readSpan(e, buf[:min(int64(len(buf)), e.info.Length-off)], off)
+	n, ok := c.readSpan(e, buf[:min(int64(len(buf)), e.info.Length-off)], off, false)
 	if !ok {
 		return -1 // it is not whole any more
 	}

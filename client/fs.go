@@ -39,6 +39,7 @@ type FS struct {
 
 	listings   atomic.Int64 // under way
 	watches    atomic.Int64 // the same
+	uses       uses         // see [FS.NoteUse]
 	localReads atomic.Int64 // bytes that are not reported yet
 
 	ctx    context.Context // of what is done in the background

@@ -65,14 +65,15 @@ func workerTiers() []Property {
 			Meaning: "The tier evicts data when it holds more than this share of its quota. (GooseFS ignores this since 2.3.)"},
 		{Name: level + ".watermark.low.ratio", Template: true, Type: Ratio, Default: "0.7", Scope: Worker,
 			Meaning: "Eviction stops at this share of the quota. With the same value as the high one, no more is evicted than is needed."},
-		{Name: "goosefs.worker.block.annotator.class", Type: Enum, Default: "LRU", Scope: Worker,
+		{Name: "goosefs.worker.block.annotator.class", Type: Enum, Default: "ADAPTIVE", Scope: Worker,
 			Values: []string{
-				"TINYLFU", "LRU", "NONE", "LRFU",
+				"ADAPTIVE", "TINYLFU", "LRU", "NONE", "LRFU",
 				"com.qcloud.cos.goosefs.worker.block.annotator.LRUAnnotator", "com.qcloud.cos.goosefs.worker.block.annotator.LRFUAnnotator",
 				"goosefs.worker.block.annotator.LRUAnnotator", "goosefs.worker.block.annotator.LRFUAnnotator",
 				"alluxio.worker.block.annotator.LRUAnnotator", "alluxio.worker.block.annotator.LRFUAnnotator",
 			},
-			Meaning: "The eviction policy. LRU, the default as in GooseFS: the least recently used data first. TINYLFU: the least frequently used data first, so a scan does not empty the cache. " +
+			Meaning: "The eviction policy. ADAPTIVE keeps what is read again, also a part of a dataset that does not fit, and lets scans pass through. " +
+				"LRU, as in GooseFS: the least recently used data first. TINYLFU: the least frequently used data first, so a scan does not empty the cache. " +
 				"NONE: no eviction; data that does not fit is not cached. LRFU means TINYLFU. Class names of GooseFS and Alluxio are accepted."},
 	}
 }

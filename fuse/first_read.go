@@ -75,6 +75,7 @@ func (h *handle) firstRead(ctx context.Context) error {
 		h.n.m.firstReads.note(h.n.id)
 		return nil
 	}
+	h.looked = true
 	look := info.Length
 	if look > smallFile {
 		look = firstLook

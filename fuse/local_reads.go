@@ -3,6 +3,8 @@ package fuse
 import (
 	"os"
 
+	"goosefs/client"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -28,4 +30,14 @@ func pagesHeld(f *os.File, otherwise int64) int64 {
 		return otherwise
 	}
 	return int64(stat.Cache+stat.Evicted) * int64(os.Getpagesize())
+}
+
+// useNoter is the ability of a [Tree] to tell workers of reads that they did not see.
+type useNoter interface{ NoteUse(info client.Info) }
+
+// noteUse is for a file that is being closed. If neither a worker nor the mount gave any bytes, they came from the kernel's pages.
+func (h *handle) noteUse() {
+	if tree, able := h.n.m.tree.(useNoter); able && h.direct == nil && !h.looked && h.taken.Load() == 0 {
+		tree.NoteUse(*h.opened)
+	}
 }

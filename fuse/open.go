@@ -5,6 +5,7 @@ import (
 	"goosefs/client"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -16,6 +17,8 @@ type handle struct {
 	inode  *openNode
 	direct *os.File // of the inode; nil: it has none
 	opened *client.Info
+	looked bool         // see [handle.firstRead]
+	taken  atomic.Int64 // bytes that the kernel has asked for
 
 	mu      sync.RWMutex // held for reading while file is read
 	version *client.Info // of file
@@ -172,6 +175,7 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 		if h.direct != nil && passed {
 			h.countPassthrough()
 		}
+		h.noteUse()
 		h.closeFile()
 	}
 	if unused := s.m.open.released(in.NodeId, in.Unique, passed); unused != 0 {

@@ -104,6 +104,7 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 	if len(want) > 0 && h.direct != nil && h.inode.mode.has(version.Revision) {
 		return h.readDirect(want, off)
 	}
+	h.taken.Add(int64(len(want)))
 	for h.mu.RLock(); h.version != version; h.mu.RLock() {
 		h.mu.RUnlock()
 		h.mu.Lock()

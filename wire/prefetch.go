@@ -2,3 +2,6 @@ package wire
 
 // MaxPrefetch is how many files a call of PrefetchFiles or FindSources may name.
 const MaxPrefetch = 256
+
+// MaxUses is how many files a call of NoteUses may name.
+const MaxUses = 1 << 14

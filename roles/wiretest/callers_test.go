@@ -102,7 +102,7 @@ func admitted() map[string]string {
 		{"Paths", users, "ListSettings"},
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},
-		{"Prefetch", users, "PrefetchFiles"},
+		{"Prefetch", users, "PrefetchFiles NoteUses"},
 		{"Process", users, "Describe HotFiles"},
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},

@@ -101,10 +101,7 @@ func (r *backgroundFills) fetch(ctx context.Context, file int64) (bytes int64, e
 		if err != nil {
 			return bytes, err
 		}
-		f, err := r.worker.cache.OpenShared(file)
-		switch {
-		case err == nil:
-			return bytes, f.Close()
+		switch err := r.worker.cache.CheckShared(file); {
 		case errors.Is(err, blockcache.ErrUnverified):
 			pause(ctx, time.Second)
 		case !errors.Is(err, blockcache.ErrPartial):
@@ -123,6 +120,9 @@ func (r *backgroundFills) fetchOnce(ctx context.Context, x *file) (bytes int64, 
 		off += n
 		if len(gaps) == 0 {
 			continue
+		}
+		if x.cached.Evicted(gaps[0].Off) { // it has just passed through, and would again
+			return bytes, errTight
 		}
 		for yields := 0; yields < backgroundYields && fills.busy() && ctx.Err() == nil; yields++ {
 			pause(ctx, backgroundYield)

@@ -42,6 +42,7 @@ func (s *blockService) SyncCache(ctx context.Context, req *pb.SyncCacheRequest) 
 		return nil, err
 	}
 	defer at.cached.Release()
+	at.cached.Want(at.off, at.n)
 	if err := s.fills.ensure(ctx, at.file, at.off, at.n); err != nil {
 		return nil, err
 	}
@@ -64,6 +65,9 @@ func (s *blockService) AsyncCache(ctx context.Context, req *pb.AsyncCacheRequest
 		return nil, err
 	}
 	at.near = req.GetSourceHost() != "" && wire.HostPort(req.GetSourceHost(), int(req.GetSourcePort())) != s.address()
+	if req.GetSourceHost() == "" { // a mount expects all of it to be read; official clients ask for whatever they have read of
+		at.cached.Want(at.off, at.n)
+	}
 	go func() {
 		defer s.async.Release(1)
 		defer at.cached.Release()

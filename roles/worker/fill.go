@@ -156,6 +156,7 @@ func (f *fills) read(ctx context.Context, x *file, p []byte, w want, beat func()
 			continue // it has just been kept
 		}
 		n, err = fl.read(ctx, p, w.off, beat)
+		fl.countServed(n)
 		f.release(fl)
 		if err == errAbandoned {
 			continue
@@ -365,7 +366,10 @@ func (f *fills) forget(files []int64) {
 
 // release drops a reference to a flight.
 func (f *fills) release(fl *flight) {
-	buf := fl.release()
+	buf, served := fl.release()
+	if served > 0 {
+		f.cache.Served(fl.file, fl.off, served)
+	}
 	pool := f.small
 	switch int64(cap(buf)) {
 	case chunk:

@@ -33,6 +33,7 @@ type flight struct {
 		keepEnded bool          // it takes no more: it has all, or refused
 		err       error         // why there will not be more
 		more      chan struct{} // closed when one of those above changes; nil: nobody waits
+		served    int64         // bytes that readers have copied
 		refs      int
 		waiting   int       // readers who wait for bytes
 		wanted    time.Time // when somebody last asked for bytes
@@ -63,16 +64,23 @@ func (fl *flight) hold() {
 	fl.mu.refs++
 }
 
-// release drops a reference and returns the buffer if it was the last.
-func (fl *flight) release() (unused []byte) {
+// release drops a reference and returns the buffer if it was the last, and how many of its bytes readers got.
+func (fl *flight) release() (unused []byte, served int64) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	fl.mu.refs--
 	if fl.mu.refs > 0 {
-		return nil
+		return nil, 0
 	}
 	unused, fl.mu.data = fl.mu.data, nil
-	return unused
+	return unused, min(fl.mu.served, fl.size())
+}
+
+// countServed counts bytes that a reader has copied.
+func (fl *flight) countServed(n int) {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	fl.mu.served += int64(n)
 }
 
 // setBuffer sets the buffer before the fetch starts.

@@ -81,6 +81,7 @@ func (w *Worker) loadPiece(ctx context.Context, mount *clusterpb.FileSource, p *
 		return err
 	}
 	defer x.cached.Release()
+	x.cached.Want(p.GetOffset(), p.GetLength())
 	return w.fills.ensure(ctx, x, p.GetOffset(), p.GetLength())
 }
 

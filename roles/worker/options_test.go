@@ -47,7 +47,7 @@ func TestFromConf(t *testing.T) {
 		t.Errorf("tiers %+v", o.Cache.Tiers)
 	}
 	for annotator, want := range map[string]string{
-		"": blockcache.LRU, "TINYLFU": blockcache.TINYLFU, "tinylfu": blockcache.TINYLFU, "LRFU": blockcache.TINYLFU,
+		"": blockcache.ADAPTIVE, "adaptive": blockcache.ADAPTIVE, "TINYLFU": blockcache.TINYLFU, "tinylfu": blockcache.TINYLFU, "LRFU": blockcache.TINYLFU,
 		"LRU": blockcache.LRU, "lru": blockcache.LRU, "NONE": blockcache.NONE, "none": blockcache.NONE,
 		"com.qcloud.cos.goosefs.worker.block.annotator.LRUAnnotator":  blockcache.LRU,
 		"com.qcloud.cos.goosefs.worker.block.annotator.LRFUAnnotator": blockcache.TINYLFU,
@@ -67,7 +67,7 @@ func TestFromConf(t *testing.T) {
 func TestAnUnknownPolicyIsRefused(t *testing.T) {
 	t.Setenv("GOOSEFS_CONF_DIR", t.TempDir())
 	_, _, err := conf.Load(conf.Input{Args: []string{"goosefs.worker.block.annotator.class=com.example.MyAnnotator"}, Role: conf.RoleWorker})
-	if err == nil || !strings.Contains(err.Error(), "write one of TINYLFU, LRU, NONE") || strings.Contains(err.Error(), "\n") {
+	if err == nil || !strings.Contains(err.Error(), "write one of ADAPTIVE, TINYLFU, LRU, NONE") || strings.Contains(err.Error(), "\n") {
 		t.Errorf("%v", err)
 	}
 }

@@ -25,7 +25,7 @@ const (
 
 type FileIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []int64                `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"` // at most 256
+	Ids           []int64                `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"` // at most 256; for NoteUses 16384
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,6 +103,42 @@ func (*FilesPrefetched) Descriptor() ([]byte, []int) {
 	return file_cluster_prefetch_proto_rawDescGZIP(), []int{1}
 }
 
+type UsesNoted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsesNoted) Reset() {
+	*x = UsesNoted{}
+	mi := &file_cluster_prefetch_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsesNoted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsesNoted) ProtoMessage() {}
+
+func (x *UsesNoted) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_prefetch_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsesNoted.ProtoReflect.Descriptor instead.
+func (*UsesNoted) Descriptor() ([]byte, []int) {
+	return file_cluster_prefetch_proto_rawDescGZIP(), []int{2}
+}
+
 type FoundSources struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sources       []*FileSource          `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
@@ -112,7 +148,7 @@ type FoundSources struct {
 
 func (x *FoundSources) Reset() {
 	*x = FoundSources{}
-	mi := &file_cluster_prefetch_proto_msgTypes[2]
+	mi := &file_cluster_prefetch_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +160,7 @@ func (x *FoundSources) String() string {
 func (*FoundSources) ProtoMessage() {}
 
 func (x *FoundSources) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_prefetch_proto_msgTypes[2]
+	mi := &file_cluster_prefetch_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +173,7 @@ func (x *FoundSources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundSources.ProtoReflect.Descriptor instead.
 func (*FoundSources) Descriptor() ([]byte, []int) {
-	return file_cluster_prefetch_proto_rawDescGZIP(), []int{2}
+	return file_cluster_prefetch_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FoundSources) GetSources() []*FileSource {
@@ -154,11 +190,13 @@ const file_cluster_prefetch_proto_rawDesc = "" +
 	"\x16cluster/prefetch.proto\x12\x12goosefs.cluster.v1\x1a\x15cluster/cluster.proto\"\x1b\n" +
 	"\aFileIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x03R\x03ids\"\x11\n" +
-	"\x0fFilesPrefetched\"H\n" +
+	"\x0fFilesPrefetched\"\v\n" +
+	"\tUsesNoted\"H\n" +
 	"\fFoundSources\x128\n" +
-	"\asources\x18\x01 \x03(\v2\x1e.goosefs.cluster.v1.FileSourceR\asources2]\n" +
+	"\asources\x18\x01 \x03(\v2\x1e.goosefs.cluster.v1.FileSourceR\asources2\xa5\x01\n" +
 	"\bPrefetch\x12Q\n" +
-	"\rPrefetchFiles\x12\x1b.goosefs.cluster.v1.FileIDs\x1a#.goosefs.cluster.v1.FilesPrefetched2[\n" +
+	"\rPrefetchFiles\x12\x1b.goosefs.cluster.v1.FileIDs\x1a#.goosefs.cluster.v1.FilesPrefetched\x12F\n" +
+	"\bNoteUses\x12\x1b.goosefs.cluster.v1.FileIDs\x1a\x1d.goosefs.cluster.v1.UsesNoted2[\n" +
 	"\vFileSources\x12L\n" +
 	"\vFindSources\x12\x1b.goosefs.cluster.v1.FileIDs\x1a .goosefs.cluster.v1.FoundSourcesB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
@@ -174,21 +212,24 @@ func file_cluster_prefetch_proto_rawDescGZIP() []byte {
 	return file_cluster_prefetch_proto_rawDescData
 }
 
-var file_cluster_prefetch_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_cluster_prefetch_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_cluster_prefetch_proto_goTypes = []any{
 	(*FileIDs)(nil),         // 0: goosefs.cluster.v1.FileIDs
 	(*FilesPrefetched)(nil), // 1: goosefs.cluster.v1.FilesPrefetched
-	(*FoundSources)(nil),    // 2: goosefs.cluster.v1.FoundSources
-	(*FileSource)(nil),      // 3: goosefs.cluster.v1.FileSource
+	(*UsesNoted)(nil),       // 2: goosefs.cluster.v1.UsesNoted
+	(*FoundSources)(nil),    // 3: goosefs.cluster.v1.FoundSources
+	(*FileSource)(nil),      // 4: goosefs.cluster.v1.FileSource
 }
 var file_cluster_prefetch_proto_depIdxs = []int32{
-	3, // 0: goosefs.cluster.v1.FoundSources.sources:type_name -> goosefs.cluster.v1.FileSource
+	4, // 0: goosefs.cluster.v1.FoundSources.sources:type_name -> goosefs.cluster.v1.FileSource
 	0, // 1: goosefs.cluster.v1.Prefetch.PrefetchFiles:input_type -> goosefs.cluster.v1.FileIDs
-	0, // 2: goosefs.cluster.v1.FileSources.FindSources:input_type -> goosefs.cluster.v1.FileIDs
-	1, // 3: goosefs.cluster.v1.Prefetch.PrefetchFiles:output_type -> goosefs.cluster.v1.FilesPrefetched
-	2, // 4: goosefs.cluster.v1.FileSources.FindSources:output_type -> goosefs.cluster.v1.FoundSources
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
+	0, // 2: goosefs.cluster.v1.Prefetch.NoteUses:input_type -> goosefs.cluster.v1.FileIDs
+	0, // 3: goosefs.cluster.v1.FileSources.FindSources:input_type -> goosefs.cluster.v1.FileIDs
+	1, // 4: goosefs.cluster.v1.Prefetch.PrefetchFiles:output_type -> goosefs.cluster.v1.FilesPrefetched
+	2, // 5: goosefs.cluster.v1.Prefetch.NoteUses:output_type -> goosefs.cluster.v1.UsesNoted
+	3, // 6: goosefs.cluster.v1.FileSources.FindSources:output_type -> goosefs.cluster.v1.FoundSources
+	4, // [4:7] is the sub-list for method output_type
+	1, // [1:4] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -206,7 +247,7 @@ func file_cluster_prefetch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_prefetch_proto_rawDesc), len(file_cluster_prefetch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Prefetch_PrefetchFiles_FullMethodName = "/goosefs.cluster.v1.Prefetch/PrefetchFiles"
+	Prefetch_NoteUses_FullMethodName      = "/goosefs.cluster.v1.Prefetch/NoteUses"
 )
 
 // PrefetchClient is the client API for Prefetch service.
@@ -33,6 +34,8 @@ type PrefetchClient interface {
 	// PrefetchFiles caches small files whole, many at once, with what readers leave of the source. It returns when that is over. It
 	// skips files that are gone, and fails if several cannot be cached.
 	PrefetchFiles(ctx context.Context, in *FileIDs, opts ...grpc.CallOption) (*FilesPrefetched, error)
+	// NoteUses says that programs have read files from the pages of their kernel. What is cached of them ranks as read.
+	NoteUses(ctx context.Context, in *FileIDs, opts ...grpc.CallOption) (*UsesNoted, error)
 }
 
 type prefetchClient struct {
@@ -53,6 +56,16 @@ func (c *prefetchClient) PrefetchFiles(ctx context.Context, in *FileIDs, opts ..
 	return out, nil
 }
 
+func (c *prefetchClient) NoteUses(ctx context.Context, in *FileIDs, opts ...grpc.CallOption) (*UsesNoted, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UsesNoted)
+	err := c.cc.Invoke(ctx, Prefetch_NoteUses_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PrefetchServer is the server API for Prefetch service.
 // All implementations must embed UnimplementedPrefetchServer
 // for forward compatibility.
@@ -62,6 +75,8 @@ type PrefetchServer interface {
 	// PrefetchFiles caches small files whole, many at once, with what readers leave of the source. It returns when that is over. It
 	// skips files that are gone, and fails if several cannot be cached.
 	PrefetchFiles(context.Context, *FileIDs) (*FilesPrefetched, error)
+	// NoteUses says that programs have read files from the pages of their kernel. What is cached of them ranks as read.
+	NoteUses(context.Context, *FileIDs) (*UsesNoted, error)
 	mustEmbedUnimplementedPrefetchServer()
 }
 
@@ -74,6 +89,9 @@ type UnimplementedPrefetchServer struct{}
 
 func (UnimplementedPrefetchServer) PrefetchFiles(context.Context, *FileIDs) (*FilesPrefetched, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrefetchFiles not implemented")
+}
+func (UnimplementedPrefetchServer) NoteUses(context.Context, *FileIDs) (*UsesNoted, error) {
+	return nil, status.Error(codes.Unimplemented, "method NoteUses not implemented")
 }
 func (UnimplementedPrefetchServer) mustEmbedUnimplementedPrefetchServer() {}
 func (UnimplementedPrefetchServer) testEmbeddedByValue()                  {}
@@ -114,6 +132,24 @@ func _Prefetch_PrefetchFiles_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Prefetch_NoteUses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FileIDs)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PrefetchServer).NoteUses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Prefetch_NoteUses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PrefetchServer).NoteUses(ctx, req.(*FileIDs))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Prefetch_ServiceDesc is the grpc.ServiceDesc for Prefetch service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,6 +160,10 @@ var Prefetch_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PrefetchFiles",
 			Handler:    _Prefetch_PrefetchFiles_Handler,
+		},
+		{
+			MethodName: "NoteUses",
+			Handler:    _Prefetch_NoteUses_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

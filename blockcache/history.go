@@ -1,0 +1,126 @@
+package blockcache
+
+import (
+	"math/bits"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// history remembers when evicted blocks were last used. All directories of a cache share it, because a block may return to
+// another one. It is a hash table that forgets the oldest block of a bucket. It takes no memory before the first eviction.
+type history struct {
+	dirs  int           // that share it
+	clock atomic.Uint64 // bytes of blocks that were put or used again
+
+	mu struct {
+		sync.Mutex
+		buckets [][8]ghost // the length is a power of two
+	}
+}
+
+// ghost is an evicted block: from the top, 21 bits of its hash, a bit for [standing].proven, the number of bits of its last reuse
+// distance, and the time in chunks. 0 is none.
+type ghost uint64
+
+const (
+	timeBits            = 36
+	ghostTime     ghost = 1<<timeBits - 1
+	ghostDistance ghost = 63 << timeBits
+	ghostProven   ghost = 64 << timeBits
+	ghostTag            = ^(ghostTime | ghostDistance | ghostProven)
+
+	bucketsPerBlock = 3 // so epochs over some 20 times the cache are still recognized
+	leastBuckets    = 1024
+)
+
+func tagOf(hash uint64) ghost { return ghost(hash)&ghostTag | 1<<63 }
+
+func (h *history) now() uint64                { return h.clock.Load() }
+func (h *history) advance(bytes int64) uint64 { return h.clock.Add(uint64(bytes)) }
+
+// age is the time since a ghost was last used. The time in a ghost wraps after 4 PiB.
+func (h *history) age(g ghost) uint64 {
+	return uint64((ghost(h.now()/ChunkSize)-g)&ghostTime) * ChunkSize
+}
+
+// add remembers a block. blocks is how many its directory holds.
+func (h *history) add(hash uint64, s standing, blocks int) {
+	g := tagOf(hash) | ghost(min(bits.Len64(s.distance), 63))<<timeBits | ghost(s.last/ChunkSize)&ghostTime
+	if s.proven {
+		g |= ghostProven
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.mu.buckets == nil {
+		h.mu.buckets = make([][8]ghost, leastBuckets)
+	}
+	for len(h.mu.buckets) < bucketsPerBlock*blocks*h.dirs {
+		h.mu.buckets = slices.Concat(h.mu.buckets, h.mu.buckets) // so each ghost is in its bucket
+	}
+	slot := h.findLocked(hash)
+	if slot == nil {
+		slot = h.oldestLocked(hash)
+	}
+	*slot = g
+}
+
+// take returns the distances of an evicted block that is used now, and forgets it.
+func (h *history) take(hash uint64) (s standing, known bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	slot := h.findLocked(hash)
+	if slot == nil {
+		return s, false
+	}
+	g := *slot
+	*slot = 0
+	s.distance, s.proven = h.age(g), g&ghostProven != 0
+	s.earlier = 1<<(g&ghostDistance>>timeBits) - 1
+	return s, true
+}
+
+// has reports whether a block is remembered.
+func (h *history) has(hash uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.findLocked(hash) != nil
+}
+
+func (h *history) bucketLocked(hash uint64) []ghost {
+	if h.mu.buckets == nil {
+		return nil
+	}
+	return h.mu.buckets[hash&uint64(len(h.mu.buckets)-1)][:]
+}
+
+func (h *history) findLocked(hash uint64) *ghost {
+	bucket := h.bucketLocked(hash)
+	for i, g := range bucket {
+		if g&ghostTag == tagOf(hash) {
+			return &bucket[i]
+		}
+	}
+	return nil
+}
+
+// oldestLocked is a free slot of a block's bucket, or else the oldest.
+func (h *history) oldestLocked(hash uint64) *ghost {
+	bucket := h.bucketLocked(hash)
+	oldest := &bucket[0]
+	for i, g := range bucket {
+		if g == 0 {
+			return &bucket[i]
+		}
+		if h.age(g) > h.age(*oldest) {
+			oldest = &bucket[i]
+		}
+	}
+	return oldest
+}
+
+// Evicted reports whether the adaptive policy has evicted the block at an offset, and nobody has read it since.
+func (f *File) Evicted(off int64) bool {
+	info := f.entry.info
+	return f.cache.past.has(blockHash(info.ID, off/info.BlockSize))
+}

@@ -27,6 +27,19 @@ type jumps struct {
 	hits  int            // in blocks that were asked for and read before
 	read  map[int64]bool // blocks, by index
 	asked map[int64]bool
+	back  bool // it has jumped backwards
+}
+
+// onward counts a jump to off, and reports whether all so far have led towards the end of the file. That is how columns are read.
+func (j *jumps) onward(off int64) bool {
+	if j.back = j.back || off < j.last; j.back {
+		return false
+	}
+	if off > j.last {
+		j.last = off
+		j.count++
+	}
+	return true
 }
 
 // note takes note of a jump to off, in a block of a file that has so many. It returns the blocks to fetch now: the one that is
@@ -59,6 +72,9 @@ func (j *jumps) note(off, block, blocks int64) (fetch []int64) {
 // noteJumpLocked has the blocks around a read fetched that the window has just been told of, if the file seems to be mapped.
 func (x *File) noteJumpLocked(off, n int64) {
 	if n < jumpLeast || !x.mu.jumped() || !x.cached() || x.fs.cfg.NoFill {
+		return
+	}
+	if x.mu.jumps.onward(off) {
 		return
 	}
 	size := x.info.blockSize()

@@ -50,7 +50,15 @@ func (x *File) planRead(off, n int64) ([]*page, error) {
 			x.dropLocked(pg)
 		}
 	}
-	x.fetchMissingLocked(first, end, beyond, (off+n+pageSize-1)/pageSize)
+	warranted, rounded := x.mu.warranted()
+	if cut := beyond - warranted/pageSize; cut > 0 {
+		end, beyond = end-cut, beyond-cut
+	}
+	how := exact
+	if beyond > 0 && rounded {
+		how = ahead
+	}
+	x.fetchMissingLocked(how, first, end, beyond, (off+n+pageSize-1)/pageSize)
 	var pages []*page
 	for i := off / pageSize; i*pageSize < off+n; i++ {
 		pg := x.mu.pages[i]
@@ -72,7 +80,8 @@ func (x *File) readAheadBytes(off, n int64) int64 {
 	if beyond == 0 {
 		return 0
 	}
-	return max(0, min(end*pageSize, x.info.Length)-off-n)
+	warranted, _ := x.mu.warranted()
+	return min(max(0, min(end*pageSize, x.info.Length)-off-n), warranted/workerFactor)
 }
 
 // releasePages ends a read of pages.

@@ -55,11 +55,7 @@ func pageRangeEnd(first, end, beyond, read int64, last bool) int64 {
 }
 
 // fetchMissingLocked gets going what is missing of the pages first ≤ i < end, of which those from read on are ahead.
-func (x *File) fetchMissingLocked(first, end, beyond, read int64) {
-	how := exact
-	if beyond > 0 {
-		how = ahead
-	}
+func (x *File) fetchMissingLocked(how pattern, first, end, beyond, read int64) {
 	for i := first; i < end; {
 		if x.mu.pages[i] != nil {
 			i++

@@ -1,6 +1,9 @@
 package client
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // pageSize is the unit of what is fetched ahead. It is as much as a worker sends in one message.
 const pageSize = 1 << 20
@@ -22,7 +25,7 @@ const (
 type window struct {
 	length int64 // of the file
 	ahead  int64 // at most, pages, of all runs
-	most   int64 // bytes that were read in one sequence
+	most   int64 // bytes that were read in one sequence from the start
 	runs   []run // the last used first
 }
 
@@ -32,6 +35,7 @@ type run struct {
 	bytes      int64 // read so far
 	hits       int   // reads that went on where the one before ended
 	first, end int64 // pages that it wants, if it is a sequence
+	fromStart  bool  // it began at the start of the file, or continues a run that did
 }
 
 func newWindow(length, ahead int64) window {
@@ -49,7 +53,7 @@ func (w *window) read(off, n int64) (first, end, beyond int64) {
 		r.next = reached
 		r.hits++
 	}
-	if r.hits > runsBegin {
+	if r.hits > runsBegin && r.fromStart {
 		w.most = max(w.most, r.bytes)
 	}
 	if w.ahead > 0 && r.hits > runsBegin {
@@ -61,6 +65,23 @@ func (w *window) read(off, n int64) (first, end, beyond int64) {
 	}
 	w.runs = slices.Insert(w.runs, 0, r)
 	return r.first, r.end, beyond
+}
+
+// A run that begins in the middle of a file may be a column or a sample, and end at any moment. All that is fetched ahead of it
+// must not exceed what its program has read.
+const (
+	kernelAhead  = 2 * pageSize  // of a run may be the kernel's readahead
+	longRun      = 16 * pageSize // from here on, a worker may fetch up to its next segment border
+	workerFactor = 4             // a worker that lends a descriptor fetches up to so many times the readahead that it is asked for
+)
+
+// warranted is how many bytes may be fetched ahead of the last read, and whether a worker may round that up.
+func (w *window) warranted() (bytes int64, rounded bool) {
+	last := w.runs[0]
+	if last.fromStart {
+		return math.MaxInt64, true
+	}
+	return max(0, last.bytes-kernelAhead), last.bytes >= longRun
 }
 
 // jumped says that the last read went on where none had ended, and was not merely overtaken by others of a sequence.
@@ -84,10 +105,13 @@ func (w *window) takeRun(off int64) run {
 			return r
 		}
 	}
+	r := run{next: off}
+	r.fromStart = off == 0 || slices.ContainsFunc(w.runs, func(o run) bool {
+		return o.fromStart && o.bytes > pageSize && max(o.next-off, off-o.next) <= overtaken
+	})
 	if len(w.runs) == runsKept {
 		w.runs = w.runs[:runsKept-1]
 	}
-	r := run{next: off}
 	if off == 0 {
 		r.hits = runsBegin
 	}

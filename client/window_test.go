@@ -81,3 +81,23 @@ func FuzzWindow(f *testing.F) {
 		}
 	})
 }
+
+// Only a reader from the start of a file gets more ahead than it has read, also if its reads overtake each other.
+func TestWarranted(t *testing.T) {
+	w := newWindow(1000*pageSize, 16*pageSize)
+	for _, page := range []int64{0, 1, 2, 5} {
+		w.read(page*pageSize, pageSize)
+		if bytes, rounded := w.warranted(); bytes < w.length || !rounded {
+			t.Errorf("page %d: %d bytes, %t", page, bytes, rounded)
+		}
+	}
+	for i := range int64(20) {
+		w.read((500+i)*pageSize, pageSize)
+		if bytes, rounded := w.warranted(); bytes != max(0, i-1)*pageSize || rounded != (i >= 15) {
+			t.Errorf("%d pages from the middle: %d bytes, %t", i+1, bytes, rounded)
+		}
+	}
+	if w.most != 3*pageSize {
+		t.Errorf("%d bytes count towards fetching the rest", w.most)
+	}
+}

@@ -76,16 +76,10 @@ func (h *handle) firstRead(ctx context.Context) error {
 		return nil
 	}
 	h.looked = true
-	look := info.Length
-	if look > smallFile {
-		look = firstLook
-	}
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
 	m, p := h.n.m, h.n.path()
-	buf := m.firstReads.buffer(look)
-	_, err := h.file.ReadAt(ctx, (*buf)[:look], 0)
-	m.firstReads.buffers.Put(buf)
+	err := h.look(ctx)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.note(h.n.id)
 		return nil
@@ -104,5 +98,25 @@ func (h *handle) firstRead(ctx context.Context) error {
 			m.inodes.giveUp(h.n.id)
 		}
 	}
+	return err
+}
+
+// prober is the ability of a [File] to check its version without reading ahead.
+type prober interface {
+	Probe(ctx context.Context) error
+}
+
+// look reads the beginning of the file, or all of a small one. If its reader is expected to take only a part, it reads the least.
+func (h *handle) look(ctx context.Context) error {
+	m, look := h.n.m, h.opened.Length
+	if file, able := h.file.(prober); able && m.prefetcher.takesParts(h.n, look) {
+		return file.Probe(ctx)
+	}
+	if look > smallFile {
+		look = firstLook
+	}
+	buf := m.firstReads.buffer(look)
+	defer m.firstReads.buffers.Put(buf)
+	_, err := h.file.ReadAt(ctx, (*buf)[:look], 0)
 	return err
 }

@@ -56,6 +56,11 @@ func (n node) readUnopened(ctx context.Context, info *client.Info, want []byte, 
 	})
 	if fresh {
 		n.m.nodes.use(n.id)
+		taken := info.Length // nothing tells when the reader is done; one who begins at the start is expected to read on
+		if off > 0 {
+			taken = int64(len(want))
+		}
+		n.m.prefetcher.noteTaken(n, info.Length, taken)
 		n.m.prefetcher.opened(n)
 	}
 	result, errno := n.fill(ctx, k.file, want, off)

@@ -176,6 +176,7 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 			h.countPassthrough()
 		}
 		h.noteUse()
+		s.m.prefetcher.noteTaken(h.n, h.opened.Length, h.taken.Load())
 		h.closeFile()
 	}
 	if unused := s.m.open.released(in.NodeId, in.Unique, passed); unused != 0 {

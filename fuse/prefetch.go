@@ -35,6 +35,7 @@ type prefetcher struct {
 	active  atomic.Bool   // the plan is not empty
 	batches chan struct{} // holds one for each batch under way
 	wg      sync.WaitGroup
+	habits  prefetch.Habits // also if nothing is prefetched
 
 	walks struct {
 		sync.Mutex              // no other lock is taken while it is held
@@ -83,6 +84,9 @@ func (p *prefetcher) opened(n node) {
 	if !counts || f.Cached && !p.active.Load() {
 		return
 	}
+	if p.takesParts(n, f.Size) {
+		return
+	}
 	dir, now := strings.TrimPrefix(path.Dir(n.path()), n.m.opts.Root), time.Now()
 	if dir == "." { // it has no name any more
 		return
@@ -94,6 +98,18 @@ func (p *prefetcher) opened(n node) {
 		p.active.Store(!p.mu.plan.Empty())
 		p.wakeLocked(n.m)
 	}
+}
+
+// noteTaken is told how many bytes a reader has taken of a file.
+func (p *prefetcher) noteTaken(n node, size, taken int64) {
+	if size > prefetch.PartLeast && taken > 0 { // spares the path
+		p.habits.Note(path.Dir(n.path()), size, taken)
+	}
+}
+
+// takesParts reports whether only a small part of a file is expected to be read.
+func (p *prefetcher) takesParts(n node, size int64) bool {
+	return size > prefetch.PartLeast && p.habits.TakesParts(path.Dir(n.path()), size)
 }
 
 func (p *prefetcher) wakeLocked(m *view) {

@@ -36,6 +36,7 @@ type Log struct {
 	stopOnce    sync.Once
 	failed      chan struct{} // closed before stop if the log failed
 	full        atomic.Bool   // see space.go
+	spare       atomic.Int64  // see [Log.TakeSpare]
 	slow        slowness
 	latencies   latencies
 	applierDone <-chan struct{}

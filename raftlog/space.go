@@ -19,6 +19,8 @@ import (
 // still writes, elections above all, fits into the segment that is allocated already. When there is space again it
 // is full no more, by itself.
 //
+// A member that is alone can still log a little: the next segment is allocated ahead. See [Log.TakeSpare].
+//
 // When somebody else fills the disk to the last byte the reserve is gone too. Then the file BALLAST is given up, so
 // that the state machine can write its checkpoint and old segments can be deleted. It comes back with the space.
 
@@ -68,6 +70,9 @@ func (w *writer) checkSpace() error {
 	ballast := filepath.Join(cfg.Dir, ballastName)
 	_, err = os.Lstat(ballast)
 	kept := err == nil
+	if ready, err := w.journal.prepared(); err == nil && ready {
+		w.log.spare.Store(wal.SegmentSizeBytes / 2)
+	}
 	switch decideSpace(free, cfg.ReserveBytes, cfg.BallastBytes, full, kept) {
 	case stopTaking:
 		cfg.Log.Error("the journal's disk is full: the cluster accepts no changes until there is space", "dir", cfg.Dir, "free", free, "needed", cfg.ReserveBytes)
@@ -96,6 +101,24 @@ func (w *writer) checkSpace() error {
 		}
 	}
 	return nil
+}
+
+// recordOverhead is more than the journal takes for a command beside its bytes.
+const recordOverhead = 128
+
+// TakeSpare reports whether a command of so many bytes fits into segments that are allocated already, and counts it. The caller
+// may then give it to [Log.ProposeReserved] on a full disk. Half a segment is left for elections and for other reserved commands.
+// Only a member that is alone has a spare: full followers take no entries.
+func (l *Log) TakeSpare(bytes int) bool {
+	if len(l.Members()) > 1 {
+		return false
+	}
+	n := int64(bytes) + recordOverhead
+	if l.spare.Add(-n) < 0 {
+		l.spare.Add(n)
+		return false
+	}
+	return true
 }
 
 // press has the log truncated as far as it goes.

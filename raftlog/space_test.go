@@ -268,3 +268,22 @@ func missing(t *testing.T, format string, args ...any) {
 	}
 	t.Skipf(format, args...)
 }
+
+// A member that is alone has half a segment to spare, whatever is free.
+func TestTakeSpare(t *testing.T) {
+	for members, want := range map[int]bool{1: true, 3: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var free atomic.Int64
+			free.Store(1 << 40)
+			c := newCluster(t, members, func(cfg *Config) { cfg.Inject(Faults{Free: free.Load}) })
+			defer c.close()
+			l := c.leader()
+			free.Store(0)
+			time.Sleep(2*spaceCheck + spaceCheck/2)
+			third := int(wal.SegmentSizeBytes / 3)
+			if first, second := l.TakeSpare(third), l.TakeSpare(third); first != want || second || l.TakeSpare(1) != want {
+				t.Errorf("%d members: a third of a segment fits: %t; another: %t", members, first, second)
+			}
+		})
+	}
+}

@@ -325,7 +325,7 @@ type command = writeback.Command
 // propose makes a command happen on all masters, has workers drop what it removed, and tells mounts that the paths and
 // the listings that they are in are not what they were.
 func (m *Master) propose(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
-	if err := m.checkDiskSpace(); err != nil {
+	if err := m.checkDiskSpace(); err != nil && !m.logsOnFullDisk(c) {
 		return nil, err
 	}
 	return m.proposeDone(ctx, c, paths...)

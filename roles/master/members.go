@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -124,6 +125,21 @@ func (m *Master) checkDiskSpace() error {
 		return wire.NotLeader("")
 	}
 	return nil
+}
+
+// logsOnFullDisk reports whether a command may use the journal's spare, and takes that: it only records what an under file system
+// has, and reads need it.
+func (m *Master) logsOnFullDisk(c command) bool {
+	switch c := c.(type) {
+	case metastore.LoadEntries:
+	case metastore.SetAttribute:
+		if !c.FromSource {
+			return false
+		}
+	default:
+		return false
+	}
+	return m.raft.TakeSpare(len(c.Encode()))
 }
 
 // memberAt finds the member at a journal address.

@@ -77,7 +77,7 @@ func (l *metadataSync) recordOmitted(ctx context.Context, r metastore.Resolution
 		l.log.Warn("entries of a directory are not shown", "path", r.Path, "summary", text)
 		set.SetXattr = map[string][]byte{omittedXattr: []byte(text)}
 	}
-	if !l.knowFormat(2) {
+	if !l.knowFormat(2) || l.checkDiskSpace() != nil {
 		return nil // the log has said it
 	}
 	_, err := l.propose(ctx, set, r.Path)

@@ -144,6 +144,11 @@ func TestFullJournalLeavesSource(t *testing.T) {
 	if !has(t, src, "moved") || has(t, src, "moved2") || !has(t, src, "removed") {
 		t.Error("what was refused was done in the source all the same")
 	}
+	put(t, src, "later", "later")
+	wait.Until(t, "a name that is new in the source is found", func() bool { // the next segment is allocated in the background
+		_, err := m.Stat(t.Context(), "/later", client.StatOptions{Sync: true})
+		return err == nil
+	})
 	free.Store(1 << 40)
 	wait.Until(t, "changes are taken again", func() bool { return m.Rename(t.Context(), "/moved", "/moved2") == nil })
 	if !strings.Contains(strings.Join(names(t, m.FS, "/", false), " "), "moved2") {

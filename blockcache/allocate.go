@@ -19,7 +19,7 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 		if b != nil || retired {
 			return b, false
 		}
-		d := chooseDir(c.tiers, e.info, near)
+		d := c.place(e, near)
 		if d == nil {
 			return nil, false
 		}
@@ -79,19 +79,6 @@ func (c *Cache) reserveFor(d *dir, cost int64, near bool) bool {
 		ok, _ = d.reserve(cost, near)
 	}
 	return ok
-}
-
-// chooseDir returns the directory that planDir chooses. Near copies only go where there is room.
-func chooseDir(tiers []*tier, info FileInfo, near bool) *dir {
-	choose := planDir
-	if near {
-		choose = planRoomy
-	}
-	t, d, ok := choose(statesOf(tiers), whole(info)+pageSize)
-	if !ok {
-		return nil
-	}
-	return tiers[t].dirs[d]
 }
 
 // create creates the body's files, whose cost is reserved, unless another call was faster. If it fails, nothing is left and

@@ -53,10 +53,19 @@ type Options struct {
 	// that of all tiers together.
 	Spool Dir
 
+	// Neighbor is left room on its disk.
+	Neighbor Neighbor
+
 	ScrubRate     int64         // bytes a second that the scrubber reads; 0: there is none
 	ScrubInterval time.Duration // between the beginnings of its passes; default 10 minutes
 
 	open opener // how files are opened; nil is the operating system
+}
+
+// Neighbor is another program that needs free space. Directories on the same file system as Path shrink to leave it.
+type Neighbor struct {
+	Path  string
+	Needs int64 // bytes
 }
 
 // Tier is a group of directories of one kind of medium.
@@ -94,6 +103,7 @@ type TierUsage struct {
 	Dirs        []DirUsage
 	Quota, Used int64
 	Evictable   int64   // of Used: what gives way to new data
+	Room        int64   // that new data can take, by evicting if need be; less than the quota leaves if a disk is short of space
 	High, Low   float64 // as in [Tier]
 }
 

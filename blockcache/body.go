@@ -36,7 +36,7 @@ type body struct {
 	seal   uint64  // of a file without an index, see sealed.go; 0: it has one
 	packed *packed // its place in a pack, see packed.go; nil: it has files of its own
 
-	unpacked *body // that has taken its place, with the same bytes
+	successor *body // that has taken its place, with the same bytes
 
 	pages  map[int64]*page
 	paid   []bool // index pages that are allocated on disk

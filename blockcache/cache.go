@@ -14,23 +14,27 @@ const maxSpan = 16
 // Cache is an open cache. Its methods, and those of its Files, may be called
 // from any goroutine.
 type Cache struct {
-	log     *slog.Logger
-	notes   string // see Options
-	open    opener
-	storeID int64
-	tiers   []*tier
-	dirs    []*dir  // of all tiers, and the spool
-	disks   []*tier // where durable files go: the tiers without their directories in memory, or the spool
-	spool   *dir    // nil: none is open
-	evicts  bool    // the policy evicts
-	pack    bool    // see Options
-	past    history // of the adaptive policy
+	log      *slog.Logger
+	notes    string // see Options
+	neighbor Neighbor
+	open     opener
+	storeID  int64
+	tiers    []*tier
+	dirs     []*dir  // of all tiers, and the spool
+	disks    []*tier // where durable files go: the tiers without their directories in memory, or the spool
+	spool    *dir    // nil: none is open
+	evicts   bool    // the policy evicts
+	pack     bool    // see Options
+	past     history // of the adaptive policy
 
 	fds        *descriptors
 	changes    *changeLog
 	counts     counters
 	shared     *sharedFiles
-	unverified *verifyQueue
+	unverified *fileQueue
+	hot        *fileQueue   // files that may belong in a faster tier; nil: files do not move
+	demotions  atomic.Int64 // bytes that the evictor may still move down in this second
+	placed     placements
 	touches    atomic.Uint64
 	writers    atomic.Uint64 // ever
 	scratch    sync.Pool     // of *scratch

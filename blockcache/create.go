@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -167,6 +168,9 @@ func (w *Writer) Commit() error {
 		return w.failure("commit", syscall.EBADF)
 	}
 	info := FileInfo{ID: w.id, Length: w.length, BlockSize: w.length}
+	if w.replaces != nil {
+		info = w.replaces.entry.info
+	}
 	err := info.validate()
 	if err == nil && c.closed {
 		err = w.failure("commit", syscall.EBADF)
@@ -198,7 +202,7 @@ func (w *Writer) commit(info FileInfo) error {
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
-	taken := e.mu.body != w.replaces || e.mu.retired
+	taken := e.mu.body != w.replaces || e.mu.retired || w.movesShared()
 	e.mu.Unlock()
 	if e.info != info || taken {
 		return w.failure("commit", syscall.EEXIST)
@@ -218,9 +222,17 @@ func (w *Writer) commit(info FileInfo) error {
 	}
 	if w.replaces == nil {
 		c.counts.bytesKept.Add(w.length)
+	} else {
+		c.unlinkReplaced(w.replaces) // which notes its blocks as changed
 	}
 	c.changes.note(blockKey{w.id, 0})
 	return nil
+}
+
+// movesShared reports whether another process has opened the file while it was copied to another tier. The spool cannot wait
+// for such readers.
+func (w *Writer) movesShared() bool {
+	return w.replaces != nil && w.replaces.dir != w.cache.spool && w.replaces.shared.Load()
 }
 
 // entryFor returns the entry of the id with a handle on it. It has another length or block size only if such a file is
@@ -302,10 +314,15 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	if s, err := w.data.stat(); err == nil {
 		b.written = s.changed
 	}
-	k := &block{body: b, bytes: w.length}
-	k.charge.Store(w.charge)
-	b.blocks[0] = k
+	var blocks []*block
 	for chunk, record := range w.records {
+		if index := e.info.blockOf(int64(chunk)); b.blocks[index] == nil {
+			b.blocks[index] = &block{body: b, index: index}
+			blocks = append(blocks, b.blocks[index])
+		}
+		k := blocks[len(blocks)-1]
+		k.bytes += e.info.chunkLen(int64(chunk))
+		k.charge.Add(allocated(e.info, int64(chunk)))
 		b.setSlotLocked(int64(chunk), record)
 		b.trustLocked(int64(chunk), record)
 	}
@@ -313,8 +330,12 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	w.data, w.charge = nil, 0
 	e.mu.Lock()
 	alive := !d.isFailed()
+	var before map[int64]*block
+	if old := w.replaces; alive && old != nil {
+		b.pinned.Store(old.pinned.Load())
+		before, old.successor = maps.Clone(old.blocks), b
+	}
 	if alive {
-		b.pinned.Store(w.replaces != nil && w.replaces.pinned.Load())
 		e.mu.body = b
 		b.countKept(w.kept)
 	} else {
@@ -325,7 +346,13 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 		c.retire(b)
 		return false
 	}
-	d.touch(k, c.touches.Add(1))
+	for _, k := range blocks {
+		if old := before[k.index]; old != nil {
+			d.succeed(k, old, c.touches.Add(1))
+		} else {
+			d.touch(k, c.touches.Add(1))
+		}
+	}
 	return true
 }
 

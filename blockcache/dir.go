@@ -37,7 +37,9 @@ type dir struct {
 
 	packer packer
 
-	adaptive *adaptive // mu.policy, if it is that one; guarded by mu
+	adaptive *adaptive    // mu.policy, if it is that one; guarded by mu
+	hot      *fileQueue   // gets the files that are used often; nil: there is no faster tier for them
+	spare    atomic.Int64 // bytes of the disk that are left to the [Neighbor]
 
 	evicting   sync.Mutex   // one at a time frees space here
 	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
@@ -120,7 +122,7 @@ func (d *dir) measure() error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.setLimitLocked(min(d.quota.Load(), d.mu.used+free))
+	d.setLimitLocked(min(d.quota.Load(), max(0, d.mu.used+free-d.spare.Load())))
 	return nil
 }
 
@@ -279,6 +281,9 @@ func (d *dir) candidatesLocked() iter.Seq[candidate] {
 				file: b.body.entry.info.ID, index: b.index, bytes: b.charge.Load(), heat: h, block: b,
 				inUse:  b.pins.Load() > 0 || b.body.shared.Load() || b.isPinned(),
 				spared: unspared <= 0,
+			}
+			if d.adaptive != nil {
+				c.age = d.adaptive.past.now() - b.standing.last
 			}
 			c.busy = class != keptClass && d.busyLocked(b)
 			unspared -= b.place.bytes

@@ -8,12 +8,14 @@
 // # What is evicted first
 //
 // The unit is the block. Each directory ranks its blocks by the configured
-// policy: LRU evicts the block that was used longest ago (policy.go), TINYLFU the
+// policy: ADAPTIVE keeps what is used again (adaptive.go; use.go says what a use is, history.go remembers evicted blocks),
+// LRU evicts the block that was used longest ago (policy.go), TINYLFU the
 // one that was used least often lately (tinylfu.go), NONE evicts nothing. plan.go
 // decides which blocks go and in which directory a new file is stored; evict.go
 // removes them. Never evicted are blocks in use, files that other processes have
 // open (shared.go), and files that are the only copy of their data (create.go).
 // Near copies, blocks that another worker has, too, go before all others (near.go).
+// Under ADAPTIVE, files move between tiers (tiers.go decides, move.go copies).
 //
 // # On disk
 //
@@ -119,14 +121,15 @@
 //	dir.checking    one goroutine at a time looks whether a directory was emptied
 //	Cache.cluster   the directories change to another cluster
 //	dir.evicting    one goroutine at a time frees space in a directory
+//	placements.mu   one goroutine at a time chooses the directory of a new file
 //	entry.names     the names of one file's pair are created, opened, punched or unlinked
 //	Cache.files     the map of entries
 //	entry.mu        everything known of one file
 //	packer.mu       a directory's pack is written or punched; never under entry.mu
 //	dir.mu          a directory's use and its blocks in order of heat
 //
-// descriptors.mu, changeLog.mu, sharedFiles.mu and verifyQueue.mu are leaves. Disk I/O
-// happens under the first five and packer.mu only.
+// descriptors.mu, changeLog.mu, sharedFiles.mu, history.mu and fileQueue.mu are leaves. Disk I/O
+// happens under the first four, entry.names and packer.mu only.
 //
 // # Why the policies are ours
 //

@@ -40,7 +40,7 @@ func (c *Cache) drop(e *entry) int64 {
 	for b := e.body(); b != nil; {
 		bytes += c.dropBody(b, func() bool { return true })
 		e.mu.Lock()
-		b = b.unpacked // it may have left its pack meanwhile
+		b = b.successor // it may have moved meanwhile
 		e.mu.Unlock()
 	}
 	return bytes

@@ -28,6 +28,9 @@ func (c *Cache) run(ctx context.Context) {
 			for _, d := range c.dirs {
 				d.age(idle, expired)
 			}
+			if c.hot != nil {
+				c.demotions.Store(moveRate)
+			}
 		}
 		c.checkDirs()
 		if c.evicts || c.aboveQuota() {
@@ -57,10 +60,22 @@ func (c *Cache) checkDirs() {
 		if d.isFailed() || c.checkInPlace(d) != nil {
 			continue
 		}
+		d.spare.Store(c.neighbor.needsOn(d.marks.device))
 		if err := d.measure(); judge(err) == faultDevice {
 			c.failDir(d, err)
 		}
 	}
+}
+
+// needsOn is how many bytes the neighbor needs of a file system.
+func (n Neighbor) needsOn(device uint64) int64 {
+	if n.Needs == 0 {
+		return 0
+	}
+	if its, err := deviceOf(n.Path); err != nil || its != device {
+		return 0
+	}
+	return n.Needs
 }
 
 // releaseOrphans closes the unlinked files that no other process has open any more, and releases their space.
@@ -88,6 +103,10 @@ func (c *Cache) round(ctx context.Context) {
 		for _, v := range c.victims() {
 			if ctx.Err() != nil {
 				return
+			}
+			if moved := c.demote(v); moved > 0 {
+				freed += moved
+				continue
 			}
 			d := v.block.body.dir
 			d.evicting.Lock()

@@ -19,13 +19,14 @@ func Open(o Options) (*Cache, error) {
 	c := &Cache{
 		log:        o.Log,
 		notes:      o.Notes,
+		neighbor:   o.Neighbor,
 		open:       o.open,
 		evicts:     o.Policy != NONE,
 		pack:       o.Pack,
 		fds:        newDescriptors(o.open, o.OpenFiles),
 		changes:    newChangeLog(maxChanges),
 		shared:     newSharedFiles(o.open, o.SharedFiles),
-		unverified: newVerifyQueue(),
+		unverified: newFileQueue(),
 		kick:       make(chan struct{}, 1),
 		spoolKick:  make(chan struct{}, 1),
 	}
@@ -38,6 +39,12 @@ func Open(o Options) (*Cache, error) {
 		c.tiers = append(c.tiers, tt)
 	}
 	c.past.dirs = len(c.dirs)
+	if o.Policy == ADAPTIVE && len(c.tiers) > 1 {
+		c.hot = newFileQueue()
+		for _, d := range c.dirs[len(c.tiers[0].dirs):] {
+			d.hot = c.hot
+		}
+	}
 	if err := c.start(o); err != nil {
 		for _, d := range c.dirs {
 			d.closePack()
@@ -89,6 +96,9 @@ func (c *Cache) start(o Options) error {
 	c.evictor.Go(func() { c.verify(ctx) })
 	if c.spool != nil {
 		c.evictor.Go(func() { c.emptySpool(ctx) })
+	}
+	if c.hot != nil {
+		c.evictor.Go(func() { c.promoteAll(ctx) })
 	}
 	if o.ScrubRate > 0 {
 		c.evictor.Go(func() { c.scrub(ctx, o.ScrubRate, o.ScrubInterval) })

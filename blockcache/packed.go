@@ -205,7 +205,7 @@ func (c *Cache) replacePacked(s span, content []byte) error {
 		k.near.Store(s.block.near.Load())
 		b.pinned.Store(old.pinned.Load())
 		old.detachLocked()
-		e.mu.body, old.unpacked = b, b
+		e.mu.body, old.successor = b, b
 	}
 	e.mu.Unlock()
 	if !replaced {

@@ -17,6 +17,7 @@ type tierState struct {
 type dirState struct {
 	limit, used, owed int64
 	near              int64       // bytes of near copies within used
+	promised          int64       // bytes that files which are being put will add to used
 	coldest           heat        // of its coldest block; zero if it has none
 	cold              []candidate // coldest first, at least as many as are needed
 }
@@ -26,6 +27,7 @@ type candidate struct {
 	file, index int64
 	bytes       int64
 	heat        heat
+	age         uint64 // by the clock of the adaptive policy
 	inUse       bool   // it cannot be evicted now
 	busy        bool   // it is being read, and can go in a moment
 	spared      bool   // it is expected to be read again
@@ -129,6 +131,18 @@ func planRoom(d dirState, need int64) []candidate {
 	return victims
 }
 
+// planPromotion chooses the blocks that make way for need bytes of a hot file: near copies, and those of at least an age. It is
+// false if there are not enough.
+func planPromotion(cold []candidate, need int64, age uint64) (victims []candidate, ok bool) {
+	for _, c := range cold {
+		if need > 0 && !c.inUse && !c.busy && (c.age >= age || c.heat.class == nearClass) {
+			need -= c.bytes
+			victims = append(victims, c)
+		}
+	}
+	return victims, need <= 0
+}
+
 // planDir chooses the directory for a file that will take need bytes when it is
 // cached whole:
 //
@@ -167,6 +181,7 @@ func planRoomy(tiers []tierState, need int64) (tier, dir int, ok bool) {
 	for i, t := range tiers {
 		room := int64(-1)
 		for j, d := range t.withoutNear().dirs {
+			d.used += d.promised
 			if free := d.limit - d.used; d.limit > 0 && free > room && float64(d.used+need) <= t.high*float64(d.limit) {
 				tier, dir, ok, room = i, j, true, free
 			}

@@ -21,9 +21,12 @@ func (c *Cache) Usage() []TierUsage {
 			if du.Failed == nil {
 				u.Quota += du.Quota
 				u.Used += max(0, du.Used-folders)
+				var evictable int64
 				if c.evicts {
-					u.Evictable += max(0, du.Used-folders-d.keptBytes.Load())
+					evictable = max(0, du.Used-folders-d.keptBytes.Load())
 				}
+				u.Evictable += evictable
+				u.Room += max(0, d.state().limit-du.Used+evictable)
 			}
 		}
 		all = append(all, u)

@@ -166,18 +166,5 @@ func (c *Cache) copyToTier(b *body, buf []byte) error {
 	if err != nil {
 		return err
 	}
-	defer w.Abort()
-	w.replaces = b
-	for w.length < info.Length {
-		c.running.RLock()
-		n, ok := c.readSpan(b.entry, buf[:min(int64(len(buf)), info.Length-w.length)], w.length, false)
-		c.running.RUnlock()
-		if !ok {
-			return ErrMiss
-		}
-		if _, err := w.Write(buf[:n]); err != nil {
-			return err
-		}
-	}
-	return w.Commit()
+	return w.copyOf(b, buf, func(int64) bool { return true })
 }

@@ -65,6 +65,9 @@ func (d *dir) read(k *block, now uint64, off, n int64) {
 		k.use.read = 0
 		k.use.note(off, n)
 		d.adaptive.reuse(k)
+		if d.hot != nil && k.standing.earlier > 0 {
+			d.hot.add(k.body.entry.info.ID)
+		}
 	})
 }
 
@@ -74,6 +77,7 @@ func (d *dir) readWhole(k *block, now uint64) {
 }
 
 func (d *dir) loadLocked(k *block) {
+	k.use.unread = 0 // no reader is waiting
 	if d.adaptive != nil {
 		d.adaptive.load(k)
 	} else {

@@ -44,11 +44,11 @@ func (s span) trust(good int) {
 	}
 }
 
-// maxUnverified is how many files can wait to be verified. Further requests must be repeated.
-const maxUnverified = 256
+// maxQueued is how many files can wait in a queue. Further requests must be repeated.
+const maxQueued = 256
 
-// verifyQueue holds the files that wait to be verified, each once.
-type verifyQueue struct {
+// fileQueue holds the files that wait to be verified or moved, each once.
+type fileQueue struct {
 	next chan int64
 	mu   struct {
 		sync.Mutex
@@ -56,13 +56,13 @@ type verifyQueue struct {
 	}
 }
 
-func newVerifyQueue() *verifyQueue {
-	d := &verifyQueue{next: make(chan int64, maxUnverified)}
+func newFileQueue() *fileQueue {
+	d := &fileQueue{next: make(chan int64, maxQueued)}
 	d.mu.waiting = map[int64]bool{}
 	return d
 }
 
-func (d *verifyQueue) add(id int64) {
+func (d *fileQueue) add(id int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.waiting[id] {
@@ -75,7 +75,7 @@ func (d *verifyQueue) add(id int64) {
 	}
 }
 
-func (d *verifyQueue) remove(id int64) {
+func (d *fileQueue) remove(id int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.mu.waiting, id)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,10 +23,11 @@ const (
 
 func distributedLoadVerb() verb {
 	return verb{
-		name: "distributedLoad", args: "[--replication <n>] [--active-jobs <n>] [--batch-size <n>] [--bandwidth <size>] [--expire-time <ms>] [-A] [-ignoreCap] [-dryrun] [--detach] <path>",
+		name: "distributedLoad", args: "[--replication <n>] [--active-jobs <n>] [--batch-size <n>] [--bandwidth <size>] [--expire-time <ms>] [-A] [-ignoreCap] [-dryrun] [--detach] [--index] <path> ...",
 		summary: "have the cluster load all files below a path into the cache, as a job",
 		about: "The masters keep the job: it goes on when a master or a worker ends, and when this command does. Files that are cached are " +
-			"not loaded again. Files that fail are listed at the end, and the others are still loaded.",
+			"not loaded again. Files that fail are listed at the end, and the others are still loaded. A job succeeds only if all its files are cached when it ends. " +
+			"Each path is a job of its own.",
 		examples: []string{"goosefs fs distributedLoad /data", "goosefs fs distributedLoad --replication 2 --bandwidth 100MB /data", "goosefs fs distributedLoad --detach /data"},
 		flags: func() []cli.Flag {
 			return append(jobFlags("load"),
@@ -33,9 +36,10 @@ func distributedLoadVerb() verb {
 				&cli.BoolFlag{Name: "A", Aliases: []string{"atomic"}, Usage: "all or nothing: end the job as failed at the first file that fails", DisableDefaultText: true},
 				toggle("ignoreCap", "load even if there is more than the workers can hold"),
 				dryRunFlag("loaded"),
-				toggle("detach", "print the job's number and do not wait for it"))
+				toggle("detach", "print the job's number and do not wait for it"),
+				toggle("index", "the arguments are local files that list the paths, one on each line"))
 		},
-		min: 1, max: 1,
+		min: 1, max: -1,
 		run: runDistributedLoad,
 	}
 }
@@ -100,11 +104,51 @@ func runDistributedLoad(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
+	paths, err := s.pathsToLoad()
+	if err != nil {
+		return err
+	}
+	if len(paths) == 1 {
+		return s.distributedLoad(ctx, paths[0], o)
+	}
+	for _, path := range paths {
+		if err := s.distributedLoad(ctx, path, o); stops(err) {
+			return err
+		} else if err != nil {
+			s.report(err)
+		}
+	}
+	if err := s.result(); err != nil || o.OverCapacity || s.flags.Bool("dryrun") || s.flags.Bool("detach") {
+		return err
+	}
+	return checkLoaded(ctx, s, paths, false) // a later job may have evicted the files of an earlier one
+}
+
+// pathsToLoad are the arguments or, with --index, the lines of the files that they name.
+func (s *session) pathsToLoad() (paths []string, err error) {
+	args := s.flags.Args().Slice()
+	if !s.flags.Bool("index") {
+		return args, nil
+	}
+	for _, name := range args {
+		list, err := os.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, strings.FieldsFunc(string(list), func(r rune) bool { return r == '\n' || r == '\r' })...)
+	}
+	if len(paths) == 0 {
+		return nil, usagef("--index: %s lists no paths", oneLine(args[0]))
+	}
+	return paths, nil
+}
+
+// distributedLoad runs the job for one path.
+func (s *session) distributedLoad(ctx context.Context, path string, o client.LoadOptions) error {
 	c, err := s.cluster()
 	if err != nil {
 		return err
 	}
-	path := s.arg(0)
 	if s.flags.Bool("dryrun") {
 		return s.dryLoad(ctx, path, o)
 	}

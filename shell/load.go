@@ -17,7 +17,7 @@ func loadVerb() verb {
 	return verb{
 		name: "load", args: "[--replication <n>] [--bandwidth <size>] [--dryrun] <path> ...",
 		summary: "load files, or all files in a directory, into the cache",
-		about: "Several files are loaded in parallel. If a file fails, the others are still loaded, and the failure is listed. " +
+		about: "Several files are loaded in parallel. If a file fails, the others are still loaded, and the failure is listed. The command also fails if not all files are cached when it ends. " +
 			"With --replication or --bandwidth the masters do it as a job, which ends with the command; distributedLoad goes on.",
 		examples: []string{"goosefs fs load /data", "goosefs fs load '/data/*.gz'", "goosefs fs load --bandwidth 100MB /data"},
 		flags:    func() []cli.Flag { return []cli.Flag{replicationFlag(), bandwidthFlag("load"), dryRunFlag("loaded")} },
@@ -34,7 +34,9 @@ func loadVerb() verb {
 			if err != nil {
 				return err
 			}
-			return s.each(ctx, 0, func(path string) error {
+			var paths []string
+			err = s.each(ctx, 0, func(path string) error {
+				paths = append(paths, path)
 				switch {
 				case s.flags.Bool("dryrun"):
 					return s.dryLoad(ctx, path, job)
@@ -43,6 +45,10 @@ func loadVerb() verb {
 				}
 				return load(ctx, s, path, o)
 			})
+			if err != nil || s.flags.Bool("dryrun") {
+				return err
+			}
+			return checkLoaded(ctx, s, paths, job.Bandwidth == 0)
 		},
 	}
 }

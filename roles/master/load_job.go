@@ -2,31 +2,57 @@ package master
 
 import (
 	"context"
+	"math"
 	"path"
 	"slices"
 	"syscall"
+	"time"
 
 	"goosefs/roles/master/loading"
+	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
 // loadTask caches the files of a tree.
-type loadTask struct{ *treeJob }
+type loadTask struct {
+	*treeJob
+	planned *plannedLoad // guarded by the job's lock
+}
+
+// plannedLoad is what a load has planned under this leader.
+type plannedLoad struct {
+	tally  workers.Tally
+	newest int64 // the id of the newest file; later ones have come since
+	again  bool  // the tree is walked once more, for what did not stay
+}
+
+const (
+	loadPasses    = 3               // over the tree, at most
+	reportsWithin = 2 * time.Second // how long the end of a pass waits for the workers' reports
+)
 
 func (loadTask) find(context.Context, foundFile) error { return nil }
 
+// fetchable reports whether a file has bytes that workers can fetch.
+func fetchable(f foundFile) bool {
+	return f.inode.Length > 0 && persisted(f.inode) && f.dir.Mount.ID != 0
+}
+
 func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 	n := &f.inode
-	if n.Length == 0 || !persisted(*n) || f.dir.Mount.ID == 0 { // there is nothing to fetch
-		return &loading.File{Path: f.path, Length: n.Length}, nil
+	if !fetchable(f) {
+		return &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again}, nil
 	}
-	file := &loading.File{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{
+	if !t.planned.again {
+		t.planned.newest = max(t.planned.newest, n.ID)
+	}
+	file := &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again, Info: &clusterpb.FileSource{
 		FileId: n.ID, Path: f.path, Name: path.Join(f.dir.Rel, path.Base(f.path)), MountId: f.dir.Mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
 	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
-	return file, t.registry.PlanLoad(n.ID, n.Length, n.BlockSize, t.options.StripeSize, most, int(t.job.Options.Replicas))
+	return file, t.registry.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.options.StripeSize, most, int(t.job.Options.Replicas))
 }
 
 func (t loadTask) another(p *loading.Piece) int64 {
@@ -36,6 +62,9 @@ func (t loadTask) another(p *loading.Piece) int64 {
 
 // begin tells of each mount once what all its files need.
 func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loading.Piece) map[int]error {
+	t.mu.Lock()
+	m.Held = t.planned.tally.TakeHeld(pieces[0].Worker)
+	t.mu.Unlock()
 	for _, p := range pieces {
 		src := p.File.Info.(*clusterpb.FileSource)
 		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Offset: p.Range.Off, Length: p.Range.Len})
@@ -53,10 +82,52 @@ func (loadTask) complete(context.Context, []donePiece) {}
 func (t loadTask) impossible() error {
 	o := t.job.Options
 	want := t.bytes.Load() * int64(max(1, o.Replicas))
-	if _, capacity := t.registry.Loaders(); !o.OverCapacity && capacity > 0 && want > capacity {
+	if capacity := t.registry.LoadCapacity(); !o.OverCapacity && capacity > 0 && want > capacity {
 		return t.errorf(syscall.ENOSPC, "the workers can hold %d bytes, and %s has %d or more: add workers, or load it all the same by -ignoreCap", capacity, t.job.Path, want)
 	}
 	return nil
 }
 
-func (loadTask) finish(context.Context) error { return nil }
+// finish checks that all files are still cached. It loads again what was evicted, or lost with a worker, and fails if that does
+// not help. A job that has failed files says so already.
+func (t loadTask) finish(ctx context.Context) error {
+	if t.job.Options.OverCapacity || t.progress().Failed > 0 {
+		return nil
+	}
+	for pass, before := 1, int64(math.MaxInt64); ; pass++ {
+		missing, all, err := t.uncached(ctx)
+		switch {
+		case err != nil || missing == 0:
+			return err
+		case pass == loadPasses || missing >= before:
+			return t.errorf(syscall.ENOSPC, "only %d of the %d bytes of %s stayed in the cache: add workers, free or unpin other files, or load it all the same by -ignoreCap", all-missing, all, t.job.Path)
+		}
+		before = missing
+		t.mu.Lock()
+		t.planned.tally, t.planned.again = workers.Tally{}, true
+		t.mu.Unlock()
+		if err := t.pass(ctx, fileWalk{Master: t.Master}, ""); err != nil {
+			return err
+		}
+	}
+}
+
+// uncached adds up the files of the load, and what no worker has of them.
+func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) {
+	reports, cancel := context.WithTimeout(ctx, reportsWithin)
+	defer cancel()
+	_ = t.registry.RunOnAll(reports, &clusterpb.WorkerOrders{}) // of a silent worker, the last report has to do
+	t.mu.Lock()
+	newest := t.planned.newest
+	t.mu.Unlock()
+	err = fileWalk{Master: t.Master}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
+		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
+			missing, all = missing+t.registry.Uncached(n.ID, n.Length), all+n.Length
+		}
+		return nil
+	})
+	if isGone(err) {
+		return 0, 0, nil
+	}
+	return missing, all, err
+}

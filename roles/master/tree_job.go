@@ -101,7 +101,7 @@ func newTreeJob(ctx context.Context, j *jobs, job metastore.Job) *treeJob {
 	case metastore.PersistJob:
 		l.task = persistTask{l}
 	default:
-		l.task = loadTask{l}
+		l.task = loadTask{l, &plannedLoad{}}
 	}
 	return l
 }
@@ -152,10 +152,22 @@ func (l *treeJob) work() error {
 			l.counted.Store(true)
 		}
 	})
+	if err := l.pass(ctx, walk, l.job.Progress.Cursor); err != nil {
+		return err
+	}
+	return l.task.finish(ctx)
+}
+
+// pass has workers do the files that a walk finds after the cursor.
+func (l *treeJob) pass(ctx context.Context, walk fileWalk, cursor string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	defer cancel()
 	found, ended := make(chan foundFile, listPage), make(chan error, 1)
 	helpers.Go(func() {
 		defer close(found)
-		ended <- walk.inOrder(ctx, l.job.Path, l.job.Progress.Cursor, func(f foundFile) error {
+		ended <- walk.inOrder(ctx, l.job.Path, cursor, func(f foundFile) error {
 			if f.err == nil {
 				f.err = l.task.find(ctx, f)
 			}
@@ -170,10 +182,7 @@ func (l *treeJob) work() error {
 	if err := l.doAll(found); err != nil {
 		return err
 	}
-	if err := <-ended; err != nil {
-		return err
-	}
-	return l.task.finish(ctx)
+	return <-ended
 }
 
 // doAll has workers do what is found.

@@ -36,6 +36,12 @@ func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, ove
 	for _, m := range order.GetMounts() {
 		mounts[m.GetMountId()] = m
 	}
+	for _, id := range order.GetHeld() {
+		w.want(id)
+		for _, block := range w.writtenBlocks.of(id) {
+			w.want(block)
+		}
+	}
 	epoch := w.sources.epoch()
 	var pieces sync.WaitGroup
 	defer pieces.Wait()
@@ -61,6 +67,18 @@ func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, ove
 			}
 			over <- result
 		})
+	}
+}
+
+// want ranks what is cached under an id as if it had just been loaded.
+func (w *Worker) want(id int64) {
+	info, known := w.cache.Info(id)
+	if !known {
+		return
+	}
+	if cached, err := w.cache.Acquire(info); err == nil {
+		cached.Want(0, info.Length)
+		cached.Release()
 	}
 }
 

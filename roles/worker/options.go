@@ -114,7 +114,7 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 		}
 	}
 	o.Cache = blockcache.Options{Policy: policy(c.String("goosefs.worker.block.annotator.class")), Log: log,
-		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks"), Spool: Spool(c),
+		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks"), Spool: Spool(c), Neighbor: journal(c),
 		ScrubRate: c.Bytes("goosefs.worker.scrub.rate"), ScrubInterval: c.Duration("goosefs.worker.scrub.interval")}
 	for _, t := range tiers {
 		tier := blockcache.Tier{Alias: t.Alias, High: t.High, Low: t.Low}
@@ -127,6 +127,13 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 		o.Cache.Tiers = append(o.Cache.Tiers, tier)
 	}
 	return o, nil
+}
+
+// journal is the room that a master on this host needs, if there is one. It takes changes while it has its reserve free, and half
+// as much again after it has deleted its reserve file.
+func journal(c *conf.Conf) blockcache.Neighbor {
+	reserve := c.Bytes("goosefs.master.journal.space.reserved")
+	return blockcache.Neighbor{Path: c.String("goosefs.master.journal.folder"), Needs: reserve + reserve/2 + reserve/16}
 }
 
 // policy reads the configured eviction policy: a name in any case, or a class of GooseFS or Alluxio. The nearest to their

@@ -217,11 +217,19 @@ func (w *Worker) change(id, index, bytes int64) *clusterpb.BlockChange {
 		if bytes == 0 {
 			w.writtenBlocks.forget(id)
 		}
-		return &clusterpb.BlockChange{BlockId: id, Bytes: max(bytes, w.cachedOfFile(id)), Kept: w.cache.Kept(id), Near: bytes == 0 && w.cache.IsNear(wire.FileID(id), wire.BlockIndex(id))}
+		return &clusterpb.BlockChange{BlockId: id, Bytes: max(bytes, w.cachedOfFile(id)), Kept: w.cache.Kept(id), Near: bytes == 0 && w.cache.IsNear(wire.FileID(id), wire.BlockIndex(id)), Tier: w.tierOf(id)}
 	}
 	block := wire.BlockID(id, index)
 	written := w.cachedWritten(block)
-	return &clusterpb.BlockChange{BlockId: block, Bytes: max(bytes, written), Kept: w.cache.Kept(block), Near: written == 0 && w.cache.IsNear(id, index)}
+	return &clusterpb.BlockChange{BlockId: block, Bytes: max(bytes, written), Kept: w.cache.Kept(block), Near: written == 0 && w.cache.IsNear(id, index), Tier: w.tierOf(block)}
+}
+
+// tierOf is the place of the tier that a block is read from.
+func (w *Worker) tierOf(block int64) int32 {
+	if w.cachedWritten(block) > 0 {
+		return int32(w.cache.TierOf(block))
+	}
+	return int32(w.cache.TierOf(wire.FileID(block)))
 }
 
 // head returns a report with the state of the worker, without blocks.
@@ -233,7 +241,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, Retained: w.retained.report(),
 	}
 	for _, t := range w.cache.Usage() {
-		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable, High: t.High, Low: t.Low}
+		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable, High: t.High, Low: t.Low, Room: &t.Room}
 		for _, d := range t.Dirs {
 			if d.Failed != nil {
 				usage.Failed = append(usage.Failed, d.Path)

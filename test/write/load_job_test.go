@@ -289,3 +289,49 @@ func TestLoadJobFails(t *testing.T) {
 		t.Errorf("in a millisecond: %+v", job)
 	}
 }
+
+// A load succeeds only if all of it is cached when it ends. It takes the place of older files, but not of its own.
+func TestLoadTellsTheTruth(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	for dir, files := range map[string]int{"data/d": 12, "other": 8} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		for i := range files {
+			if err := os.WriteFile(filepath.Join(root, dir, fmt.Sprintf("f%02d", i)), make([]byte, mib), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Root: root, Quota: 16 * mib})
+	f, ctx := c.Client(), t.Context()
+	load := func(path, status string) client.Job {
+		t.Helper()
+		job, err := f.StartLoad(ctx, path, client.LoadOptions{Files: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if job = ended(t, f, job.ID); job.Status != status {
+			t.Fatalf("%s: %+v", path, job)
+		}
+		return job
+	}
+	load("/data/d/f00", "COMPLETED")
+	load("/other", "COMPLETED")
+	if job := load("/data", "COMPLETED"); job.Files != 11 || job.CachedFiles != 1 {
+		t.Errorf("%+v", job)
+	}
+	cachedWhole(t, f, 1)
+
+	if err := f.ChangeSettings(ctx, "/data", client.SettingsChange{Pinned: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	job, err := f.StartLoad(ctx, "/other", client.LoadOptions{Files: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if job = ended(t, f, job.ID); job.Failed == 0 && !strings.Contains(job.Reason, "stayed in the cache") {
+		t.Errorf("beside pinned files: %+v", job)
+	}
+}

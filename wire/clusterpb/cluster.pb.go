@@ -1184,6 +1184,7 @@ type TierUsage struct {
 	Evictable     int64                  `protobuf:"varint,5,opt,name=evictable,proto3" json:"evictable,omitempty"` // bytes of used that give way to new data
 	High          float64                `protobuf:"fixed64,6,opt,name=high,proto3" json:"high,omitempty"`          // watermarks, as shares of the quota; 0: the worker is too old to tell
 	Low           float64                `protobuf:"fixed64,7,opt,name=low,proto3" json:"low,omitempty"`
+	Room          *int64                 `protobuf:"varint,80,opt,name=room,proto3,oneof" json:"room,omitempty"` // bytes that new data can take, by evicting if need be; not set: the worker is too old to tell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1267,12 +1268,20 @@ func (x *TierUsage) GetLow() float64 {
 	return 0
 }
 
+func (x *TierUsage) GetRoom() int64 {
+	if x != nil && x.Room != nil {
+		return *x.Room
+	}
+	return 0
+}
+
 type BlockChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BlockId       int64                  `protobuf:"varint,1,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"`
 	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"` // cached now; 0: gone
 	Kept          bool                   `protobuf:"varint,3,opt,name=kept,proto3" json:"kept,omitempty"`   // it is not evicted, for it is nowhere else as far as the worker knows
 	Near          bool                   `protobuf:"varint,4,opt,name=near,proto3" json:"near,omitempty"`   // a near copy: for readers on the worker's host only, and evicted first
+	Tier          int32                  `protobuf:"varint,80,opt,name=tier,proto3" json:"tier,omitempty"`  // its place in the report's tiers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1333,6 +1342,13 @@ func (x *BlockChange) GetNear() bool {
 		return x.Near
 	}
 	return false
+}
+
+func (x *BlockChange) GetTier() int32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
 }
 
 type Counters struct {
@@ -2018,6 +2034,7 @@ type LoadOrder struct {
 	Batch         int64                  `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`  // names the order, within the job and the leader's term
 	Mounts        []*FileSource          `protobuf:"bytes,3,rep,name=mounts,proto3" json:"mounts,omitempty"` // mount_id, ufs and options of those that the files are in
 	Pieces        []*LoadPiece           `protobuf:"bytes,4,rep,name=pieces,proto3" json:"pieces,omitempty"`
+	Held          []int64                `protobuf:"varint,80,rep,packed,name=held,proto3" json:"held,omitempty"` // files of the job that the worker has already: the pieces must not evict them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2076,6 +2093,13 @@ func (x *LoadOrder) GetMounts() []*FileSource {
 func (x *LoadOrder) GetPieces() []*LoadPiece {
 	if x != nil {
 		return x.Pieces
+	}
+	return nil
+}
+
+func (x *LoadOrder) GetHeld() []int64 {
+	if x != nil {
+		return x.Held
 	}
 	return nil
 }
@@ -6141,7 +6165,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"\xa7\x01\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\"\xc9\x01\n" +
 	"\tTierUsage\x12\x14\n" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x14\n" +
 	"\x05quota\x18\x02 \x01(\x03R\x05quota\x12\x12\n" +
@@ -6149,12 +6173,15 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06failed\x18\x04 \x03(\tR\x06failed\x12\x1c\n" +
 	"\tevictable\x18\x05 \x01(\x03R\tevictable\x12\x12\n" +
 	"\x04high\x18\x06 \x01(\x01R\x04high\x12\x10\n" +
-	"\x03low\x18\a \x01(\x01R\x03low\"f\n" +
+	"\x03low\x18\a \x01(\x01R\x03low\x12\x17\n" +
+	"\x04room\x18P \x01(\x03H\x00R\x04room\x88\x01\x01B\a\n" +
+	"\x05_room\"z\n" +
 	"\vBlockChange\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
 	"\x04kept\x18\x03 \x01(\bR\x04kept\x12\x12\n" +
-	"\x04near\x18\x04 \x01(\bR\x04near\"\x83\x02\n" +
+	"\x04near\x18\x04 \x01(\bR\x04near\x12\x12\n" +
+	"\x04tier\x18P \x01(\x05R\x04tier\"\x83\x02\n" +
 	"\bCounters\x12(\n" +
 	"\x10bytes_from_cache\x18\x01 \x01(\x03R\x0ebytesFromCache\x12$\n" +
 	"\x0ebytes_from_ufs\x18\x02 \x01(\x03R\fbytesFromUfs\x12%\n" +
@@ -6213,12 +6240,13 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\vUploadOrder\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x126\n" +
 	"\x06source\x18\x02 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x12\n" +
-	"\x04info\x18\x03 \x01(\fR\x04info\"\xa2\x01\n" +
+	"\x04info\x18\x03 \x01(\fR\x04info\"\xb6\x01\n" +
 	"\tLoadOrder\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +
 	"\x06mounts\x18\x03 \x03(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06mounts\x125\n" +
-	"\x06pieces\x18\x04 \x03(\v2\x1d.goosefs.cluster.v1.LoadPieceR\x06pieces\"\xc1\x01\n" +
+	"\x06pieces\x18\x04 \x03(\v2\x1d.goosefs.cluster.v1.LoadPieceR\x06pieces\x12\x12\n" +
+	"\x04held\x18P \x03(\x03R\x04held\"\xc1\x01\n" +
 	"\tLoadPiece\x126\n" +
 	"\x06source\x18\x01 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -6817,6 +6845,7 @@ func file_cluster_cluster_proto_init() {
 	if File_cluster_cluster_proto != nil {
 		return
 	}
+	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[40].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[55].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[56].OneofWrappers = []any{}

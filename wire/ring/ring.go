@@ -11,7 +11,8 @@
 //
 // # The ring
 //
-// Each worker has many positions on a ring of 64-bit numbers. A block belongs to the worker at the first position at or
+// Each worker has many positions on a ring of 64-bit numbers; the masters give a smaller worker fewer.
+// A block belongs to the worker at the first position at or
 // after the block's own. When a worker comes or goes, only the blocks near its positions move. The hash and the order are
 // those of Tencent's Java and Rust clients (MurmurHash3 x64 128 over id and attempt, first half, signed).
 package ring

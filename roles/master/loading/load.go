@@ -41,6 +41,7 @@ type File struct {
 	Path   string
 	Length int64
 	Info   any
+	Again  bool // it was counted before: it moves neither the counts nor the cursor
 
 	left    int    // pieces
 	cached  bool   // before the load came to it
@@ -150,7 +151,9 @@ func (l *Load) end(f *File) {
 	count(&l.now, f)
 	for len(l.window) > 0 && l.window[0].left == 0 {
 		count(&l.done, l.window[0])
-		l.done.Cursor = l.window[0].Path
+		if !l.window[0].Again {
+			l.done.Cursor = l.window[0].Path
+		}
 		l.window[0] = nil
 		l.window = l.window[1:]
 	}
@@ -158,6 +161,7 @@ func (l *Load) end(f *File) {
 
 func count(p *metastore.JobProgress, f *File) {
 	switch {
+	case f.Again:
 	case f.failure != "":
 		p.Failed++
 		if len(p.Failures) < metastore.JobFailures {

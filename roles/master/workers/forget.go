@@ -38,7 +38,7 @@ func (r *Registry) Forget(id int64) (host string) {
 		return ""
 	}
 	for block := range w.blocks {
-		r.setLocationLocked(w, block, 0, false)
+		r.setLocationLocked(w, block, holder{})
 	}
 	delete(r.mu.workers, id)
 	return w.host

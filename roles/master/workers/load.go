@@ -16,21 +16,31 @@ type LoadRange struct {
 // PlanLoad says who is to load what of a file, so that so many workers hold each block of it: none of it that they hold.
 // stripe, blockSize and most, of one range, are bytes.
 func (r *Registry) PlanLoad(file, length, blockSize, stripe, most int64, replicas int) []LoadRange {
+	return r.PlanLoadWithin(&Tally{}, file, length, blockSize, stripe, most, replicas)
+}
+
+// PlanLoadWithin is [Registry.PlanLoad] for one of the files of a load. A worker that the load has filled passes blocks on.
+func (r *Registry) PlanLoadWithin(tally *Tally, file, length, blockSize, stripe, most int64, replicas int) []LoadRange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	perStripe := max(1, stripe/blockSize)
 	var owners []int64
 	var blocks []loadBlock
+	holdable := func(worker int64) int64 { return r.mu.workers[worker].holdable() }
 	for i := int64(0); i*blockSize < length; i++ {
 		id, size := wire.BlockID(file, i), BlockLength(i, blockSize, length)
 		if i%perStripe == 0 {
 			owners = r.loadersLocked(id, length)
 		}
-		b := loadBlock{off: i * blockSize, length: size, owners: owners}
+		b := loadBlock{off: i * blockSize, length: size, owners: tally.roomyFirst(owners, size, holdable)}
 		for _, h := range r.mu.locations[file][id] {
 			if !h.near && h.bytes >= size && r.mu.workers[h.worker].session != nil {
 				b.holders = append(b.holders, h.worker)
+				tally.found(h.worker, file, size)
 			}
+		}
+		for _, w := range b.loaders(replicas) {
+			tally.add(w, size)
 		}
 		blocks = append(blocks, b)
 	}
@@ -55,22 +65,23 @@ type loadBlock struct {
 	owners      []int64 // that should hold it, the first ones first
 }
 
+// loaders are the workers that are to load a block, so that so many hold it.
+func (b loadBlock) loaders(replicas int) (to []int64) {
+	for _, w := range b.owners {
+		if len(b.holders)+len(to) < max(1, replicas) && !slices.Contains(b.holders, w) {
+			to = append(to, w)
+		}
+	}
+	return to
+}
+
 // planLoad gives each block to as many workers as lack it. Blocks in a row that are for the same workers make one range, cut
 // where it gets too long.
 func planLoad(blocks []loadBlock, most int64, replicas int) (ranges []LoadRange) {
 	for _, b := range blocks {
-		lack := max(1, replicas) - len(b.holders)
-		if lack <= 0 {
-			continue
-		}
-		var to []int64
-		for _, w := range b.owners {
-			if len(to) < lack && !slices.Contains(b.holders, w) {
-				to = append(to, w)
-			}
-		}
+		to := b.loaders(replicas)
 		if len(to) == 0 && len(b.holders) > 0 {
-			continue // there are no more workers
+			continue // enough have it, or there are no more workers
 		}
 		for off, end := b.off, b.off+b.length; off < end; {
 			n := min(most, end-off)
@@ -141,4 +152,32 @@ func (r *Registry) Loaders() (hosts map[int64]string, capacity int64) {
 		}
 	}
 	return hosts, capacity
+}
+
+// LoadCapacity is how many bytes those workers can hold below their high watermarks.
+func (r *Registry) LoadCapacity() (bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.mu.workers {
+		if w.session != nil && w.loads {
+			bytes += w.holdable()
+		}
+	}
+	return bytes
+}
+
+// Uncached is how many bytes of a file no live worker holds, besides near copies.
+func (r *Registry) Uncached(file, length int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, holders := range r.mu.locations[file] {
+		var most int64
+		for _, h := range holders {
+			if !h.near && r.mu.workers[h.worker].session != nil {
+				most = max(most, h.bytes)
+			}
+		}
+		length -= most
+	}
+	return max(0, length)
 }

@@ -1,50 +1,60 @@
 package workers
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/ring"
 )
 
 // ownersLocked are up to n live workers that are to hold a block of a file of that length: the ring names them. Where several
 // workers are on one host, one gets all blocks of a file that come there, so that programs on that host read it from one place.
 func (r *Registry) ownersLocked(block, length int64, n int) (owners []*worker) {
-	picked := r.ringLocked().Pick(block, n)
+	picked := r.pickLocked(block, n)
 	add := func(w *worker) {
 		if len(owners) < n && !slices.ContainsFunc(owners, func(o *worker) bool { return o.host == w.host }) {
 			owners = append(owners, w)
 		}
 	}
-	for _, p := range picked {
-		add(r.gatheringLocked(r.mu.workers[p.ID], wire.FileID(block), length))
+	for _, w := range picked {
+		add(r.gatheringLocked(w, wire.FileID(block), length))
 	}
-	for _, p := range picked {
-		add(r.mu.workers[p.ID])
+	for _, w := range picked {
+		add(w)
 	}
 	return owners
+}
+
+// pickLocked are up to n workers for a block, in the order of the ring. Full workers pass it on, unless all are.
+func (r *Registry) pickLocked(block int64, n int) (picked []*worker) {
+	for _, p := range r.ringLocked().Pick(block, n) {
+		picked = append(picked, r.mu.workers[p.ID])
+	}
+	if len(picked) == n && !slices.ContainsFunc(picked, (*worker).full) {
+		return picked
+	}
+	rest := r.stayingLocked() // the ring may not come to a small worker
+	slices.SortFunc(rest, func(a, b *worker) int { return cmp.Compare(a.rank(block), b.rank(block)) })
+	for _, w := range rest {
+		if !slices.ContainsFunc(picked, func(p *worker) bool { return p.host == w.host }) {
+			picked = append(picked, w)
+		}
+	}
+	return lastly(picked, (*worker).full)[:min(n, len(picked))]
 }
 
 // gatheringLocked is the worker that gets all blocks of a file that come to the host of w. What would take more than half of
 // its cache stays spread.
 func (r *Registry) gatheringLocked(w *worker, file, length int64) *worker {
-	least := int64(math.MaxInt64)
+	least := math.Inf(1)
 	for _, other := range r.mu.nodes[w.node] {
-		if rank := ring.Rank(other.id, file); rank < least && length <= other.quota()/2 {
+		if rank := other.rank(file); rank < least && length <= other.quota()/2 && !other.full() {
 			w, least = other, rank
 		}
 	}
 	return w
-}
-
-// quota is how many bytes a worker can hold.
-func (w *worker) quota() (bytes int64) {
-	for _, t := range w.tiers {
-		bytes += t.GetQuota()
-	}
-	return bytes
 }
 
 // Owners are the workers to ask for the blocks of a file, first of all that [Registry.Locate] names.

@@ -20,7 +20,7 @@ import (
 type Registry struct {
 	timeout      time.Duration // without a report a worker is lost
 	since        time.Time     // workers report
-	virtualNodes int           // places of a worker on the ring
+	virtualNodes int           // places of the largest worker on the ring
 
 	mu struct {
 		sync.Mutex
@@ -81,7 +81,8 @@ func NewSession() *Session {
 type holder struct {
 	worker int64
 	bytes  int64
-	near   bool // a near copy: no replica
+	near   bool  // a near copy: no replica
+	tier   int32 // its place in the worker's tiers
 }
 
 func New(timeout time.Duration, virtualNodes int, now time.Time) *Registry {
@@ -113,18 +114,22 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	s.acked = max(s.acked, in.GetObeyed())
 	w.host, w.port, w.started = in.GetHost(), int(in.GetRpcPort()), in.GetStartTimeMs()
 	w.node, w.readsContent, w.uploads = in.GetNode(), in.GetReadsContent(), in.GetUploads()
+	quota := w.quota()
 	w.tiers, w.counters, w.socket, w.writing = in.GetTiers(), in.GetCounters(), in.GetSocket(), in.GetWriting()
+	if w.quota() != quota {
+		r.mu.ring = nil
+	}
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
 	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false
 		for block := range w.blocks {
-			r.setLocationLocked(w, block, 0, false)
+			r.setLocationLocked(w, block, holder{})
 		}
 	}
 	grown, keeps := make(map[int64]bool), make(map[int64]bool)
 	for _, c := range in.GetChanges() {
-		r.setLocationLocked(w, c.GetBlockId(), c.GetBytes(), c.GetNear())
+		r.setLocationLocked(w, c.GetBlockId(), holder{w.id, c.GetBytes(), c.GetNear(), c.GetTier()})
 		if c.GetBytes() > 0 {
 			grown[wire.FileID(c.GetBlockId())] = true
 		}
@@ -166,14 +171,14 @@ func (r *Registry) FilesByWorker() map[*Session][]int64 {
 	return holdings
 }
 
-// setLocationLocked notes that w holds so many bytes of a block.
-func (r *Registry) setLocationLocked(w *worker, block, bytes int64, near bool) {
+// setLocationLocked notes that w holds so much of a block.
+func (r *Registry) setLocationLocked(w *worker, block int64, held holder) {
 	file := wire.FileID(block)
 	blocks := r.mu.locations[file]
 	holders := slices.DeleteFunc(blocks[block], func(h holder) bool { return h.worker == w.id })
-	if bytes > 0 {
-		w.blocks[block] = bytes
-		holders = append(holders, holder{w.id, bytes, near})
+	if held.bytes > 0 {
+		w.blocks[block] = held.bytes
+		holders = append(holders, held)
 	} else {
 		delete(w.blocks, block)
 	}
@@ -256,10 +261,10 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 			switch {
 			case w.session == nil:
 			case h.near:
-				near = append(near, w.location(medium(w), true))
+				near = append(near, w.location(w.medium(h.tier), true))
 			default:
 				most = max(most, h.bytes)
-				at = append(at, w.location(medium(w), false))
+				at = append(at, w.location(w.medium(h.tier), false))
 			}
 		}
 		cached += most
@@ -282,23 +287,27 @@ func (w *worker) location(medium string, near bool) Location {
 
 func (w *worker) is(l Location) bool { return l.Worker == w.id }
 
-// medium is the tier that a worker's blocks are said to be on: its first.
-func medium(w *worker) string {
-	if len(w.tiers) == 0 {
+// medium is the name of a worker's tier.
+func (w *worker) medium(tier int32) string {
+	if tier < 0 || int(tier) >= len(w.tiers) {
 		return "MEM"
 	}
-	return w.tiers[0].GetAlias()
+	return w.tiers[tier].GetAlias()
 }
 
 func (r *Registry) ringLocked() *ring.Ring {
 	if r.mu.ring == nil {
 		var nodes []ring.Node
 		r.mu.nodes = make(map[string][]*worker)
-		for _, w := range r.stayingLocked() {
+		staying, largest := r.stayingLocked(), int64(0)
+		for _, w := range staying {
+			largest = max(largest, w.quota())
+		}
+		for _, w := range staying {
 			if w.node != "" {
 				r.mu.nodes[w.node] = append(r.mu.nodes[w.node], w)
 			}
-			nodes = append(nodes, ring.Node{ID: w.id, Host: w.host, VirtualNodes: r.virtualNodes})
+			nodes = append(nodes, ring.Node{ID: w.id, Host: w.host, VirtualNodes: w.places(r.virtualNodes, largest)})
 		}
 		slices.SortFunc(nodes, func(a, b ring.Node) int { return cmp.Compare(a.ID, b.ID) })
 		r.mu.ring = ring.New(nodes)

@@ -1,0 +1,76 @@
+package shell
+
+import (
+	"context"
+	"math"
+	"syscall"
+
+	"goosefs/client"
+)
+
+const (
+	loadChecks  = 3        // of one command, at most
+	cheapReload = 64 << 20 // bytes; more are loaded again only if most of all has stayed
+)
+
+// checkLoaded fails unless all files below the paths are cached. What a load came to last may have evicted what was cached
+// before. With reload, that is loaded again, for as long as this helps.
+func checkLoaded(ctx context.Context, s *session, paths []string, reload bool) error {
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	for check, before := 1, int64(math.MaxInt64); ; check++ {
+		var t totals
+		for _, path := range paths {
+			err := eachLoadable(ctx, c, path, func(context.Context, client.Info) error { return nil }, t.add)
+			if err != nil {
+				return err
+			}
+		}
+		missing := t.bytes - t.cached
+		switch {
+		case missing == 0:
+			return nil
+		case !reload || check == loadChecks || missing >= before || missing > max(cheapReload, t.cached):
+			return faultf("load", paths[0], syscall.ENOSPC, "only %s of %s stayed in the cache: add workers, free or unpin other files, or load less", humanSize(t.cached), humanSize(t.bytes))
+		}
+		before = missing
+		for _, path := range paths {
+			err := eachLoadable(ctx, c, path, func(ctx context.Context, i client.Info) error {
+				if i.Percent >= 100 {
+					return nil
+				}
+				return loadFile(ctx, c, i, func(int64) {})
+			}, func(client.Info) {})
+			if err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// eachLoadable calls work in parallel for the files below a path that can be fetched, and then done for one at a time.
+func eachLoadable(ctx context.Context, c cluster, path string, work func(context.Context, client.Info) error, done func(client.Info)) error {
+	loadable := func(i client.Info) bool { return i.Symlink == "" && i.Length > 0 && i.Persistence == "PERSISTED" }
+	err := inParallel(ctx, files(tree(ctx, c, path, client.StatOptions{}), path),
+		func(ctx context.Context, i client.Info) error {
+			if !loadable(i) {
+				return nil
+			}
+			return work(ctx, i)
+		},
+		func(i client.Info, err error) error {
+			switch {
+			case isNotExist(err): // it was removed meanwhile
+				return nil
+			case err == nil && loadable(i):
+				done(i)
+			}
+			return err
+		})
+	if isNotExist(err) {
+		return nil
+	}
+	return err
+}

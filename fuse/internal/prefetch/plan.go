@@ -2,7 +2,8 @@
 // before it asks. It does no I/O and has no clock.
 //
 // Each file that had to come from the source earns the right to fetch four more, of at most four times its size together. So
-// whoever reads 1 % of a tree has at most 5 % of it fetched, and whoever reads nothing, nothing. The right is spent as near to
+// whoever reads nothing has nothing fetched. A reader in no order earns half of those bytes until prefetched files are being read:
+// a sample of 1 % of a tree costs at most 3 %. The right is spent as near to
 // the file as possible: on those that follow it in its directory, then in the directories around it, as far up as reads are spread.
 //
 // A file that is fetched early has to stay in the cache until it is read. So a reader in no order is served only if all that is
@@ -21,6 +22,7 @@ const Largest = 4 << 20
 const (
 	beginAfter  = 16              // reads that earn nothing: a few files are not a tree
 	gain        = 4               // files and listings that a read earns, and times its bytes
+	paysFrom    = 0.1             // the share of reads that find a prefetched file, below which a reader may be taking a sample
 	listPerRead = 1024            // entries of a directory that are listed for each read in it: one request to a store
 	turnsLeast  = 8               // between the subdirectories of a directory, before they count as one tree
 	guessMost   = 32 << 20        // bytes, that a reader in order gets of directories that it has not come to
@@ -63,6 +65,7 @@ type Plan struct {
 	ahead   int64   // of unread: fetched
 	guessed int64   // of ahead: in directories of which nothing is read yet
 	known   float64 // share of the recent reads that were of listed files
+	paid    float64 // and of prefetched files
 	order   order
 	swept   time.Time
 	counts  Counts
@@ -95,6 +98,7 @@ func (p *Plan) Read(now time.Time, path string, f File) {
 	for up := d; up != nil; up = up.parent {
 		up.touched = now
 	}
+	used := p.counts.Used
 	at, earns := p.markRead(d, f)
 	if at >= 0 {
 		p.order.note(d, at)
@@ -106,6 +110,7 @@ func (p *Plan) Read(now time.Time, path string, f File) {
 	if p.known -= p.known / knownOver; at >= 0 {
 		p.known += 1.0 / knownOver
 	}
+	p.paid += (float64(p.counts.Used-used) - p.paid) / knownOver
 	for from, up := (*dir)(nil), d; up != nil; from, up = up, up.parent {
 		if up.reads++; up.last != from {
 			up.last = from
@@ -114,7 +119,11 @@ func (p *Plan) Read(now time.Time, path string, f File) {
 	}
 	if p.root.reads > beginAfter && len(p.grants)+p.parked < grantsMost {
 		p.grants = append(p.grants, grant{d, f.ID, gain, p.order.sure()})
-		p.credit += gain * f.Size
+		if p.order.sure() || p.paid >= paysFrom {
+			p.credit += gain * f.Size
+		} else {
+			p.credit += gain / 2 * f.Size
+		}
 	}
 }
 
@@ -222,7 +231,7 @@ func (p *Plan) Expire(now time.Time) {
 		}
 	}
 	if p.root.gone {
-		p.root, p.credit, p.known, p.order = &dir{}, 0, 0, order{}
+		p.root, p.credit, p.known, p.paid, p.order = &dir{}, 0, 0, 0, order{}
 	}
 }
 

@@ -168,7 +168,7 @@ func (a *adaptive) expire(before uint64) {
 // sparedBytes is how many bytes at the end of the order of eviction are expected to be read again: kept, and the share of once.
 // While evicted blocks return, that is all of once: it has the first epoch of a dataset.
 func (a *adaptive) sparedBytes() int64 {
-	if a.fresh < a.room/quietPart {
+	if a.returning() {
 		return a.kept.bytes + a.once.bytes
 	}
 	return a.kept.bytes + min(a.once.bytes, int64(a.share*float64(max(a.room, 0))))
@@ -207,9 +207,14 @@ func (a *adaptive) displaceForNew() {
 		a.leaving.push(old)
 		return
 	}
-	a.churn = min(a.churn+a.once.coldest.place.bytes, a.room/churnPart)
+	if bytes := a.once.coldest.place.bytes; a.returning() {
+		a.churn = min(a.churn+bytes, max(a.room/churnPart, bytes))
+	}
 	a.leaving.push(a.once.coldest)
 }
+
+// returning reports whether evicted blocks have returned lately.
+func (a *adaptive) returning() bool { return a.fresh < a.room/quietPart }
 
 func (a *adaptive) displaceForReturning(b *block) {
 	old := a.oldest()

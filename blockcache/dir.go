@@ -256,7 +256,9 @@ func (d *dir) surplus(need int64) []candidate {
 		case c.heat.class == leavingClass:
 			stuck += c.bytes
 		}
-		list = append(list, c)
+		if c.busy || !c.inUse { // pinned blocks may be millions, too
+			list = append(list, c)
+		}
 	}
 	if d.adaptive != nil {
 		d.adaptive.stuck = stuck

@@ -64,7 +64,7 @@ func workerTiers() []Property {
 		{Name: level + ".watermark.high.ratio", Template: true, Type: Ratio, Default: "0.95", Scope: Worker,
 			Meaning: "The tier evicts data when it holds more than this share of its quota. (GooseFS ignores this since 2.3.)"},
 		{Name: level + ".watermark.low.ratio", Template: true, Type: Ratio, Default: "0.7", Scope: Worker,
-			Meaning: "Eviction stops at this share of the quota. With the same value as the high one, no more is evicted than is needed."},
+			Meaning: "Eviction stops at this share of the quota. With the same value as the high one, no more is evicted than is needed. ADAPTIVE stops earlier if the rest is being read repeatedly."},
 		{Name: "goosefs.worker.block.annotator.class", Type: Enum, Default: "ADAPTIVE", Scope: Worker,
 			Values: []string{
 				"ADAPTIVE", "TINYLFU", "LRU", "NONE", "LRFU",

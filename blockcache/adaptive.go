@@ -8,7 +8,7 @@ import (
 // adaptive is the policy ADAPTIVE. It sorts the blocks of a directory into three queues, each in the order of last use:
 //
 //	once     were used once. New blocks push out the oldest of them, so a scan passes through here
-//	kept     were used again, or loaded on request. New blocks take their place only while once has less than its share
+//	kept     were used again, or loaded on request. New blocks take their place only while once has less than its part
 //	leaving  did not fit into the other two. They are evicted first
 //
 // A block that returns after its eviction is recognized by the [history], which tells its reuse distance. As in LIRS it joins
@@ -16,20 +16,23 @@ import (
 // a fixed part, until nobody reads it any more. Unlike in LIRS, a block is not overdue merely because it is older than that
 // distance. In a shuffled epoch that is true for most blocks that the epoch has yet to read.
 //
-// The share of once follows the returning blocks, as in ARC.
+// The part of once follows the returning blocks, as in ARC. Each [Share] has the three queues for itself (parts.go), and a block
+// competes with the queues of all shares that it may take room from.
 //
 // Times and distances are in bytes of blocks that were used, by the clock of the history. What a use is, use.go decides.
 type adaptive struct {
-	once, kept, leaving queue
-	past                *history
+	parts parts
+	over  queue // blocks that exceed their shares. They are evicted at once
+	past  *history
 
-	room    int64   // for once and kept, but for stuck and reserve
-	stuck   int64   // bytes in leaving that cannot be evicted for long
-	reserve float64 // bytes that readers have needed at a time, beyond what the directory had left for them
-	share   float64 // of the room, that once may take from kept
-	churn   int64   // bytes that returning blocks may take from once, because new ones push its blocks out anyway
-	fresh   int64   // bytes of new blocks since one returned
-	period  period
+	limit    int64   // of the directory
+	room     int64   // for once and kept, but for stuck and reserve
+	stuck    int64   // bytes in leaving that cannot be evicted for long
+	reserve  float64 // bytes that readers have needed at a time, beyond what the directory had left for them
+	fraction float64 // of the room, that once may take from kept
+	churn    int64   // bytes that returning blocks may take from once, because new ones push its blocks out anyway
+	fresh    int64   // bytes of new blocks since one returned
+	period   period
 }
 
 // standing is what the adaptive policy knows of a block.
@@ -48,7 +51,7 @@ const (
 )
 
 const (
-	firstShare, leastShare, mostShare = 0.25, 1.0 / 32, 2.0 / 3
+	firstFraction, leastFraction, mostFraction = 0.25, 1.0 / 32, 2.0 / 3
 
 	muchOlder   = 32 // a block whose age is so many times another's reuse distance is overdue, whatever the period
 	sameUsePart = 16 // a block that returns within this part of the room was evicted in the middle of a use
@@ -58,7 +61,7 @@ const (
 )
 
 func newAdaptive(past *history) *adaptive {
-	return &adaptive{past: past, share: firstShare, fresh: math.MaxInt64 / 2}
+	return &adaptive{parts: parts{{terms: Share{Max: 1}}}, past: past, fraction: firstFraction, fresh: math.MaxInt64 / 2}
 }
 
 func (a *adaptive) touch(b *block) {
@@ -67,10 +70,10 @@ func (a *adaptive) touch(b *block) {
 		q = a.arrive(b)
 	}
 	q.push(b)
-	if q == &a.once {
+	if q == &b.part.once {
 		a.fresh += grown
 	}
-	if grown > 0 && q != &a.leaving {
+	if grown > 0 {
 		a.admit(b)
 	}
 }
@@ -85,30 +88,36 @@ func (a *adaptive) advance(b *block) (q *queue, grown int64) {
 	return q, grown
 }
 
+// join returns the part that a block belongs to now. The caller pushes it there.
+func (a *adaptive) join(b *block) *part {
+	b.part = a.parts.of(b.body.entry.share.Load())
+	return b.part
+}
+
 // arrive returns the queue of a block that is not ranked yet.
 func (a *adaptive) arrive(b *block) *queue {
-	s := &b.standing
+	p, s := a.join(b), &b.standing
 	s.began = s.last
 	past, known := a.past.take(b.hash())
 	if !known || past.distance < uint64(max(a.room/sameUsePart, b.length())) {
-		return &a.once
+		return &p.once
 	}
 	s.distance, s.earlier, s.proven = past.distance, past.earlier, past.proven
 	a.period.add(s.distance)
 	a.fresh = 0
-	return &a.kept
+	return &p.kept
 }
 
 // reuse records that a block is read again.
 func (a *adaptive) reuse(b *block) {
-	q, s := b.place.queue, &b.standing
+	held, s := b.part.holds(b), &b.standing
 	s.last = a.past.advance(b.charge.Load())
 	s.distance, s.earlier, s.began = max(1, s.last-s.began), s.distance, s.last
-	a.kept.push(b)
-	if q != &a.once && q != &a.kept {
+	a.join(b).kept.push(b)
+	if !held {
 		a.admit(b)
 	}
-	s.proven = b.place.queue == &a.kept
+	s.proven = b.part.holds(b)
 }
 
 // load records that a block was put or found on request. It stays, at the cost of the oldest.
@@ -116,17 +125,15 @@ func (a *adaptive) load(b *block) {
 	a.advance(b)
 	b.standing.began, a.reserve = b.standing.last, 0
 	a.past.take(b.hash())
-	a.kept.push(b)
-	for a.excess() > 0 {
-		a.leaving.push(a.oldest())
-	}
+	a.join(b).kept.push(b)
+	a.makeRoom(b, func(_ *block, among parts, _ int64) *block { return older(among.oldest()) })
 }
 
 // found adds a block to once: so after a restart the cache is as open to new data as to the old.
 func (a *adaptive) found(b *block) {
 	a.advance(b)
 	b.standing.began = b.standing.last
-	a.once.push(b)
+	a.join(b).once.push(b)
 }
 
 // succeed adds a block that has the bytes of another one, here or in another directory.
@@ -134,9 +141,9 @@ func (a *adaptive) succeed(b *block, old standing) {
 	b.standing = old
 	b.standing.last = a.past.now()
 	if old.distance == 0 {
-		a.once.push(b)
+		a.join(b).once.push(b)
 	} else {
-		a.kept.push(b)
+		a.join(b).kept.push(b)
 	}
 	a.admit(b)
 }
@@ -146,7 +153,16 @@ func (a *adaptive) remove(b *block) { b.place.remove() }
 // resize does nothing: the room changes with each touch, see [dir.fitLocked].
 func (a *adaptive) resize(int64) {}
 
-func (a *adaptive) coldest() iter.Seq2[int, *block] { return classes(&a.leaving, &a.once, &a.kept) }
+func (a *adaptive) coldest() iter.Seq2[int, *block] {
+	return func(yield func(int, *block) bool) {
+		for b := a.over.coldest; b != nil; b = b.place.hotter {
+			if !yield(leavingClass, b) {
+				return
+			}
+		}
+		a.parts.coldest()(yield)
+	}
+}
 
 // evicted records that the evictor has removed a block. If it was one to spare, the room was too large.
 func (a *adaptive) evicted(b *block, bytes int64, spared bool) {
@@ -154,92 +170,107 @@ func (a *adaptive) evicted(b *block, bytes int64, spared bool) {
 		a.reserve = min(a.reserve+float64(bytes), float64(a.room)/2)
 	}
 	if b.use.read > 0 {
-		a.past.add(b.hash(), b.standing, a.leaving.blocks+a.once.blocks+a.kept.blocks)
+		blocks := a.parts.sum(func(p *part) int64 { return int64(p.leaving.blocks + p.once.blocks + p.kept.blocks) })
+		a.past.add(b.hash(), b.standing, int(blocks))
 	}
 }
 
-// expire gives up the blocks that were last used before a time, unless epochs take longer than that.
+// expire gives up the blocks that were last used before a time, unless epochs take longer than that or their share guarantees them.
 func (a *adaptive) expire(before uint64) {
-	for b := a.oldest(); b != nil && b.standing.last < before && a.age(b) > a.period.longest(); b = a.oldest() {
-		a.leaving.push(b)
-	}
-}
-
-// sparedBytes is how many bytes at the end of the order of eviction are expected to be read again: kept, and the share of once.
-// While evicted blocks return, that is all of once: it has the first epoch of a dataset.
-func (a *adaptive) sparedBytes() int64 {
-	if a.returning() {
-		return a.kept.bytes + a.once.bytes
-	}
-	return a.kept.bytes + min(a.once.bytes, int64(a.share*float64(max(a.room, 0))))
-}
-
-func (a *adaptive) bytes() int64 { return a.leaving.bytes + a.once.bytes + a.kept.bytes }
-
-// excess is by how much once and kept are too large.
-func (a *adaptive) excess() int64 {
-	return a.once.bytes + a.kept.bytes - max(0, a.room-a.stuck-int64(a.reserve))
-}
-
-// oldest is the block in once or kept that was touched longest ago, or nil.
-func (a *adaptive) oldest() *block {
-	once, kept := a.once.coldest, a.kept.coldest
-	if once == nil || kept != nil && kept.standing.last < once.standing.last {
-		return kept
-	}
-	return once
-}
-
-// admit makes room for a block that has joined once or kept, or has grown there. The block itself may have to leave.
-func (a *adaptive) admit(b *block) {
-	for a.excess() > 0 && b.place.queue != &a.leaving {
-		if b.place.queue == &a.once {
-			a.displaceForNew()
-		} else {
-			a.displaceForReturning(b)
+	for _, p := range a.parts {
+		for p.yields(a.limit) {
+			b := older(p.once.coldest, p.kept.coldest)
+			if b.standing.last >= before || a.age(b) <= a.period.longest() {
+				break
+			}
+			p.leaving.push(b)
 		}
 	}
 }
 
-func (a *adaptive) displaceForNew() {
-	old := a.kept.coldest
-	if old != nil && a.onceIsSmall() {
-		a.leaving.push(old)
+// sparedBytes is how many bytes at the end of the order of eviction are expected to be read again: kept, and the part of once.
+// While evicted blocks return, that is all of once: it has the first epoch of a dataset.
+func (a *adaptive) sparedBytes() int64 {
+	held := a.parts.sum((*part).held)
+	if a.returning() {
+		return held
+	}
+	once := a.parts.sum(func(p *part) int64 {
+		if p.favored() {
+			return 0
+		}
+		return p.once.bytes
+	})
+	return held - max(0, once-int64(a.fraction*float64(max(a.room, 0))))
+}
+
+func (a *adaptive) bytes() int64 { return a.over.bytes + a.parts.sum((*part).bytes) }
+
+// excess is by how much once and kept are too large.
+func (a *adaptive) excess() int64 {
+	return a.parts.sum((*part).held) - max(0, a.room-a.stuck-int64(a.reserve))
+}
+
+// oldest is the block in once or kept that was touched longest ago, or nil.
+func (a *adaptive) oldest() *block { return older(a.parts.oldest()) }
+
+// admit makes room for a block that has joined once or kept, or has grown. The block itself may have to leave.
+func (a *adaptive) admit(b *block) { a.makeRoom(b, a.loser) }
+
+// makeRoom has blocks leave until b fits into its share and into the directory, or has left itself. loser chooses among parts
+// that compete for so much room.
+func (a *adaptive) makeRoom(b *block, loser func(b *block, among parts, room int64) *block) {
+	p := b.part
+	if p.terms.Largest > 0 && b.body.entry.info.Length > p.terms.Largest {
+		a.over.push(b)
 		return
 	}
-	if bytes := a.once.coldest.place.bytes; a.returning() {
-		a.churn = min(a.churn+bytes, max(a.room/churnPart, bytes))
+	for p.held() > a.most(p) && p.holds(b) {
+		p.leaving.push(loser(b, parts{p}, a.most(p)))
 	}
-	a.leaving.push(a.once.coldest)
+	a.shrink(p)
+	for a.excess() > 0 && p.holds(b) {
+		rivals, outranked := a.parts.rivals(nil, p, a.limit)
+		old := older(rivals.oldest())
+		if !outranked {
+			old = loser(b, rivals, a.room)
+		}
+		old.part.leaving.push(old)
+	}
+}
+
+// loser is the block that leaves for b, which may be b itself. It learns from the decision.
+func (a *adaptive) loser(b *block, among parts, room int64) *block {
+	once, kept := among.oldest()
+	onceIsSmall := float64(among.sum(func(p *part) int64 { return p.once.bytes })) <= a.fraction*float64(max(room, 0))
+	isNew, old := b.place.queue == &b.part.once, older(once, kept)
+	switch {
+	case isNew && kept != nil && onceIsSmall:
+		return kept
+	case isNew:
+		if a.returning() {
+			a.churn = min(a.churn+once.place.bytes, max(room/churnPart, once.place.bytes))
+		}
+		return once
+	case old != b && a.overdue(old, b.standing):
+		if old == kept && !b.standing.proven { // a larger once would have had a hit
+			a.shift(old.place.bytes)
+		}
+		return old
+	case a.churn > 0 && !onceIsSmall:
+		a.churn -= once.place.bytes
+		return once
+	}
+	a.shift(-b.place.bytes) // there is more to keep than fits
+	return b
 }
 
 // returning reports whether evicted blocks have returned lately.
 func (a *adaptive) returning() bool { return a.fresh < a.room/quietPart }
 
-func (a *adaptive) displaceForReturning(b *block) {
-	old := a.oldest()
-	switch {
-	case old != b && a.overdue(old, b.standing):
-		if old.place.queue == &a.kept && !b.standing.proven { // a larger once would have had a hit
-			a.shift(old.place.bytes)
-		}
-	case a.churn > 0 && !a.onceIsSmall():
-		old = a.once.coldest
-		a.churn -= old.place.bytes
-	default: // there is more to keep than fits
-		old = b
-		a.shift(-b.place.bytes)
-	}
-	a.leaving.push(old)
-}
-
-func (a *adaptive) onceIsSmall() bool {
-	return float64(a.once.bytes) <= a.share*float64(max(a.room, 0))
-}
-
-// shift changes the share of once by so many bytes.
+// shift changes the part of once by so many bytes.
 func (a *adaptive) shift(bytes int64) {
-	a.share = min(max(a.share+float64(bytes)/float64(max(a.room, 1)), leastShare), mostShare)
+	a.fraction = min(max(a.fraction+float64(bytes)/float64(max(a.room, 1)), leastFraction), mostFraction)
 }
 
 func (a *adaptive) age(b *block) float64 { return float64(a.past.now() - b.standing.last) }

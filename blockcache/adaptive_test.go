@@ -83,7 +83,7 @@ func TestAges(t *testing.T) {
 func TestUnreadBlocksWait(t *testing.T) {
 	p := full()
 	d := p.cache.dirs[0]
-	d.adaptive.share = leastShare
+	d.adaptive.fraction = leastFraction
 	p.run(numbers(10_000, 100))
 	kept := p.kept(numbers(0, 900))
 	for id := range int64(75) {
@@ -185,7 +185,7 @@ func keptBlocks(c *Cache) int {
 	d := c.dirs[0]
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.adaptive.kept.blocks
+	return d.adaptive.parts[0].kept.blocks
 }
 
 // hotCache is on a disk, and has 12 of its 16 MiB taken by files 1 to 12, each read twice.

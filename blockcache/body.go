@@ -8,8 +8,10 @@ import (
 // entry is what the cache knows of one file id: while somebody has acquired it,
 // or while something of it is on disk.
 type entry struct {
-	info   FileInfo
-	wanted atomic.Int32 // handles on which [File.Want] was called
+	info     FileInfo
+	share    atomic.Pointer[share] // nil: it is in none
+	assigned atomic.Bool           // see [Cache.Unassigned]
+	wanted   atomic.Int32          // handles on which [File.Want] was called
 
 	// names is held while the file's pair on disk is made, opened, punched or
 	// unlinked, so that a pair never meets the names of its predecessor.
@@ -77,6 +79,7 @@ type block struct {
 	touched  uint64       // as of Cache.touches; dir.mu
 	place    position     // in dir's order; dir.mu
 	use      use          // dir.mu
+	part     *part        // of the adaptive policy; dir.mu
 	standing standing     // dir.mu
 }
 
@@ -166,6 +169,9 @@ func (b *body) setSlotLocked(chunk int64, to uint64) {
 		delete(b.pages, p)
 	}
 }
+
+// inUse reports whether a block cannot be evicted now.
+func (k *block) inUse() bool { return k.pins.Load() > 0 || k.body.shared.Load() || k.isPinned() }
 
 // pinLocked keeps a block from being evicted until unpinLocked.
 func (b *body) pinLocked(index int64) *block {

@@ -51,6 +51,11 @@ type Cache struct {
 	// cluster is held while the directories change to another cluster.
 	cluster sync.Mutex
 
+	shares struct {
+		sync.Mutex
+		table []namedShare
+	}
+
 	files struct {
 		sync.RWMutex
 		byID map[int64]*entry

@@ -129,6 +129,9 @@ func (d *dir) measure() error {
 func (d *dir) setLimitLocked(limit int64) {
 	if limit != d.mu.limit {
 		d.mu.limit = limit
+		if d.adaptive != nil {
+			d.adaptive.limit = limit
+		}
 		d.mu.policy.resize(int64(d.tier.low * float64(limit)))
 	}
 }
@@ -281,7 +284,7 @@ func (d *dir) candidatesLocked() iter.Seq[candidate] {
 			h.touched = max(h.touched, b.touched)
 			c := candidate{
 				file: b.body.entry.info.ID, index: b.index, bytes: b.charge.Load(), heat: h, block: b,
-				inUse:  b.pins.Load() > 0 || b.body.shared.Load() || b.isPinned(),
+				inUse:  b.inUse(),
 				spared: unspared <= 0,
 			}
 			if d.adaptive != nil {

@@ -15,7 +15,7 @@
 // removes them. Never evicted are blocks in use, files that other processes have
 // open (shared.go), and files that are the only copy of their data (create.go).
 // Near copies, blocks that another worker has, too, go before all others (near.go).
-// Under ADAPTIVE, files move between tiers (tiers.go decides, move.go copies).
+// Under ADAPTIVE, groups of files can have shares (shares.go), and files move between tiers (tiers.go decides, move.go copies).
 //
 // # On disk
 //
@@ -126,6 +126,7 @@
 //	Cache.files     the map of entries
 //	entry.mu        everything known of one file
 //	packer.mu       a directory's pack is written or punched; never under entry.mu
+//	Cache.shares    the table of shares
 //	dir.mu          a directory's use and its blocks in order of heat
 //
 // descriptors.mu, changeLog.mu, sharedFiles.mu, history.mu and fileQueue.mu are leaves. Disk I/O

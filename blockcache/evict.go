@@ -98,6 +98,9 @@ func (c *Cache) releaseOrphans(d *dir) {
 
 // round evicts until every tier above its high watermark is down to its low one, or nothing more can be evicted.
 func (c *Cache) round(ctx context.Context) {
+	for _, d := range c.dirs {
+		c.evictOverdrawn(d)
+	}
 	for ctx.Err() == nil {
 		freed := int64(0)
 		for _, v := range c.victims() {

@@ -21,6 +21,7 @@ func (f *File) put(off int64, p []byte, near bool) (kept bool, err error) {
 	}
 	c.running.RLock()
 	defer c.running.RUnlock()
+	f.entry.countFetched(n)
 	kept = true
 	for done := int64(0); done < n; {
 		m, span := c.putSpan(f.entry, off+done, p[done:], near)

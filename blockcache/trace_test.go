@@ -166,8 +166,9 @@ func shuffled(r *rand.Rand, first, n int64) []int64 {
 // paper is a cache without files: orders, decisions and accounts are the real
 // ones, and what was decided is carried out by forgetting. Its blocks are files of a MiB each.
 type paper struct {
-	cache  *Cache
-	blocks map[int64]*block
+	cache   *Cache
+	blocks  map[int64]*block
+	shareOf func(id int64) *share // nil: no block is in a share
 }
 
 const (
@@ -186,7 +187,7 @@ func newPaper(policy string, quotas ...int64) *paper {
 	}
 	c.past.dirs = len(quotas)
 	c.tiers, c.dirs = []*tier{t}, t.dirs
-	return &paper{c, map[int64]*block{}}
+	return &paper{cache: c, blocks: map[int64]*block{}}
 }
 
 // read asks for a block, in steps as a reader does, and says whether it was there. If not, it is put.
@@ -208,6 +209,9 @@ func (p *paper) fetch(id int64) *block {
 	tier, i, _ := planDir(statesOf(p.cache.tiers), mib)
 	d := p.cache.tiers[tier].dirs[i]
 	b := &block{body: &body{entry: &entry{info: FileInfo{ID: id + 1, Length: mib, BlockSize: mib}}, dir: d}}
+	if p.shareOf != nil {
+		b.body.entry.share.Store(p.shareOf(id))
+	}
 	for range mib / paperStep {
 		if !p.reserve(d) {
 			p.forget(b) // and it is not kept

@@ -56,6 +56,7 @@ func (d *dir) put(k *block, now uint64, n int64) {
 
 // read ranks a block of which a reader got n bytes from an offset of the file on.
 func (d *dir) read(k *block, now uint64, off, n int64) {
+	k.body.entry.countRead(n)
 	d.rank(k, now, func() {
 		if d.adaptive == nil || k.place.queue == nil || !k.use.begins(off, n, k.length(), k.charge.Load()) {
 			k.use.note(off, n)
@@ -107,6 +108,7 @@ func (c *Cache) Served(id, off, n int64) {
 	if e == nil {
 		return
 	}
+	e.countRead(n)
 	for _, k := range e.blocksIn(off, 1) {
 		d := k.body.dir
 		d.mu.Lock()

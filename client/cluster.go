@@ -119,6 +119,9 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 		for _, t := range w.GetTiers() {
 			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed(), High: t.GetHigh(), Low: t.GetLow()})
 		}
+		for _, u := range w.GetCounters().GetShares() {
+			worker.Shares = append(worker.Shares, shareUsageOf(u))
+		}
 		workers = append(workers, worker)
 	}
 	slices.SortFunc(workers, func(a, b Worker) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID)) })

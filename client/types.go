@@ -109,6 +109,7 @@ type Worker struct {
 	LastContact time.Duration // ago
 	Started     time.Time
 	Tiers       []Tier
+	Shares      []ShareUsage
 	Blocks      int64
 	Node        string    // the host that it is on, by the name that processes there tell
 	Socket      string    // path on that host where it hands descriptors out

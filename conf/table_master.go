@@ -110,6 +110,8 @@ func masterSafety() []Property {
 			Meaning: "The time of the daily backup, HH:MM in UTC."},
 		{Name: "goosefs.master.daily.backup.files.retained", Type: Int, Default: "3", Scope: Master,
 			Meaning: "The number of backups that remain in the folder after a daily backup."},
+		{Name: "goosefs.master.cache.shares", Scope: Master,
+			Meaning: "Not in GooseFS. The shares of the cache that paths have, separated by semicolons: /models min=20% priority=1; /logs max=10%. goosefs ns cacheRestrict overrides them path by path."},
 		{Name: "goosefs.master.journal.space.reserved", Type: Size, Default: "128MB", Scope: Master,
 			Meaning: "Not in GooseFS. When the journal's disk has less free space than this, masters refuse changes and still serve reads. Half of it is a file that is deleted when the disk is full. Use at least twice the size of a log file (64MB)."},
 		{Name: "goosefs.master.embedded.journal.snapshot.rate", Type: Size, Default: "64MB", Scope: Master,

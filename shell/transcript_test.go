@@ -88,7 +88,7 @@ func TestTranscripts(t *testing.T) {
 
 // directive sets the stage:
 //
-//	worker host=H tier=MEM:quota:used,… [lost] [contact=SECONDS] [cache=BYTES] [ufs=BYTES]
+//	worker host=H tier=MEM:quota:used,… [lost] [contact=SECONDS] [cache=BYTES] [ufs=BYTES] [share=PATH:used:read:fetched [ignores-shares]]
 //	file path=P [cached=BLOCKS]      with its text below, or size=N
 //	link path=P target=T
 //	acl path=P                       with its entries below
@@ -129,6 +129,16 @@ func (s *stage) directive(t *testing.T, d *datadriven.TestData) string {
 			LastContact: time.Duration(number("contact")) * time.Second, Started: f.mu.state.Now.Add(-10 * time.Minute),
 			Since:     f.mu.state.Now.Add(-5 * time.Minute),
 			FromCache: number("cache"), FromUFS: number("ufs"), Blocks: number("blocks"), Evicted: number("evicted"),
+		}
+		if d.HasArg("share") {
+			u := client.ShareUsage{Max: 10}
+			if _, err := fmt.Sscan(strings.ReplaceAll(text("share"), ":", " "), &u.Path, &u.Used, &u.Read, &u.Fetched); err != nil {
+				t.Fatal(err)
+			}
+			if d.HasArg("ignores-shares") {
+				u.Ignoring = 1
+			}
+			w.Shares = append(w.Shares, u)
 		}
 		for _, arg := range d.CmdArgs {
 			if arg.Key != "tier" {

@@ -156,6 +156,11 @@ func TestNamesAreForThoseWhoMayListThem(t *testing.T) {
 	_, err = admin.StartLoad(ctx, "/open/closed/hidden-mount", client.LoadOptions{})
 	must(t, err)
 	must(t, admin.Chmod(ctx, "/open/closed", 0o711))
+	share := client.SettingsChange{Properties: map[string]string{"cache.share": "max=37%"}}
+	must(t, admin.ChangeSettings(ctx, "/open/closed/hidden-mount", share))
+	if err := bob.ChangeSettings(ctx, "/open", share); err == nil {
+		t.Error("a user has set a share")
+	}
 
 	s := serve(t, c, (c.Leader()+1)%3)
 	all, limited, stranger := s.as(""), s.as("bob"), s.browser()
@@ -163,7 +168,7 @@ func TestNamesAreForThoseWhoMayListThem(t *testing.T) {
 		"/":                        {{"hidden-mount"}, {"only superusers see it", "goosefs fsadmin doctor writes"}},
 		"/sources":                 {{"hidden-source", "hidden-conflict"}, {"1 parked", "Not shown: 1 source"}},
 		"/jobs":                    {{"hidden-gone", "hidden-mount"}, {"a path that you may not list"}},
-		"/workers":                 {{"No mount is connected"}, {"worker-0", "Only superusers"}},
+		"/workers":                 {{"No mount is connected", "hidden-mount", "37%"}, {"worker-0", "Only superusers"}},
 		"/files?path=/open":        {{"plain", "9 B"}, {"plain", "not counted"}},
 		"/files?path=/open/closed": {{"hidden-gone"}, {"Permission denied"}},
 		"/configuration":           {{"goosefs.master.rpc.port"}, {"goosefs.master.rpc.port"}},

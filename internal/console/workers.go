@@ -12,6 +12,7 @@ import (
 type workers struct {
 	Workers []workerRow
 	Sum     workerSum
+	Shares  []client.ShareUsage
 	Direct  int64 // bytes that clients have read from the disks of workers, by their estimate
 
 	Mounts       []client.MountSession
@@ -52,7 +53,7 @@ func workersPage(ctx context.Context, v *visit) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := workers{Sum: sumOf(list)}
+	page := workers{Sum: sumOf(list), Shares: client.SumShares(list)}
 	for _, w := range list {
 		page.Workers = append(page.Workers, workerRow{w, addressOf(w), v.quorum.state.Now.Sub(w.Started)})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/limits"
+	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/access"
@@ -73,7 +74,10 @@ type Options struct {
 	CatchUpEntries  uint64        // kept for slow followers; raftlog's default
 	FlushInterval   time.Duration // from memory to the database; metastore's default
 
-	SnapshotRate   int64 // bytes a second of an image for another master; raftlog's default
+	SnapshotRate int64 // bytes a second of an image for another master; raftlog's default
+	// CacheShares are those of the configuration. What a command has set for a path replaces that path's.
+	CacheShares []shares.Share
+
 	JournalReserve int64 // with less space free no changes are taken; raftlog's default
 	JournalBallast int64 // kept for when there is no space at all; raftlog's default
 	HashEvery      int   // commands between two comparisons of the masters' states; metastore's default
@@ -281,6 +285,9 @@ func FromConf(c *conf.Conf, version string, log *slog.Logger) (Options, error) {
 	}
 	o.User = login.User
 	if o.Auth, err = auth.OptionsOf(c); err != nil {
+		return o, err
+	}
+	if o.CacheShares, err = configuredShares(c); err != nil {
 		return o, err
 	}
 	clock := c.String("goosefs.master.daily.backup.time")

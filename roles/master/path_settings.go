@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
@@ -41,6 +42,7 @@ type pathSettings struct {
 type knownSettings struct {
 	value    []byte
 	settings pathsettings.Settings
+	shares   []shares.Share // of the cache, with the configured ones
 	read     time.Time
 }
 
@@ -52,6 +54,15 @@ func (p *pathSettings) now() pathsettings.Settings {
 	return p.reread()
 }
 
+// shares are those of the cache, as this master has them.
+func (p *pathSettings) shares() []shares.Share {
+	p.now()
+	if k := p.known.Load(); k != nil {
+		return k.shares
+	}
+	return nil
+}
+
 func (p *pathSettings) reread() pathsettings.Settings {
 	old := p.known.Load()
 	root, _, err := p.store.Get(metastore.RootID)
@@ -61,9 +72,12 @@ func (p *pathSettings) reread() pathsettings.Settings {
 	value := root.Xattr[settingsXattr]
 	k := &knownSettings{value: value, read: time.Now()}
 	if old != nil && bytes.Equal(old.value, value) {
-		k.settings = old.settings
-	} else if k.settings, err = pathsettings.Decode(value); err != nil {
-		p.log.Error("cannot read what is set for paths: it has no effect", "err", err)
+		k.settings, k.shares = old.settings, old.shares
+	} else {
+		if k.settings, err = pathsettings.Decode(value); err != nil {
+			p.log.Error("cannot read what is set for paths: it has no effect", "err", err)
+		}
+		k.shares = cacheShares(p.options.CacheShares, k.settings)
 	}
 	if !p.known.CompareAndSwap(old, k) { // what another goroutine read may be newer, or older
 		return p.reread()
@@ -187,6 +201,9 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 	var now *clusterpb.PathSettings
 	err = s.settings.change(ctx, func(old pathsettings.Settings) (changed pathsettings.Settings, _ bool, err error) {
 		changed, now, err = old.With(&clusterpb.ChangeSettingsRequest{Path: r.Path, Set: req.GetSet(), RemoveProperties: req.GetRemoveProperties()})
+		if err == nil && req.GetSet().GetProperties()[shares.Property] != "" {
+			err = shares.Check(cacheShares(s.options.CacheShares, changed))
+		}
 		if err != nil {
 			err = &metastore.Error{Text: err.Error(), Err: pathErr("set", r.Path, cmp.Or(errnoOf(err), syscall.EINVAL))}
 		}
@@ -208,6 +225,8 @@ func checkProperties(req *clusterpb.ChangeSettingsRequest) error {
 		switch name {
 		case readTypeProperty, writeTypeProperty, syncIntervalProperty:
 			_, _, err = conf.Load(conf.Input{Args: []string{name + "=" + value}, Env: func(string) string { return "" }, EtcDir: "/nonexistent"})
+		case shares.Property:
+			_, err = shares.ParseTerms(req.GetPath(), value)
 		default:
 			err = fmt.Errorf("%s cannot be set for a path; these can: %s", name, strings.Join([]string{syncIntervalProperty, readTypeProperty, writeTypeProperty}, ", "))
 		}

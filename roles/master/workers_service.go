@@ -82,6 +82,7 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 		s.freeOrphans(stream.Context(), session, files)
 		s.registry.MarkPersistedOn(session, s.persistedOf(kept))
 		s.settings.pinOn(session, files)
+		s.tellShares(session, report)
 	}
 }
 

@@ -247,6 +247,7 @@ func (f *fills) keep(src *source, fl *flight) bool {
 		return false
 	}
 	defer cached.Release()
+	f.shares.assign(src.GetFileId(), src.GetPath())
 	if fl.owner == nil {
 		defer cached.Own(fl.off, fl.size()) // what came as a near copy meanwhile
 	}

@@ -33,6 +33,7 @@ type fills struct {
 	cache     *blockcache.Cache
 	sources   *sources
 	assembler *client.FS    // reads the parts of patched versions
+	shares    *cacheShares  // nil: there are none
 	patience  time.Duration // for a silent source
 	log       *slog.Logger
 	budget

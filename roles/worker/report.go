@@ -240,6 +240,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
 		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, Retained: w.retained.report(),
 	}
+	report.Counters.Shares = w.shares.report()
 	for _, t := range w.cache.Usage() {
 		usage := &clusterpb.TierUsage{Alias: t.Alias, Quota: t.Quota, Used: t.Used, Evictable: t.Evictable, High: t.High, Low: t.Low, Room: &t.Room}
 		for _, d := range t.Dirs {
@@ -290,6 +291,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		}
 		if mounts := orders.GetForgetMounts(); len(mounts) > 0 {
 			r.worker.sources.forgetMounts(mounts)
+		}
+		if told := orders.GetShares(); told != nil {
+			r.worker.shares.set(told.GetShares())
 		}
 		r.worker.take(orders.GetTake())
 		for _, order := range orders.GetRetain() {

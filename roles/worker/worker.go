@@ -56,6 +56,7 @@ type Worker struct {
 	takes           takes
 	retained        retained
 	hot             hotFiles
+	shares          *cacheShares
 	shortCircuit    *shortCircuit       // nil: no descriptors are handed out
 	async           *semaphore.Weighted // calls to cache something in the background
 	relays          *semaphore.Weighted // reads that are passed on to other workers
@@ -110,6 +111,8 @@ func (w *Worker) start() (err error) {
 	w.counts = &counts{cache: w.cache, meters: w.sources.meters}
 	w.fills = newFills(w.ctx, w.counts, w.sources, o)
 	w.fills.assembler = w.masters
+	w.shares = newCacheShares(w.cache, w.masters.FindSources, o.Log)
+	w.fills.shares = w.shares
 	w.fills.self, w.fills.node, w.fills.neighbours = w.ID(), o.Node, w.masters
 	w.reports = &reporter{worker: w}
 	listener, err := w.listen()
@@ -136,6 +139,7 @@ func (w *Worker) start() (err error) {
 	w.shortCircuit = w.startShortCircuit()
 	w.reports.reportTo(o.Masters)
 	w.wg.Go(w.reports.followMasters)
+	w.wg.Go(func() { w.shares.run(w.ctx) })
 	return nil
 }
 

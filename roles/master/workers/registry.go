@@ -62,12 +62,13 @@ type worker struct {
 // channel.
 type Session struct {
 	Commands        chan *clusterpb.WorkerOrders
-	Wake            chan struct{} // a token: there is something else to tell
-	wantsFullReport bool          // an order did not fit, so the worker is to report anew
-	ticket          uint64        // the last ticket
-	sent            uint64        // number of the last order
-	acked           uint64        // the last one that the worker has carried out
-	closed          bool          // the stream ended
+	Wake            chan struct{}          // a token: there is something else to tell
+	wantsFullReport bool                   // an order did not fit, so the worker is to report anew
+	ticket          uint64                 // the last ticket
+	sent            uint64                 // number of the last order
+	acked           uint64                 // the last one that the worker has carried out
+	closed          bool                   // the stream ended
+	shares          *clusterpb.CacheShares // that the worker was told last; nil: it was told none
 }
 
 // commandQueue is how many orders wait for one worker.

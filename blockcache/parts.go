@@ -1,0 +1,136 @@
+package blockcache
+
+import (
+	"iter"
+	"math"
+	"slices"
+)
+
+// part is what the adaptive policy has of one share in one directory, or of the files that are in none.
+type part struct {
+	once, kept, leaving queue
+
+	share *share // nil: the files that are in none
+	terms Share
+}
+
+// parts are all of a directory, by priority. The first is that of the files in no share.
+type parts []*part
+
+// held is the size of the blocks that are meant to stay.
+func (p *part) held() int64 { return p.once.bytes + p.kept.bytes }
+
+func (p *part) bytes() int64 { return p.held() + p.leaving.bytes }
+
+// favored reports whether the part loses blocks only to other blocks, and none to the low watermark.
+func (p *part) favored() bool { return p.terms.Min > 0 || p.terms.Priority > 0 }
+
+// holds reports whether a block is meant to stay.
+func (p *part) holds(b *block) bool {
+	return p != nil && (b.place.queue == &p.once || b.place.queue == &p.kept)
+}
+
+// yields reports whether the part keeps its guarantee without its oldest block, in a directory with a limit.
+func (p *part) yields(limit int64) bool {
+	b := older(p.once.coldest, p.kept.coldest)
+	return b != nil && float64(p.held()-b.place.bytes) >= p.terms.Min*float64(limit)
+}
+
+// older is the block that was touched earlier. Either may be nil.
+func older(a, b *block) *block {
+	if a == nil || b != nil && b.standing.last < a.standing.last {
+		return b
+	}
+	return a
+}
+
+// of is the part for the blocks of a share.
+func (ps parts) of(s *share) *part {
+	for _, p := range ps {
+		if p.share == s {
+			return p
+		}
+	}
+	return ps[0]
+}
+
+func (ps parts) sum(of func(*part) int64) (n int64) {
+	for _, p := range ps {
+		n += of(p)
+	}
+	return n
+}
+
+// oldest returns the oldest blocks of all once and of all kept. Either may be nil.
+func (ps parts) oldest() (once, kept *block) {
+	for _, p := range ps {
+		once, kept = older(once, p.once.coldest), older(kept, p.kept.coldest)
+	}
+	return once, kept
+}
+
+// rivals appends the parts to into from which own may take room: of those above their guarantees, the ones with the lowest
+// priority. If own outranks them, by its priority or its guarantee, it need not compete, and is not among them.
+func (ps parts) rivals(into parts, own *part, limit int64) (rivals parts, outranked bool) {
+	lowest := own.terms.Priority
+	entitled := own.terms.Min > 0 && float64(own.held()) <= own.terms.Min*float64(limit)
+	if entitled {
+		lowest = math.MaxInt
+	}
+	for _, p := range ps {
+		if p != own && p.terms.Priority <= lowest && p.yields(limit) {
+			lowest, into = p.terms.Priority, append(into, p)
+		}
+	}
+	if len(into) > 0 && (entitled || lowest < own.terms.Priority) {
+		return into, true
+	}
+	return append(into, own), false
+}
+
+// coldest yields all blocks in the order of eviction, with their classes. Favored parts come last, each with classes of its own.
+func (ps parts) coldest() iter.Seq2[int, *block] {
+	return func(yield func(int, *block) bool) {
+		var room [4]*block
+		for class := leavingClass; class <= keptClass; class++ {
+			heads := room[:0]
+			for _, p := range ps {
+				if q := [...]*queue{&p.leaving, &p.once, &p.kept}[class]; q.coldest != nil && (class == leavingClass || !p.favored()) {
+					heads = append(heads, q.coldest)
+				}
+			}
+			if !merge(heads, func(b *block) bool { return yield(class, b) }) {
+				return
+			}
+		}
+		for i, p := range ps {
+			if !p.favored() {
+				continue
+			}
+			for class, b := range classes(&p.once, &p.kept) {
+				if !yield(keptClass+1+2*i+class, b) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// merge yields the blocks of the queues that begin with heads, the oldest first. It is false if yield was.
+func merge(heads []*block, yield func(*block) bool) bool {
+	for len(heads) > 0 {
+		first := 0
+		for i, b := range heads {
+			if b.standing.last < heads[first].standing.last {
+				first = i
+			}
+		}
+		if !yield(heads[first]) {
+			return false
+		}
+		if heads[first] = heads[first].place.hotter; heads[first] == nil {
+			heads = slices.Delete(heads, first, first+1)
+		}
+	}
+	return true
+}

@@ -230,7 +230,7 @@ func (a *adaptive) makeRoom(b *block, loser func(b *block, among parts, room int
 	}
 	a.shrink(p)
 	for a.excess() > 0 && p.holds(b) {
-		rivals, outranked := a.parts.rivals(nil, p, a.limit)
+		rivals, outranked := a.parts.rivals(p, a.limit)
 		old := older(rivals.oldest())
 		if !outranked {
 			old = loser(b, rivals, a.room)

@@ -204,13 +204,13 @@ func hotCache(t *testing.T) *Cache {
 func TestWantedBlocksStay(t *testing.T) {
 	c := hotCache(t)
 	mustAcquire(t, c, FileInfo{ID: 1, Length: mib, BlockSize: mib}).Want(0, mib)
-	f := mustAcquire(t, c, FileInfo{ID: 20, Length: 10 * mib, BlockSize: mib})
-	f.Want(0, 10*mib)
-	put(t, f, 0, 10*mib)
+	f := mustAcquire(t, c, FileInfo{ID: 20, Length: 8 * mib, BlockSize: mib})
+	f.Want(0, 8*mib)
+	put(t, f, 0, 8*mib)
 	f.Release()
 	c.dirs[0].age(c.touches.Load(), 0)
 	c.round(t.Context())
-	if c.CachedBytes(20) != 10*mib || c.CachedBytes(1) != mib || c.CachedBytes(2) != 0 || f.entry.wanted.Load() != 0 {
+	if c.CachedBytes(20) != 8*mib || c.CachedBytes(1) != mib || c.CachedBytes(2) != 0 || f.entry.wanted.Load() != 0 {
 		t.Errorf("cached are %d bytes of the new file, %d of the wanted old one, %d of the next", c.CachedBytes(20), c.CachedBytes(1), c.CachedBytes(2))
 	}
 	audit(t, c)

@@ -202,14 +202,14 @@ func (w *Writer) commit(info FileInfo) error {
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
-	taken := e.mu.body != w.replaces || e.mu.retired || w.movesShared()
+	taken := e.mu.body != w.replaces || e.mu.retired || w.changesTier() && w.replaces.shared.Load()
 	e.mu.Unlock()
 	if e.info != info || taken {
 		return w.failure("commit", syscall.EEXIST)
 	}
 	pages := (indexSize(info) + pageSize - 1) / pageSize
 	cost := overhead(info, w.dir.quota.Load()) + (pages-1)*pageSize
-	if !c.reserve(w.dir, cost) {
+	if !w.reserveIndex(cost) {
 		return w.failure("commit", syscall.ENOSPC)
 	}
 	index, err := w.publish(info)
@@ -229,10 +229,17 @@ func (w *Writer) commit(info FileInfo) error {
 	return nil
 }
 
-// movesShared reports whether another process has opened the file while it was copied to another tier. The spool cannot wait
-// for such readers.
-func (w *Writer) movesShared() bool {
-	return w.replaces != nil && w.replaces.dir != w.cache.spool && w.replaces.shared.Load()
+// changesTier reports whether the file is a copy of one in another tier. Unlike one from the spool, that can stay where it is.
+func (w *Writer) changesTier() bool { return w.replaces != nil && w.replaces.dir != w.cache.spool }
+
+// reserveIndex reserves n bytes under entry.names. A move between tiers evicts nothing then: the victim may be a file that is
+// moving the other way, and each would wait for the other's names.
+func (w *Writer) reserveIndex(n int64) bool {
+	if !w.changesTier() {
+		return w.cache.reserve(w.dir, n)
+	}
+	ok, _ := w.dir.reserve(n, false)
+	return ok
 }
 
 // entryFor returns the entry of the id with a handle on it. It has another length or block size only if such a file is

@@ -69,9 +69,9 @@ func (ps parts) oldest() (once, kept *block) {
 	return once, kept
 }
 
-// rivals appends the parts to into from which own may take room: of those above their guarantees, the ones with the lowest
+// rivals are the parts from which own may take room: of those above their guarantees, the ones with the lowest
 // priority. If own outranks them, by its priority or its guarantee, it need not compete, and is not among them.
-func (ps parts) rivals(into parts, own *part, limit int64) (rivals parts, outranked bool) {
+func (ps parts) rivals(own *part, limit int64) (rivals parts, outranked bool) {
 	lowest := own.terms.Priority
 	entitled := own.terms.Min > 0 && float64(own.held()) <= own.terms.Min*float64(limit)
 	if entitled {
@@ -79,13 +79,13 @@ func (ps parts) rivals(into parts, own *part, limit int64) (rivals parts, outran
 	}
 	for _, p := range ps {
 		if p != own && p.terms.Priority <= lowest && p.yields(limit) {
-			lowest, into = p.terms.Priority, append(into, p)
+			lowest, rivals = p.terms.Priority, append(rivals, p)
 		}
 	}
-	if len(into) > 0 && (entitled || lowest < own.terms.Priority) {
-		return into, true
+	if len(rivals) > 0 && (entitled || lowest < own.terms.Priority) {
+		return rivals, true
 	}
-	return append(into, own), false
+	return append(rivals, own), false
 }
 
 // coldest yields all blocks in the order of eviction, with their classes. Favored parts come last, each with classes of its own.

@@ -24,8 +24,8 @@ func (c *Cache) promoteAll(ctx context.Context) {
 	for received(ctx, tick.C) {
 		for range len(c.hot.next) {
 			id := <-c.hot.next
-			c.promote(id, pace)
 			c.hot.remove(id)
+			c.promote(id, pace)
 		}
 	}
 }

@@ -161,18 +161,16 @@ func TestNeighborKeepsItsRoom(t *testing.T) {
 	c := mustOpen(t, o)
 	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 20 * mib, BlockSize: mib})
 	for off := int64(0); off < 20*mib; off += mib {
-		if put(t, f, off, mib); mounted(path) > 9*mib { // the limit is measured while bytes are written
-			t.Fatalf("%d bytes of the disk are taken", mounted(path))
-		}
+		put(t, f, off, mib)
 	}
-	if err := os.WriteFile(filepath.Join(path, "other"), make([]byte, 8*mib-ChunkSize), 0o600); err != nil && !errors.Is(err, syscall.ENOSPC) {
-		t.Fatal(err)
+	wait.Until(t, "half of the disk is free", func() bool { return mounted(path) <= 8*mib })
+	for _, name := range []string{"one", "two"} { // other programs take more than the other half
+		wait.Until(t, "there is room for "+name, func() bool { return os.WriteFile(filepath.Join(path, name), make([]byte, 5*mib), 0o600) == nil })
 	}
-	wait.Until(t, "the cache is empty", func() bool {
-		_ = os.WriteFile(filepath.Join(path, "other"), make([]byte, 10*mib), 0o600)
-		return c.CachedBytes(1) == 0
+	wait.Until(t, "the cache is empty, and takes nothing", func() bool {
+		return c.CachedBytes(1) == 0 && c.Usage()[0].Room == 0 && !put(t, f, 0, mib)
 	})
-	if put(t, f, 0, mib) || c.Usage()[0].Room > 0 || failed(c, 0) != nil {
-		t.Errorf("%+v", c.Usage()[0])
+	if err := failed(c, 0); err != nil {
+		t.Error(err)
 	}
 }

@@ -58,7 +58,9 @@ func (x *File) planRead(off, n int64) ([]*page, error) {
 	if beyond > 0 && rounded {
 		how = ahead
 	}
-	x.fetchMissingLocked(how, first, end, beyond, (off+n+pageSize-1)/pageSize)
+	if !x.mu.brief() {
+		x.fetchMissingLocked(how, first, end, beyond, (off+n+pageSize-1)/pageSize)
+	}
 	var pages []*page
 	for i := off / pageSize; i*pageSize < off+n; i++ {
 		pg := x.mu.pages[i]

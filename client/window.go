@@ -72,6 +72,7 @@ func (w *window) read(off, n int64) (first, end, beyond int64) {
 const (
 	kernelAhead  = 2 * pageSize  // of a run may be the kernel's readahead
 	longRun      = 16 * pageSize // from here on, a worker may fetch up to its next segment border
+	briefReads   = 16            // that may fetch just their bytes, though they are a sequence
 	workerFactor = 4             // a worker that lends a descriptor fetches up to so many times the readahead that it is asked for
 )
 
@@ -82,6 +83,13 @@ func (w *window) warranted() (bytes int64, rounded bool) {
 		return math.MaxInt64, true
 	}
 	return max(0, last.bytes-kernelAhead), last.bytes >= longRun
+}
+
+// brief reports whether the last read is one of a few in the middle of a file, such as those of a footer. Whole pages would
+// cost many times their bytes.
+func (w *window) brief() bool {
+	last := w.runs[0]
+	return !last.fromStart && last.bytes < pageSize && last.hits <= briefReads
 }
 
 // jumped says that the last read went on where none had ended, and was not merely overtaken by others of a sequence.

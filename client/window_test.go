@@ -101,3 +101,16 @@ func TestWarranted(t *testing.T) {
 		t.Errorf("%d bytes count towards fetching the rest", w.most)
 	}
 }
+
+func TestAFooterIsBrief(t *testing.T) {
+	const read = 16 << 10
+	w := newWindow(1000*pageSize, 16*pageSize)
+	if w.read(0, read); w.brief() {
+		t.Error("a read from the start is brief")
+	}
+	for i := range int64(2 * briefReads) {
+		if w.read(500*pageSize+i*read, read); w.brief() != (i < briefReads) {
+			t.Errorf("read %d is brief: %t", i, w.brief())
+		}
+	}
+}

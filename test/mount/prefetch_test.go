@@ -194,3 +194,28 @@ func TestPrefetchInTrouble(t *testing.T) {
 		t.Errorf("too many files: %v", err)
 	}
 }
+
+// A reader of footers has little more fetched than those, also from files that could be packed.
+func TestFootersAreFetchedAlone(t *testing.T) {
+	const files, footer = 24, 64 << 10
+	for _, size := range []int64{900 << 10, 3 << 20} {
+		c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
+		data := randomBytes(7, int(size))
+		for i := range files {
+			write(t, c, fmt.Sprint("part-", i), data)
+		}
+		f := c.Client()
+		dir, m := showAs(t, f, fuse.Options{Prefetch: true})
+		for i := range files {
+			file, got := open(t, fmt.Sprint(dir, "/part-", i)), make([]byte, footer)
+			if _, err := file.ReadAt(got, size-footer); err != nil || !bytes.Equal(got, data[size-footer:]) {
+				t.Fatalf("file %d: %v", i, err)
+			}
+			file.Close()
+			wait.Until(t, "the mount knows that the file is closed", func() bool { return m.Stats().Open == 0 })
+		}
+		if got := c.Workers[0].Used(); got > size+files*(256<<10) {
+			t.Errorf("%d bytes are cached for the footers of %d files of %d", got, files, size)
+		}
+	}
+}

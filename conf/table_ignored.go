@@ -60,7 +60,7 @@ func ignoredOfServers() []ignoredGroup {
 		{"TINYLFU, which replaces LRFU, has no parameters.", []string{
 			"goosefs.worker.block.annotator.lrfu.step.factor", "goosefs.worker.block.annotator.lrfu.attenuation.factor",
 		}},
-		{"Data does not move between tiers.", []string{
+		{"Under the default policy, hot files move to faster tiers without a setting.", []string{
 			"goosefs.worker.management.tier.align.enabled", "goosefs.worker.management.tier.align.range",
 			"goosefs.worker.management.tier.promote.enabled", "goosefs.worker.management.tier.promote.quota.percent",
 			"goosefs.worker.management.{name}",

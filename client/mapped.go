@@ -31,8 +31,9 @@ type jumps struct {
 }
 
 // onward counts a jump to off, and reports whether all so far have led towards the end of the file. That is how columns are read.
+// The kernel's reads of one column may overtake each other.
 func (j *jumps) onward(off int64) bool {
-	if j.back = j.back || off < j.last; j.back {
+	if j.back = j.back || off < j.last-overtaken; j.back {
 		return false
 	}
 	if off > j.last {

@@ -42,9 +42,9 @@ func TestOvertakenReadIsNoJump(t *testing.T) {
 
 func TestColumnsAreNoMapping(t *testing.T) {
 	var j jumps
-	for _, page := range []int64{5, 5, 20, 40, 60, 80} {
+	for _, page := range []int64{5, 5, 21, 20, 40, 60, 80} {
 		if !j.onward(page * pageSize) {
-			t.Fatalf("page %d is behind the one before", page)
+			t.Fatalf("page %d is a jump back", page)
 		}
 	}
 	if j.onward(7*pageSize) || len(j.note(7*pageSize, 0, 12)) != blocksAtFirst || j.onward(100*pageSize) {

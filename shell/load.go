@@ -37,10 +37,13 @@ func loadVerb() verb {
 			var paths []string
 			err = s.each(ctx, 0, func(path string) error {
 				paths = append(paths, path)
-				switch {
-				case s.flags.Bool("dryrun"):
+				if s.flags.Bool("dryrun") {
 					return s.dryLoad(ctx, path, job)
-				case job.Replicas > 1 || job.Bandwidth > 0:
+				}
+				if err := checkShares(ctx, s, path); err != nil {
+					return err
+				}
+				if job.Replicas > 1 || job.Bandwidth > 0 {
 					return loadAsJob(ctx, s, path, job)
 				}
 				return load(ctx, s, path, o)

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/shares"
 )
 
 const (
@@ -19,6 +20,11 @@ func checkLoaded(ctx context.Context, s *session, paths []string, reload bool) e
 	c, err := s.cluster()
 	if err != nil {
 		return err
+	}
+	if len(paths) > 1 { // each fits by itself
+		if err := checkShares(ctx, s, paths...); err != nil {
+			return err
+		}
 	}
 	for check, before := 1, int64(math.MaxInt64); ; check++ {
 		var t totals
@@ -48,6 +54,47 @@ func checkLoaded(ctx context.Context, s *session, paths []string, reload bool) e
 			}
 		}
 	}
+}
+
+// checkShares fails if the files below some paths exceed a share of the cache that workers enforce.
+func checkShares(ctx context.Context, s *session, paths ...string) error {
+	c, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	workers, _ := c.Workers(ctx) // if the masters do not answer, the load says so
+	var list []shares.Share
+	for _, u := range client.SumShares(workers) {
+		if u.Ignoring > 0 {
+			u.Max = 100
+		}
+		list = append(list, shares.Share{Path: u.Path, Max: u.Max})
+	}
+	demand := shares.NewDemand(list)
+	if demand == nil {
+		return nil
+	}
+	for _, path := range paths {
+		err := eachLoadable(ctx, c, path, func(context.Context, client.Info) error { return nil }, func(i client.Info) { demand.Add(i.Path, i.Length) })
+		if err != nil {
+			return err
+		}
+	}
+	if err := demand.Check(liveQuota(workers)); err != nil {
+		return faultf("load", paths[0], syscall.ENOSPC, "%v", err)
+	}
+	return nil
+}
+
+func liveQuota(workers []client.Worker) (bytes int64) {
+	for _, w := range workers {
+		for _, t := range w.Tiers {
+			if w.Live {
+				bytes += t.Quota
+			}
+		}
+	}
+	return bytes
 }
 
 // eachLoadable calls work in parallel for the files below a path that can be fetched, and then done for one at a time.

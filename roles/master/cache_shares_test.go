@@ -78,3 +78,20 @@ func TestConfiguredShares(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadFailsBeyondItsShare(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(root, "f"), make([]byte, 2<<20), 0o644))
+	f := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Root: root, Quota: 16 << 20}).Client()
+	must(t, f.ChangeSettings(t.Context(), "/", client.SettingsChange{Properties: map[string]string{shares.Property: "max=10%"}}))
+	job, err := f.StartLoad(t.Context(), "/", client.LoadOptions{})
+	must(t, err)
+	wait.Until(t, "the job has ended", func() bool {
+		job, err = f.Job(t.Context(), job.ID)
+		return err != nil || job.Status == "COMPLETED" || job.Status == "FAILED"
+	})
+	if err != nil || job.Status != "FAILED" {
+		t.Errorf("%+v, %v", job, err)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/shares"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -112,7 +113,7 @@ func (t loadTask) finish(ctx context.Context) error {
 	}
 }
 
-// uncached adds up the files of the load, and what no worker has of them.
+// uncached adds up the files of the load, and what no worker has of them. It fails if they exceed a share of the cache.
 func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) {
 	reports, cancel := context.WithTimeout(ctx, reportsWithin)
 	defer cancel()
@@ -120,14 +121,20 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	t.mu.Lock()
 	newest := t.planned.newest
 	t.mu.Unlock()
+	demand := shares.NewDemand(t.settings.shares())
 	err = fileWalk{Master: t.Master}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
 			missing, all = missing+t.registry.Uncached(n.ID, n.Length), all+n.Length
+			demand.Add(f.path, n.Length)
 		}
 		return nil
 	})
 	if isGone(err) {
 		return 0, 0, nil
+	}
+	_, capacity := t.registry.Loaders()
+	if exceeded := demand.Check(capacity); err == nil && exceeded != nil {
+		err = t.errorf(syscall.ENOSPC, "%v", exceeded)
 	}
 	return missing, all, err
 }

@@ -87,7 +87,7 @@ func askStatus(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
 		Started: millis(s.GetStartTimeMs()), Now: millis(s.GetNowMs()), Term: s.GetTerm(), Applied: s.GetApplied(),
 		SafeMode: s.GetSafeMode(), Files: s.GetFiles(), Dirs: s.GetDirectories(), WebPort: int(s.GetWebPort()),
 		ID: s.GetClusterId(), Problems: s.GetProblems(), Full: s.GetJournalFull(), Recovered: epochTime(s.GetEpoch()),
-		Release: s.GetRelease(), Console: s.GetConsole(),
+		Release: s.GetRelease(), Console: s.GetConsole(), Hints: s.GetHints(),
 	}
 	for _, m := range s.GetMasters() {
 		c.Masters = append(c.Masters, Master{Address: m.GetAddress(), JournalAddress: m.GetJournalAddress(), Available: m.GetAvailable(), Leader: m.GetLeader(), Learner: m.GetLearner()})

@@ -151,6 +151,7 @@ type Cluster struct {
 
 	ID       string   // random, made with the cluster: file ids mean nothing in another one
 	Problems []string // of masters, a line each
+	Hints    []string // about security, a line each
 	Full     bool     // the journal's disk of the answering master
 
 	Recovered time.Time // when the cluster was last recovered from one master; zero: never

@@ -95,6 +95,11 @@ func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, er
 				"Set "+keyProperty+" on all masters: see docs/security.md.", true)
 		}
 	}
+	state, _ := leading(ctx, c) // other checks say that no master answers
+	for _, line := range state.Hints {
+		f := findingOf("security", line)
+		s.finding("security", "", f.Problem+".", f.Remedy, true)
+	}
 	if len(found) == 0 && err == nil {
 		err = s.allWell("No caller on another host gets in without a certificate.")
 	}

@@ -18,6 +18,7 @@ const (
 	KeyFile          = "tls.key"
 	AuthorityKeyFile = "ca.key" // only where certificates are issued
 	RevokedFile      = "revoked"
+	StatementFile    = "revoked.signed" // see [Statement]
 )
 
 // Files are the contents of a folder, by name.
@@ -25,7 +26,7 @@ type Files map[string][]byte
 
 // fileNames are in the order of writing: a certificate comes when all that it needs is there.
 func fileNames() []string {
-	return []string{AuthorityKeyFile, AuthorityFile, RevokedFile, KeyFile, CertificateFile}
+	return []string{AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
 }
 
 // Mode is the mode of a file: keys are their owner's alone.

@@ -78,6 +78,7 @@ type site struct {
 	running  map[string]io.Closer
 	networks map[string]wire.Network
 	data     []byte // of /file
+	restore  string // the backup that a master with empty folders starts from
 }
 
 func newSite(t *testing.T, masters int) *site {
@@ -180,7 +181,7 @@ func (s *site) start(host, mode string) {
 	if roleOf(host) == pki.Master {
 		p, err = master.Start(master.Options{
 			Name: host, Masters: s.members, JournalDir: dir + "/journal", MetaDir: dir + "/metastore", RootUFS: s.dir + "/root", SyncInterval: -1, JournalBallast: 4096,
-			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Network: n, Auth: gate, Permissions: true,
+			Election: time.Second, Heartbeat: 100 * time.Millisecond, Version: "test", Restore: s.restore, Network: n, Auth: gate, Permissions: true,
 		})
 	} else {
 		p, err = worker.Start(worker.Options{
@@ -368,7 +369,7 @@ func TestRevoke(t *testing.T) {
 	if _, err := f.Stat(t.Context(), "/", client.StatOptions{}); !wire.CertificateRefused(err) {
 		t.Errorf("a call of a revoked user: %v", err)
 	}
-	s.check(learnRevoked(t.Context(), s.networks["w0"].(*wire.TLS), s.masters))
+	s.check(s.witness("w0").learn(t.Context()))
 	refused := func(addr string) {
 		t.Helper()
 		if _, err := f.Process(t.Context(), addr); err == nil || !strings.Contains(err.Error(), "which is revoked") {

@@ -28,6 +28,7 @@ func Keep(ctx context.Context, network wire.Network, addresses []string, log *sl
 		return
 	}
 	var warned time.Time
+	witness := newWitness(n, addresses, log)
 	for {
 		if err := Renew(ctx, n, addresses); err != nil && ctx.Err() == nil && time.Since(warned) > warnEvery {
 			log.Warn("cannot renew the certificate; the process tries again", "folder", n.Folder.Dir, "err", err)
@@ -37,7 +38,7 @@ func Keep(ctx context.Context, network wire.Network, addresses []string, log *sl
 		if n.Folder.Load().Name.Role.Includes(pki.Worker) {
 			wait = serversEvery
 		}
-		if err := learnRevoked(ctx, n, addresses); err != nil {
+		if err := witness.learn(ctx); err != nil {
 			log.Debug("cannot ask which certificates are revoked", "err", err)
 			wait = serversEvery
 		}
@@ -45,21 +46,6 @@ func Keep(ctx context.Context, network wire.Network, addresses []string, log *sl
 			return
 		}
 	}
-}
-
-func learnRevoked(ctx context.Context, n *wire.TLS, addresses []string) error {
-	var revoked pki.Revoked
-	defer func() { n.Revoke(revoked) }() // with none, too: another process may have written some to the folder
-	if n.Folder.Load().Own == nil {
-		return nil
-	}
-	return masters{network: strict(n), addresses: addresses}.ask(ctx, func(ctx context.Context, c clusterpb.CertificatesClient) error {
-		reply, err := c.ListRevoked(ctx, &clusterpb.ListRevokedRequest{})
-		if err == nil {
-			revoked, err = pki.ParseRevoked(reply.GetList())
-		}
-		return err
-	})
 }
 
 // strict is n without plain text: what is stored for good must come from a master.

@@ -14,7 +14,8 @@ import (
 // accessKeysService keeps the keys of S3 clients. Their secrets are sealed like those of mounts.
 type accessKeysService struct {
 	clusterpb.UnimplementedAccessKeysServer
-	m *Master
+	m       *Master
+	revoked func(ctx context.Context, id string) // is told of each key that is removed
 }
 
 // How long the secret of an access key may be.
@@ -68,6 +69,9 @@ func (s *accessKeysService) RevokeAccessKey(ctx context.Context, req *clusterpb.
 	}
 	if err == nil {
 		_, err = s.m.proposeDone(ctx, c) // also on a full disk
+	}
+	if err == nil {
+		s.revoked(ctx, c.ID)
 	}
 	return &clusterpb.ObjectsReply{}, err
 }

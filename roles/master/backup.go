@@ -124,7 +124,7 @@ func (m *Master) prepareStore(mode startMode) error {
 		return err
 	}
 	if err = store.Restore(z); err == nil {
-		err = errors.Join(store.MarkRestored(), store.SkipIDs(randomID()))
+		err = errors.Join(store.MarkRestored(), store.SkipIDs(randomID()), noteRestored(store, m.options.hasTLS(), m.now(), m.log))
 	}
 	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)

@@ -33,24 +33,29 @@ type certificatesService struct {
 	network   *wire.TLS // nil: this master has no TLS
 	store     *metastore.Store
 	linearize func(context.Context) error
-	record    func(ctx context.Context, revoked []byte) error
+	record    func(ctx context.Context, xattr string, value []byte) error // of /
+	removeKey func(ctx context.Context, id string) error
 	log       *slog.Logger
 	revoking  sync.Mutex // held during a change of the list, which begins with what there is
 }
 
 // serveCertificates has a server answer about certificates, and this master follow what is revoked.
-func (m *Master) serveCertificates(server *grpc.Server) {
+func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	s := &certificatesService{store: m.store, linearize: m.linearize, log: m.log}
 	s.network, _ = m.options.Network.(*wire.TLS)
-	s.record = func(ctx context.Context, revoked []byte) error {
+	s.record = func(ctx context.Context, xattr string, value []byte) error {
 		_, err := m.propose(ctx, metastore.SetAttribute{
-			Header: m.head(nil), Path: "/", FromSource: m.store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{revokedXattr: revoked},
+			Header: m.head(nil), Path: "/", FromSource: m.store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{xattr: value},
 		}, "/")
+		return err
+	}
+	s.removeKey = func(ctx context.Context, id string) error {
+		_, err := m.proposeDone(ctx, metastore.RemoveAccessKey{Header: m.head(nil), ID: id})
 		return err
 	}
 	clusterpb.RegisterCertificatesServer(server, s)
 	if s.network == nil {
-		return
+		return s
 	}
 	known := s.follow(nil)
 	m.wg.Go(func() {
@@ -58,6 +63,7 @@ func (m *Master) serveCertificates(server *grpc.Server) {
 			known = s.follow(known)
 		}
 	})
+	return s
 }
 
 // follow puts the stored list into force, unless it is the known one, and returns it.
@@ -174,7 +180,7 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	}
 	list := c.Revoked.With(pki.Revoked{name: c.Revoked.Next(name, time.Now())}).Encode()
 	connected := s.network.RolesOf(name.User)
-	err = s.record(ctx, list)
+	err = s.record(ctx, revokedXattr, list)
 	if errnoOf(err) == syscall.E2BIG || errnoOf(err) == syscall.ENOSPC {
 		err = status.Error(codes.ResourceExhausted, "too many names are revoked: replace the authority")
 	}
@@ -186,16 +192,23 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	return &clusterpb.RevokedCertificates{List: list, Connected: connected}, nil
 }
 
-// ListRevoked tells what this master refuses.
-func (s *certificatesService) ListRevoked(ctx context.Context, _ *clusterpb.ListRevokedRequest) (*clusterpb.RevokedCertificates, error) {
-	if _, ok := pki.Caller(ctx); !ok {
+// ListRevoked tells what this master refuses, after it has taken back what the caller knows.
+func (s *certificatesService) ListRevoked(ctx context.Context, req *clusterpb.ListRevokedRequest) (*clusterpb.RevokedCertificates, error) {
+	caller, ok := pki.Caller(ctx)
+	if !ok {
 		return nil, errNoCertificate
+	}
+	if signed := req.GetStatement(); len(signed) > 0 {
+		if err := s.takeBack(ctx, signed, caller); err != nil {
+			return nil, err
+		}
 	}
 	c, err := s.credentials(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.RevokedCertificates{List: c.Revoked.Encode()}, nil
+	signed, err := c.Sign(s.statement(c))
+	return &clusterpb.RevokedCertificates{List: c.Revoked.Encode(), Statement: signed}, err
 }
 
 // onlyMasters guards the journal's port. Plain text passes until TLS is required, from masters that have none yet, but not from

@@ -30,6 +30,7 @@ func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clu
 	}
 	reply.ClusterId, reply.Problems, reply.JournalFull = clusterName(s.identity.ClusterID), s.problems(), st.Full || s.store.Full()
 	reply.Epoch, reply.Release, reply.Console = s.identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
+	reply.Hints = restoreHints(s.store, s.options.hasTLS(), s.now())
 	for _, member := range s.inConfigOrder(st.Members) {
 		addr := s.clientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{

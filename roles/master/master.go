@@ -211,10 +211,10 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterWritebackServer(services, &writebackService{master: m, header: logLeader{m}.Header})
 	clusterpb.RegisterFilesServer(services, &filesService{m: m})
 	clusterpb.RegisterObjectsServer(services, &objectsService{m: m})
-	clusterpb.RegisterAccessKeysServer(services, &accessKeysService{m: m})
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})
 	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
-	m.serveCertificates(server)
+	certificates := m.serveCertificates(server)
+	clusterpb.RegisterAccessKeysServer(services, &accessKeysService{m: m, revoked: certificates.noteRevokedKey})
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")
 }
 

@@ -338,3 +338,8 @@ func trimmed(c *conf.Conf, prefix string) map[string]string {
 	}
 	return out
 }
+
+func (o Options) hasTLS() bool {
+	_, has := o.Network.(*wire.TLS)
+	return has
+}

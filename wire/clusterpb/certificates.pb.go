@@ -217,6 +217,7 @@ func (x *RevokeCertificatesRequest) GetUser() string {
 
 type ListRevokedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Statement     []byte                 `protobuf:"bytes,1,opt,name=statement,proto3" json:"statement,omitempty"` // of an earlier answer, with revocations that the masters have lost. They take them back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,10 +252,18 @@ func (*ListRevokedRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_certificates_proto_rawDescGZIP(), []int{4}
 }
 
+func (x *ListRevokedRequest) GetStatement() []byte {
+	if x != nil {
+		return x.Statement
+	}
+	return nil
+}
+
 type RevokedCertificates struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	List          []byte                 `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`           // a line for each name: role, user, and the time up to which its certificates are void
 	Connected     []string               `protobuf:"bytes,2,rep,name=connected,proto3" json:"connected,omitempty"` // after a revocation: the roles with which its user was connected to this master
+	Statement     []byte                 `protobuf:"bytes,3,opt,name=statement,proto3" json:"statement,omitempty"` // of ListRevoked: the list and the revoked access keys, signed by this master
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +312,13 @@ func (x *RevokedCertificates) GetConnected() []string {
 	return nil
 }
 
+func (x *RevokedCertificates) GetStatement() []byte {
+	if x != nil {
+		return x.Statement
+	}
+	return nil
+}
+
 var File_cluster_certificates_proto protoreflect.FileDescriptor
 
 const file_cluster_certificates_proto_rawDesc = "" +
@@ -322,11 +338,13 @@ const file_cluster_certificates_proto_rawDesc = "" +
 	"\x17RenewCertificateRequest\"C\n" +
 	"\x19RevokeCertificatesRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
-	"\x04user\x18\x02 \x01(\tR\x04user\"\x14\n" +
-	"\x12ListRevokedRequest\"G\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\"2\n" +
+	"\x12ListRevokedRequest\x12\x1c\n" +
+	"\tstatement\x18\x01 \x01(\fR\tstatement\"e\n" +
 	"\x13RevokedCertificates\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\fR\x04list\x12\x1c\n" +
-	"\tconnected\x18\x02 \x03(\tR\tconnected2\x84\x03\n" +
+	"\tconnected\x18\x02 \x03(\tR\tconnected\x12\x1c\n" +
+	"\tstatement\x18\x03 \x01(\fR\tstatement2\x84\x03\n" +
 	"\fCertificates\x12V\n" +
 	"\x04Join\x12(.goosefs.cluster.v1.JoinWithTokenRequest\x1a$.goosefs.cluster.v1.CertificateFiles\x12Z\n" +
 	"\x05Renew\x12+.goosefs.cluster.v1.RenewCertificateRequest\x1a$.goosefs.cluster.v1.CertificateFiles\x12`\n" +

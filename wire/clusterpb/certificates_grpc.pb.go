@@ -40,7 +40,7 @@ type CertificatesClient interface {
 	Renew(ctx context.Context, in *RenewCertificateRequest, opts ...grpc.CallOption) (*CertificateFiles, error)
 	// Revoke voids all certificates that a name has now. It needs a master's certificate. Only the leader answers.
 	Revoke(ctx context.Context, in *RevokeCertificatesRequest, opts ...grpc.CallOption) (*RevokedCertificates, error)
-	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows.
+	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows. A call with a statement is for the leader.
 	ListRevoked(ctx context.Context, in *ListRevokedRequest, opts ...grpc.CallOption) (*RevokedCertificates, error)
 }
 
@@ -105,7 +105,7 @@ type CertificatesServer interface {
 	Renew(context.Context, *RenewCertificateRequest) (*CertificateFiles, error)
 	// Revoke voids all certificates that a name has now. It needs a master's certificate. Only the leader answers.
 	Revoke(context.Context, *RevokeCertificatesRequest) (*RevokedCertificates, error)
-	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows.
+	// ListRevoked tells a caller with a certificate what is revoked, as far as this master knows. A call with a statement is for the leader.
 	ListRevoked(context.Context, *ListRevokedRequest) (*RevokedCertificates, error)
 	mustEmbedUnimplementedCertificatesServer()
 }

@@ -4230,6 +4230,7 @@ type ClusterStatus struct {
 	Epoch         uint64                 `protobuf:"varint,17,opt,name=epoch,proto3" json:"epoch,omitempty"`                                // see Recovery
 	Release       string                 `protobuf:"bytes,18,opt,name=release,proto3" json:"release,omitempty"`                             // of the answering master's program
 	Console       string                 `protobuf:"bytes,19,opt,name=console,proto3" json:"console,omitempty"`                             // the URL of its console; empty: it serves none
+	Hints         []string               `protobuf:"bytes,40,rep,name=hints,proto3" json:"hints,omitempty"`                                 // about security, each a line for a person
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4395,6 +4396,13 @@ func (x *ClusterStatus) GetConsole() string {
 		return x.Console
 	}
 	return ""
+}
+
+func (x *ClusterStatus) GetHints() []string {
+	if x != nil {
+		return x.Hints
+	}
+	return nil
 }
 
 type Master struct {
@@ -6643,7 +6651,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05stuck\x18\x03 \x01(\bR\x05stuck\x12\x14\n" +
 	"\x05errno\x18\x04 \x01(\x05R\x05errno\"\x0f\n" +
-	"\rStatusRequest\"\xc0\x04\n" +
+	"\rStatusRequest\"\xd6\x04\n" +
 	"\rClusterStatus\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x124\n" +
 	"\amasters\x18\x02 \x03(\v2\x1a.goosefs.cluster.v1.MasterR\amasters\x12\x18\n" +
@@ -6666,7 +6674,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\fjournal_full\x18\x10 \x01(\bR\vjournalFull\x12\x14\n" +
 	"\x05epoch\x18\x11 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\arelease\x18\x12 \x01(\tR\arelease\x12\x18\n" +
-	"\aconsole\x18\x13 \x01(\tR\aconsole\"\xab\x01\n" +
+	"\aconsole\x18\x13 \x01(\tR\aconsole\x12\x14\n" +
+	"\x05hints\x18( \x03(\tR\x05hints\"\xab\x01\n" +
 	"\x06Master\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12'\n" +
 	"\x0fjournal_address\x18\x02 \x01(\tR\x0ejournalAddress\x12\x1c\n" +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"goosefs/client"
 
@@ -16,7 +17,7 @@ func chmodVerb() verb {
 	return verb{
 		name: "chmod", args: "[-R] <mode> <path> ...",
 		summary:  "change the permission bits of files and directories",
-		about:    "The mode is octal, such as 755, or symbolic, such as u=rwx,go=rx or a+r. The under file system keeps its own.",
+		about:    "The mode is octal, such as 755 or 1777, or symbolic, such as u=rwx,go=rx, a+r or +t. The under file system keeps its own.",
 		examples: []string{"goosefs fs chmod 755 /data", "goosefs fs chmod -R go-w /data"},
 		flags:    recursiveFlag,
 		min:      2, max: -1,
@@ -46,6 +47,9 @@ func runChmod(ctx context.Context, s *session) error {
 	}
 	return s.each(ctx, 1, func(path string) error {
 		info, err := c.Stat(ctx, path, o)
+		if absolute && errnoOf(err) == syscall.EACCES { // an owner may change the mode of a file that it cannot read
+			info, err = client.Info{Path: path}, nil
+		}
 		if err != nil {
 			return err
 		}
@@ -72,7 +76,7 @@ func runChmod(ctx context.Context, s *session) error {
 func changeMode(text string, old uint32, dir bool) (uint32, error) {
 	wrong := usagef("invalid mode %q; e.g. 755, u=rwx,go=rx or a+r", text)
 	if n, err := strconv.ParseUint(text, 8, 32); err == nil {
-		if n > 0o777 {
+		if n > 0o1777 {
 			return 0, wrong
 		}
 		return uint32(n), nil
@@ -85,14 +89,14 @@ func changeMode(text string, old uint32, dir bool) (uint32, error) {
 		}
 		classes := uint32(0)
 		for _, who := range clause[:at] {
-			class, ok := map[rune]uint32{'u': 0o700, 'g': 0o070, 'o': 0o007, 'a': 0o777}[who]
+			class, ok := map[rune]uint32{'u': 0o700, 'g': 0o070, 'o': 0o1007, 'a': 0o1777}[who]
 			if !ok {
 				return 0, wrong
 			}
 			classes |= class
 		}
 		if at == 0 {
-			classes = 0o777
+			classes = 0o1777
 		}
 		bits := uint32(0)
 		for _, right := range clause[at+1:] {
@@ -103,6 +107,8 @@ func changeMode(text string, old uint32, dir bool) (uint32, error) {
 				bits |= 0o222
 			case 'x':
 				bits |= 0o111
+			case 't':
+				bits |= 0o1000
 			case 'X':
 				if dir || old&0o111 != 0 {
 					bits |= 0o111

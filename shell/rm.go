@@ -45,7 +45,7 @@ func runRm(ctx context.Context, s *session) error {
 		}
 		if !o.Recursive {
 			info, err := c.Stat(ctx, path, client.StatOptions{})
-			if err != nil {
+			if err != nil && errnoOf(err) != syscall.EACCES { // a file that cannot be read may still be removed
 				return err
 			}
 			if info.Dir {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -39,6 +40,9 @@ func (t copyTask) target(p string) string {
 func (t copyTask) find(ctx context.Context, f foundFile) error {
 	ctx, at := t.asUser(ctx), t.target(f.path)
 	if !f.inode.Dir && f.inode.Symlink == "" {
+		if err := t.mayTake(ctx, f); err != nil {
+			return err
+		}
 		there := t.copyOf(f.inode.ID, f.path)
 		if t.job.Kind == metastore.MoveJob && there != nil && persisted(f.inode) && !persisted(*there) {
 			return t.errorf(syscall.EBUSY, "its copy is only in the cache: write it to its under file system by goosefs fs persist %s, and move again", at)
@@ -50,9 +54,6 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 	case err != nil:
 		return err
 	case f.inode.Dir:
-		if err := t.allow(ctx, &pb.ListStatusPRequest{Path: &f.path}); err != nil {
-			return err
-		}
 		if there.Inode != nil && there.Inode.Dir {
 			return nil
 		}
@@ -68,11 +69,19 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 		return nil
 	}
 	req := &pb.CreateSymlinkPRequest{Link: &at, Options: &pb.CreateSymlinkPOptions{Target: &f.inode.Symlink, CreateParent: proto.Bool(true)}}
-	if err := t.allow(ctx, req); err != nil {
+	if err := cmp.Or(t.mayTake(ctx, f), t.allow(ctx, req)); err != nil {
 		return err
 	}
 	_, err = t.service.CreateSymlink(ctx, req)
 	return err
+}
+
+// mayTake checks that the user may read a file and, for a move, remove it. So a move that cannot end removes nothing.
+func (t copyTask) mayTake(ctx context.Context, f foundFile) error {
+	if err := t.checker.Check(ctx, access.Read, f.path); err != nil || t.job.Kind != metastore.MoveJob {
+		return err
+	}
+	return t.checker.Check(ctx, access.Remove, f.path)
 }
 
 // writeType is where the bytes of a copy go: the same as of a file that the user writes there.

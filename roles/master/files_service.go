@@ -40,7 +40,7 @@ func (s *filesService) Find(ctx context.Context, req *clusterpb.FindRequest) (*c
 	if err == nil && f.Gone {
 		err = s.m.checker.AllowRead(ctx, f.ID)
 	} else if err == nil {
-		err = s.allow(ctx, &pb.GetStatusPRequest{Path: &f.Path})
+		err = s.m.checker.AllowFound(ctx, f.Path, &pb.GetStatusPRequest{Path: &f.Path})
 	}
 	if err != nil {
 		return nil, err
@@ -48,8 +48,9 @@ func (s *filesService) Find(ctx context.Context, req *clusterpb.FindRequest) (*c
 	return &clusterpb.FoundFile{Info: s.describe(&f.Inode, f.Path), Gone: f.Gone}, nil
 }
 
-func (s *filesService) allow(ctx context.Context, req any) error {
-	return s.m.checker.Allow(ctx, req)
+// allowWrite checks a change of the bytes of a file that was found by its number.
+func (s *filesService) allowWrite(ctx context.Context, p string) error {
+	return s.m.checker.AllowFound(ctx, p, &clusterpb.PublishRequest{Path: p, Over: clusterpb.PublishRequest_THIS_FILE})
 }
 
 func (s *filesService) describe(n *metastore.Inode, p string) *pb.FileInfo {
@@ -73,7 +74,7 @@ func (s *filesService) named(ctx context.Context, op string, number int64) (meta
 		f, err = s.m.store.File(number)
 	}
 	if f.Gone {
-		err = &metastore.Error{Text: f.Path + " has been removed", Err: pathErr(op, f.Path, syscall.EIDRM)}
+		err = &metastore.Error{Text: "The file has been removed", Err: pathErr(op, "", syscall.EIDRM)} // the caller's rights are not checked yet
 	}
 	return f, err
 }

@@ -2,9 +2,11 @@ package master
 
 import (
 	"context"
+	"fmt"
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -12,7 +14,7 @@ import (
 // freeBatch is how many files workers drop before more are looked for: a tree may have more than a master can hold.
 const freeBatch = 50_000
 
-// Free drops the cached bytes of a path on all workers.
+// Free drops the cached bytes of a path on all workers. What the caller may not free stays, and the call fails when the rest is done.
 func (s *fileService) Free(ctx context.Context, req *pb.FreePRequest) (*pb.FreePResponse, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
@@ -37,12 +39,41 @@ func (s *fileService) Free(ctx context.Context, req *pb.FreePRequest) (*pb.FreeP
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	err = inBatches(freeBatch, func(add func(id int64) error) error { return s.eachPersisted(ctx, *r.Inode, r.Path, add) },
+	var kept refusals
+	err = inBatches(freeBatch, func(add func(id int64) error) error { return s.eachFreeable(ctx, *r.Inode, r.Path, &kept, add) },
 		func(files []int64) error { return s.registry.FreeAndWait(ctx, r.Path, files) })
 	if err != nil && t.ctx.Err() != nil {
 		err = wire.NotLeader(s.leaderAddress()) // the next leader has to wait for workers that this one does not hear of
 	}
+	if err == nil {
+		err = kept.errorOf(r.Path)
+	}
 	return &pb.FreePResponse{}, err
+}
+
+// refusals counts the files and directories that a caller may not free.
+type refusals struct {
+	count int
+	first error
+}
+
+// note reports whether err is a refusal, which it counts.
+func (r *refusals) note(err error) bool {
+	if err == nil {
+		return false
+	}
+	if r.count++; r.first == nil {
+		r.first = err
+	}
+	return true
+}
+
+func (r *refusals) errorOf(p string) error {
+	if r.count <= 1 {
+		return r.first
+	}
+	text := fmt.Sprintf("%v; %d files and directories of %s were not freed", r.first, r.count, p)
+	return &metastore.Error{Text: text, Err: pathErr("free", p, errnoOf(r.first))}
 }
 
 // inBatches calls do with what find adds, so many at a time.
@@ -62,14 +93,20 @@ func inBatches(size int, find func(add func(id int64) error) error, do func(batc
 	return do(batch)
 }
 
-// eachPersisted calls do with the files at and below n that lose nothing when their blocks go. An unpersisted file that was
-// named itself is refused; those below a directory are passed over.
-func (s *fileService) eachPersisted(ctx context.Context, n metastore.Inode, p string, do func(id int64) error) error {
+// eachFreeable calls do with the files at and below n that the caller may free, and that lose nothing when their blocks go. An
+// unpersisted file that was named itself is refused; those below a directory are passed over.
+func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p string, kept *refusals, do func(id int64) error) error {
 	if !n.Dir {
 		if n.Persistence != metastore.Persisted {
 			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: pathErr("free", p, syscall.EBUSY)}
 		}
+		if kept.note(s.checker.Check(ctx, access.Free, p)) {
+			return nil
+		}
 		return do(n.ID)
+	}
+	if kept.note(s.checker.Check(ctx, access.List, p)) {
+		return nil
 	}
 	for after := ""; ; {
 		children, err := s.store.List(n.ID, after, listPage)
@@ -84,7 +121,7 @@ func (s *fileService) eachPersisted(ctx context.Context, n metastore.Inode, p st
 				return ctx.Err()
 			}
 			if c.Dir || c.Persistence == metastore.Persisted {
-				if err := s.eachPersisted(ctx, c, child(p, c.Name), do); err != nil {
+				if err := s.eachFreeable(ctx, c, child(p, c.Name), kept, do); err != nil {
 					return err
 				}
 			}

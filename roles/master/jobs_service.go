@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -41,6 +42,7 @@ func (s *jobsService) StartLoad(ctx context.Context, req *clusterpb.StartLoadReq
 		return nil, linkError("load", r.Path, r.Inode.Symlink)
 	}
 	head := s.headOf(ctx, nil)
+	head.User = cmp.Or(s.actor(ctx), head.User)
 	copy(head.OpID[:], req.GetOperation())
 	ms := int64(-1)
 	if age >= 0 {
@@ -88,8 +90,7 @@ func (s *jobsService) job(ctx context.Context, id int64) (*clusterpb.Job, error)
 // maySee says whether the caller started a job, or is a superuser; or whether nobody asks who does what.
 func (s *jobsService) maySee(ctx context.Context, j metastore.Job) bool {
 	caller, known := auth.Of(ctx)
-	supers := auth.Superusers{User: s.options.User, Group: s.options.Supergroup, Groups: s.options.Auth.Groups}
-	return !s.options.Permissions || known && (caller.User == j.User || supers.Has(caller.User))
+	return !s.options.Permissions || known && (caller.User == j.User || s.checker.IsSuperuser(ctx))
 }
 
 // ListJobs lists the jobs that the caller may see.

@@ -60,10 +60,10 @@ func (s *filesService) mayLink(ctx context.Context, from, to string) error {
 	if err := nameable("link", to); err != nil {
 		return err
 	}
-	if err := s.allow(ctx, &clusterpb.PublishRequest{Path: from, Over: clusterpb.PublishRequest_THIS_FILE}); err != nil {
+	if err := s.allowWrite(ctx, from); err != nil {
 		return err
 	}
-	return s.allow(ctx, &clusterpb.PublishRequest{Path: to})
+	return s.m.checker.Allow(ctx, &clusterpb.PublishRequest{Path: to})
 }
 
 func (s *filesService) checkLink(ctx context.Context, c metastore.Link, b *clusterpb.NewBytes) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/shares"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -33,7 +34,9 @@ const (
 	reportsWithin = 2 * time.Second // how long the end of a pass waits for the workers' reports
 )
 
-func (loadTask) find(context.Context, foundFile) error { return nil }
+func (t loadTask) find(ctx context.Context, f foundFile) error {
+	return t.checker.Check(ctx, access.Read, f.path)
+}
 
 // fetchable reports whether a file has bytes that workers can fetch.
 func fetchable(f foundFile) bool {

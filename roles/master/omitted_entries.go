@@ -9,12 +9,13 @@ import (
 	"strings"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/ufs"
 )
 
 // omittedXattr is the extended attribute by which a directory says which of its entries in the under file system are not shown,
 // and why. While it has one, a name that is not known may be one of them: then the source is asked, whose answer is the reason.
-const omittedXattr = "goosefs.omitted"
+const omittedXattr = access.OmittedXattr
 
 // omittedEntries sums up what a listing could not show.
 type omittedEntries struct {

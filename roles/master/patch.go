@@ -17,7 +17,7 @@ import (
 func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (*clusterpb.PatchedFile, error) {
 	f, err := s.named(ctx, "patch", req.GetNumber())
 	if err == nil {
-		err = s.allow(ctx, &clusterpb.PublishRequest{Path: f.Path, Over: clusterpb.PublishRequest_THIS_FILE})
+		err = s.allowWrite(ctx, f.Path)
 	}
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"goosefs/conf"
 	"goosefs/internal/shares"
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pathsettings"
@@ -199,8 +200,9 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 		return nil, err
 	}
 	var now *clusterpb.PathSettings
+	by := pathsettings.Setter{User: s.actor(ctx), Owns: func(p string) bool { return s.checker.Check(ctx, access.Set, p) == nil }}
 	err = s.settings.change(ctx, func(old pathsettings.Settings) (changed pathsettings.Settings, _ bool, err error) {
-		changed, now, err = old.With(&clusterpb.ChangeSettingsRequest{Path: r.Path, Set: req.GetSet(), RemoveProperties: req.GetRemoveProperties()})
+		changed, now, err = old.WithBy(&clusterpb.ChangeSettingsRequest{Path: r.Path, Set: req.GetSet(), RemoveProperties: req.GetRemoveProperties()}, by)
 		if err == nil && req.GetSet().GetProperties()[shares.Property] != "" {
 			err = shares.Check(cacheShares(s.options.CacheShares, changed))
 		}

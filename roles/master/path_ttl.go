@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"path"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // A time to live that is set for a path holds for the files at and below it, in whatever mount they are, and goes before
-// that of a namespace.
+// that of a namespace. Files expire with the rights of the user who has set it or, if that is not known, of the path's owner.
 
 // expirePath looks for files whose time is over, below one path.
 func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSettings) {
@@ -18,7 +19,9 @@ func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSetting
 	if err != nil || r.Inode == nil {
 		return // it was removed behind the masters' back
 	}
-	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, now: s.now().UnixMilli()}
+	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, setter: pathsettings.SetterOf(set), now: s.now().UnixMilli()}
+	user := cmp.Or(x.setter, r.Inode.Owner)
+	ctx = actingFor(ctx, user)
 	x.mount.Policy = metastore.Policy{TTL: set.GetTtlMs(), Action: metastore.TTLAction(set.GetTtlAction()), FreedUntil: set.GetFreedUntil()}
 	if r.Inode.Dir {
 		err = x.scan(ctx, r.Inode.ID, r.Path)
@@ -35,7 +38,7 @@ func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSetting
 		err = x.mu.last
 	}
 	if err != nil {
-		s.log.Warn("cannot expire some files", "path", r.Path, "action", x.mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
+		s.log.Warn("cannot expire some files", "path", r.Path, "user", user, "action", x.mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
 	}
 	if x.mu.gone > 0 {
 		s.log.Info("files expired", "path", r.Path, "action", x.mount.Policy.Action, "files", x.mu.gone)
@@ -57,7 +60,8 @@ func (x *ttlScan) holds(r metastore.Resolution) bool {
 		return x.governs(r.Path) && sameTTL(r.Mount, x.mount)
 	}
 	set := x.settings.reread().Of(r.Path).TTL
-	return set.GetPath() == x.path && set.GetTtlMs() == x.mount.Policy.TTL && metastore.TTLAction(set.GetTtlAction()) == x.mount.Policy.Action
+	return set.GetPath() == x.path && set.GetTtlMs() == x.mount.Policy.TTL && metastore.TTLAction(set.GetTtlAction()) == x.mount.Policy.Action &&
+		pathsettings.SetterOf(set) == x.setter
 }
 
 func (x *ttlScan) notePathFreed(ctx context.Context, until int64) error {

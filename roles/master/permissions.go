@@ -40,6 +40,13 @@ func (m *Master) newChecker() *access.Checker {
 			return m.metadata.stat(ctx, path, anyAge)
 		},
 		LoadTree: func(ctx context.Context, dir metastore.Resolution) error { return m.metadata.syncTree(ctx, dir, true) },
+		CompareTree: func(ctx context.Context, dir metastore.Resolution) error {
+			if loaded, err := m.metadata.loadTree(ctx, dir.Path, 0); loaded || err != nil {
+				return err
+			}
+			return m.metadata.walkTree(ctx, dir, 0)
+		},
+		PinOf: func(path string) string { return m.settings.now().Of(path).PinnedAt },
 		SourceAt: func(path string) access.Source {
 			mount := m.store.MountAt(path)
 			return access.Source{
@@ -56,6 +63,21 @@ func (m *Master) newChecker() *access.Checker {
 		FileOf:   m.fileOf,
 		HolderOf: m.reservations.holderOf,
 	}
+}
+
+// actor is the user whose rights count for work that the caller leaves to the masters; "" if the caller is not known. A master or a
+// worker has a superuser's rights under any name.
+func (m *Master) actor(ctx context.Context) string {
+	id, _ := auth.Of(ctx)
+	if m.checker.Superusers.Include(id) && !m.checker.Superusers.Has(id.User) {
+		return m.options.User
+	}
+	return id.User
+}
+
+// actingFor is the context of work that is done in a user's name.
+func actingFor(ctx context.Context, user string) context.Context {
+	return auth.With(ctx, auth.Identity{User: user, By: user})
 }
 
 // fileOf finds the file whose permissions apply to the bytes that have an id.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -95,6 +96,7 @@ func (s *jobsService) StartPersist(ctx context.Context, req *clusterpb.StartPers
 	start := metastore.StartJob{Header: s.headOf(ctx, nil), Kind: metastore.PersistJob, Path: r.Path, Options: metastore.JobOptions{
 		Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: -1,
 	}}
+	start.User = cmp.Or(s.actor(ctx), start.User)
 	copy(start.OpID[:], req.GetOperation())
 	result, err := s.propose(ctx, start)
 	if err != nil {

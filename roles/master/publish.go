@@ -84,7 +84,7 @@ func (s *writesService) placeOf(ctx context.Context, req *clusterpb.PublishReque
 	if p == named {
 		return p, nil
 	}
-	return p, s.checker.Allow(ctx, &clusterpb.PublishRequest{Path: p, Over: req.GetOver()})
+	return p, s.checker.AllowFound(ctx, p, &clusterpb.PublishRequest{Path: p, Over: req.GetOver()})
 }
 
 // newVersion puts the file into the namespace, and tells mounts.

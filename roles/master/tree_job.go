@@ -143,7 +143,7 @@ func (l *treeJob) work() error {
 	if age := l.job.Options.MaxAge; age >= 0 {
 		walk.since = time.UnixMilli(l.job.Created - age)
 	}
-	ctx, cancel := context.WithCancel(l.ctx)
+	ctx, cancel := context.WithCancel(l.asUser(l.ctx))
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer cancel()
@@ -436,7 +436,7 @@ func (l *treeJob) asUser(ctx context.Context) context.Context {
 	if l.options.Auth.Scheme == auth.NOSASL {
 		return ctx
 	}
-	return auth.With(ctx, auth.Identity{User: l.job.User, By: l.job.User})
+	return actingFor(ctx, l.job.User)
 }
 
 // allow says whether the user may make a call.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -70,9 +72,10 @@ func expiryTime(n *metastore.Inode, p metastore.Policy) int64 {
 // ttlScan is one look through a namespace.
 type ttlScan struct {
 	*fileService
-	mount metastore.Mount
-	path  string // for which the time was set; "": for the namespace, which is mount
-	now   int64  // ms since 1970
+	mount  metastore.Mount
+	path   string // for which the time was set; "": for the namespace, which is mount
+	setter string // of the time of a path, if that is known
+	now    int64  // ms since 1970
 
 	waiting int64 // when the time of the first that waits was over; 0 if none does
 	mu      struct {
@@ -99,6 +102,7 @@ func (s *fileService) expireNamespace(ctx context.Context, mount metastore.Mount
 		return // it was deleted meanwhile
 	}
 	x := &ttlScan{fileService: s, mount: mount, now: s.now().UnixMilli()}
+	ctx = actingFor(ctx, s.options.User) // only superusers set the time of a namespace
 	err = x.scan(ctx, r.Inode.ID, r.Path)
 	if err == nil {
 		err = x.noteFreed(ctx)
@@ -116,6 +120,10 @@ func (s *fileService) expireNamespace(ctx context.Context, mount metastore.Mount
 
 // scan goes through a directory and all below it but what is in deeper mounts, a page at a time.
 func (x *ttlScan) scan(ctx context.Context, dir int64, p string) error {
+	if err := x.checker.Check(ctx, access.List, p); err != nil {
+		x.count(0, err)
+		return nil
+	}
 	for after := ""; ctx.Err() == nil; {
 		children, err := x.store.List(dir, after, listPage)
 		if errnoOf(err) == syscall.ENOENT || err == nil && len(children) == 0 {
@@ -162,15 +170,7 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 		return nil
 	}
 	if x.mount.Policy.Action == metastore.ActionFree {
-		ids := make([]int64, len(files))
-		for i := range files {
-			ids[i] = files[i].ID
-		}
-		err := x.registry.FreeAndWait(ctx, p, ids)
-		if err == nil {
-			x.count(len(files), nil)
-		}
-		return err
+		return x.free(ctx, p, files)
 	}
 	removals := new(errgroup.Group)
 	removals.SetLimit(ttlRemovals)
@@ -189,6 +189,26 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 	return removals.Wait()
 }
 
+// free frees those files of a directory that the user may.
+func (x *ttlScan) free(ctx context.Context, p string, files []metastore.Inode) error {
+	var ids []int64
+	for i := range files {
+		if err := x.checker.Check(ctx, access.Free, child(p, files[i].Name)); err != nil {
+			x.count(0, err)
+			continue
+		}
+		ids = append(ids, files[i].ID)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	err := x.registry.FreeAndWait(ctx, p, ids)
+	if err == nil {
+		x.count(len(ids), nil)
+	}
+	return err
+}
+
 // awaitExpiries returns when no file is being removed for a time to live that was set before. So what a client finds after it
 // has taken one back stays.
 func (m *Master) awaitExpiries(ctx context.Context) error {
@@ -203,7 +223,7 @@ func (m *Master) awaitExpiries(ctx context.Context) error {
 // looks whether somebody has changed it there: then its time begins anew.
 func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool, err error) {
 	c := metastore.Delete{Header: x.head(nil), Path: p, IfID: id, GoosefsOnly: x.mount.Policy.Action == metastore.ActionDeleteOnlyGoosefs}
-	if err := x.checkDiskSpace(); err != nil {
+	if err := cmp.Or(x.checkDiskSpace(), x.checker.Check(ctx, access.Remove, p)); err != nil {
 		return false, err
 	}
 	if !c.GoosefsOnly {
@@ -221,6 +241,9 @@ func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool,
 	r, err := x.store.Resolve(p)
 	if err != nil || r.Inode == nil || r.Inode.ID != id || !x.holds(r) || ttlStateOf(r.Inode, x.mount.Policy, x.now) != ttlExpired {
 		return false, err // it was changed, removed or moved meanwhile, or another time was set
+	}
+	if err := x.checker.Check(ctx, access.Remove, p); err != nil { // the look may have found another owner
+		return false, err
 	}
 	err = x.delete(ctx, c, true)
 	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ESTALE {

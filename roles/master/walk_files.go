@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -16,7 +17,7 @@ import (
 const countAtOnce = 8
 
 // fileWalk goes through the files of a tree, and brings into the namespace what is not known of it, or has not been compared with
-// the under file system since a time.
+// the under file system since a time. It enters only the directories that the user of its context may list.
 type fileWalk struct {
 	*Master
 	since       time.Time // zero: what is known is believed
@@ -32,7 +33,10 @@ func (w fileWalk) maxAge() maxAge {
 
 // look makes sure that the children of a directory are known. Where a mount begins, all that is below it may come in one listing.
 func (w fileWalk) look(ctx context.Context, p string, begins bool) (metastore.Resolution, error) {
-	if begins {
+	if err := w.checker.Check(ctx, access.List, p); err != nil {
+		return metastore.Resolution{}, err
+	}
+	if begins && w.checker.Check(ctx, access.ListTree, p) == nil {
 		if _, err := w.metadata.loadTree(ctx, p, w.maxAge()); err != nil {
 			return metastore.Resolution{}, err
 		}

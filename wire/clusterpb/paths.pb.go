@@ -141,6 +141,7 @@ type PathSettings struct {
 	Properties    map[string]string      `protobuf:"bytes,8,rep,name=properties,proto3" json:"properties,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of clients
 	CopiesMin     *int32                 `protobuf:"varint,9,opt,name=copies_min,json=copiesMin,proto3,oneof" json:"copies_min,omitempty"`                                                     // workers that keep a block, which the leader sees to; 0: none need to
 	Quota         *int64                 `protobuf:"varint,10,opt,name=quota,proto3,oneof" json:"quota,omitempty"`                                                                             // bytes that files below the path may have together; 0: any number
+	TtlSetter     *TtlSetter             `protobuf:"bytes,11,opt,name=ttl_setter,json=ttlSetter,proto3" json:"ttl_setter,omitempty"`                                                           // the masters set it; unset: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +246,75 @@ func (x *PathSettings) GetQuota() int64 {
 	return 0
 }
 
+func (x *PathSettings) GetTtlSetter() *TtlSetter {
+	if x != nil {
+		return x.TtlSetter
+	}
+	return nil
+}
+
+// TtlSetter is the user with whose rights files expire. An older master changes a time to live and keeps this message. So it counts only
+// while the time and the action are those that the user has set.
+type TtlSetter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	TtlMs         int64                  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	TtlAction     int32                  `protobuf:"varint,3,opt,name=ttl_action,json=ttlAction,proto3" json:"ttl_action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TtlSetter) Reset() {
+	*x = TtlSetter{}
+	mi := &file_cluster_paths_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TtlSetter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TtlSetter) ProtoMessage() {}
+
+func (x *TtlSetter) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_paths_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TtlSetter.ProtoReflect.Descriptor instead.
+func (*TtlSetter) Descriptor() ([]byte, []int) {
+	return file_cluster_paths_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TtlSetter) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *TtlSetter) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
+func (x *TtlSetter) GetTtlAction() int32 {
+	if x != nil {
+		return x.TtlAction
+	}
+	return 0
+}
+
 type PathSettingsList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Settings      []*PathSettings        `protobuf:"bytes,1,rep,name=settings,proto3" json:"settings,omitempty"` // by path
@@ -254,7 +324,7 @@ type PathSettingsList struct {
 
 func (x *PathSettingsList) Reset() {
 	*x = PathSettingsList{}
-	mi := &file_cluster_paths_proto_msgTypes[3]
+	mi := &file_cluster_paths_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -266,7 +336,7 @@ func (x *PathSettingsList) String() string {
 func (*PathSettingsList) ProtoMessage() {}
 
 func (x *PathSettingsList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[3]
+	mi := &file_cluster_paths_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -279,7 +349,7 @@ func (x *PathSettingsList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PathSettingsList.ProtoReflect.Descriptor instead.
 func (*PathSettingsList) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{3}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PathSettingsList) GetSettings() []*PathSettings {
@@ -301,7 +371,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_cluster_paths_proto_msgTypes[4]
+	mi := &file_cluster_paths_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -313,7 +383,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[4]
+	mi := &file_cluster_paths_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -326,7 +396,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{4}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ChangeSettingsRequest) GetPath() string {
@@ -358,7 +428,7 @@ type ListSettingsRequest struct {
 
 func (x *ListSettingsRequest) Reset() {
 	*x = ListSettingsRequest{}
-	mi := &file_cluster_paths_proto_msgTypes[5]
+	mi := &file_cluster_paths_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +440,7 @@ func (x *ListSettingsRequest) String() string {
 func (*ListSettingsRequest) ProtoMessage() {}
 
 func (x *ListSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_paths_proto_msgTypes[5]
+	mi := &file_cluster_paths_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +453,7 @@ func (x *ListSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ListSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_paths_proto_rawDescGZIP(), []int{5}
+	return file_cluster_paths_proto_rawDescGZIP(), []int{6}
 }
 
 var File_cluster_paths_proto protoreflect.FileDescriptor
@@ -397,7 +467,7 @@ const file_cluster_paths_proto_rawDesc = "" +
 	"\n" +
 	"QuotaUsage\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\x03R\x04used\"\xe3\x03\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\"\xa1\x04\n" +
 	"\fPathSettings\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1b\n" +
 	"\x06pinned\x18\x02 \x01(\bH\x00R\x06pinned\x88\x01\x01\x12\x14\n" +
@@ -415,7 +485,9 @@ const file_cluster_paths_proto_rawDesc = "" +
 	"\n" +
 	"copies_min\x18\t \x01(\x05H\x03R\tcopiesMin\x88\x01\x01\x12\x19\n" +
 	"\x05quota\x18\n" +
-	" \x01(\x03H\x04R\x05quota\x88\x01\x01\x1a=\n" +
+	" \x01(\x03H\x04R\x05quota\x88\x01\x01\x12<\n" +
+	"\n" +
+	"ttl_setter\x18\v \x01(\v2\x1d.goosefs.cluster.v1.TtlSetterR\tttlSetter\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -423,7 +495,12 @@ const file_cluster_paths_proto_rawDesc = "" +
 	"\a_ttl_msB\r\n" +
 	"\v_copies_maxB\r\n" +
 	"\v_copies_minB\b\n" +
-	"\x06_quota\"P\n" +
+	"\x06_quota\"U\n" +
+	"\tTtlSetter\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x15\n" +
+	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x1d\n" +
+	"\n" +
+	"ttl_action\x18\x03 \x01(\x05R\tttlAction\"P\n" +
 	"\x10PathSettingsList\x12<\n" +
 	"\bsettings\x18\x01 \x03(\v2 .goosefs.cluster.v1.PathSettingsR\bsettings\"\x8c\x01\n" +
 	"\x15ChangeSettingsRequest\x12\x12\n" +
@@ -448,31 +525,33 @@ func file_cluster_paths_proto_rawDescGZIP() []byte {
 	return file_cluster_paths_proto_rawDescData
 }
 
-var file_cluster_paths_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_cluster_paths_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_cluster_paths_proto_goTypes = []any{
 	(*GetQuotaRequest)(nil),       // 0: goosefs.cluster.v1.GetQuotaRequest
 	(*QuotaUsage)(nil),            // 1: goosefs.cluster.v1.QuotaUsage
 	(*PathSettings)(nil),          // 2: goosefs.cluster.v1.PathSettings
-	(*PathSettingsList)(nil),      // 3: goosefs.cluster.v1.PathSettingsList
-	(*ChangeSettingsRequest)(nil), // 4: goosefs.cluster.v1.ChangeSettingsRequest
-	(*ListSettingsRequest)(nil),   // 5: goosefs.cluster.v1.ListSettingsRequest
-	nil,                           // 6: goosefs.cluster.v1.PathSettings.PropertiesEntry
+	(*TtlSetter)(nil),             // 3: goosefs.cluster.v1.TtlSetter
+	(*PathSettingsList)(nil),      // 4: goosefs.cluster.v1.PathSettingsList
+	(*ChangeSettingsRequest)(nil), // 5: goosefs.cluster.v1.ChangeSettingsRequest
+	(*ListSettingsRequest)(nil),   // 6: goosefs.cluster.v1.ListSettingsRequest
+	nil,                           // 7: goosefs.cluster.v1.PathSettings.PropertiesEntry
 }
 var file_cluster_paths_proto_depIdxs = []int32{
-	6, // 0: goosefs.cluster.v1.PathSettings.properties:type_name -> goosefs.cluster.v1.PathSettings.PropertiesEntry
-	2, // 1: goosefs.cluster.v1.PathSettingsList.settings:type_name -> goosefs.cluster.v1.PathSettings
-	2, // 2: goosefs.cluster.v1.ChangeSettingsRequest.set:type_name -> goosefs.cluster.v1.PathSettings
-	4, // 3: goosefs.cluster.v1.Paths.ChangeSettings:input_type -> goosefs.cluster.v1.ChangeSettingsRequest
-	5, // 4: goosefs.cluster.v1.Paths.ListSettings:input_type -> goosefs.cluster.v1.ListSettingsRequest
-	0, // 5: goosefs.cluster.v1.Paths.GetQuota:input_type -> goosefs.cluster.v1.GetQuotaRequest
-	2, // 6: goosefs.cluster.v1.Paths.ChangeSettings:output_type -> goosefs.cluster.v1.PathSettings
-	3, // 7: goosefs.cluster.v1.Paths.ListSettings:output_type -> goosefs.cluster.v1.PathSettingsList
-	1, // 8: goosefs.cluster.v1.Paths.GetQuota:output_type -> goosefs.cluster.v1.QuotaUsage
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 0: goosefs.cluster.v1.PathSettings.properties:type_name -> goosefs.cluster.v1.PathSettings.PropertiesEntry
+	3, // 1: goosefs.cluster.v1.PathSettings.ttl_setter:type_name -> goosefs.cluster.v1.TtlSetter
+	2, // 2: goosefs.cluster.v1.PathSettingsList.settings:type_name -> goosefs.cluster.v1.PathSettings
+	2, // 3: goosefs.cluster.v1.ChangeSettingsRequest.set:type_name -> goosefs.cluster.v1.PathSettings
+	5, // 4: goosefs.cluster.v1.Paths.ChangeSettings:input_type -> goosefs.cluster.v1.ChangeSettingsRequest
+	6, // 5: goosefs.cluster.v1.Paths.ListSettings:input_type -> goosefs.cluster.v1.ListSettingsRequest
+	0, // 6: goosefs.cluster.v1.Paths.GetQuota:input_type -> goosefs.cluster.v1.GetQuotaRequest
+	2, // 7: goosefs.cluster.v1.Paths.ChangeSettings:output_type -> goosefs.cluster.v1.PathSettings
+	4, // 8: goosefs.cluster.v1.Paths.ListSettings:output_type -> goosefs.cluster.v1.PathSettingsList
+	1, // 9: goosefs.cluster.v1.Paths.GetQuota:output_type -> goosefs.cluster.v1.QuotaUsage
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_cluster_paths_proto_init() }
@@ -487,7 +566,7 @@ func file_cluster_paths_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_paths_proto_rawDesc), len(file_cluster_paths_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ type Settings struct {
 // Effective is what holds for one path. What is set for the nearest directory counts.
 type Effective struct {
 	Pinned     bool
+	PinnedAt   string // the path that has the pin; empty unless Pinned
 	Media      []string
 	TTL        *clusterpb.PathSettings // whose time to live it is; nil: none is set. A time of 0 is for ever
 	CopiesMin  int32                   // 0: none need be kept
@@ -115,7 +116,10 @@ func (s Settings) Of(p string) (e Effective) {
 			continue
 		}
 		if one.Pinned != nil {
-			e.Pinned, e.Media = one.GetPinned(), one.GetMedia()
+			e.Pinned, e.Media, e.PinnedAt = one.GetPinned(), one.GetMedia(), ""
+			if e.Pinned {
+				e.PinnedAt = at
+			}
 		}
 		if one.TtlMs != nil {
 			e.TTL = one
@@ -162,6 +166,25 @@ func chain(p string) (all []string) {
 
 // With changes what is set for one path. A pin, a time to live and a number of copies replace those of all paths below.
 func (s Settings) With(change *clusterpb.ChangeSettingsRequest) (Settings, *clusterpb.PathSettings, error) {
+	return s.WithBy(change, Setter{})
+}
+
+// Setter is who changes settings.
+type Setter struct {
+	User string                 // empty: not known
+	Owns func(path string) bool // reports whether the user may change the settings of a path; nil: of all
+}
+
+// SetterOf is the user who has set the time to live of a path; "" if that is not known.
+func SetterOf(one *clusterpb.PathSettings) string {
+	if by := one.GetTtlSetter(); by.GetTtlMs() == one.GetTtlMs() && by.GetTtlAction() == one.GetTtlAction() {
+		return by.GetUser()
+	}
+	return ""
+}
+
+// WithBy is [Settings.With] for a user. The settings of paths below that the user does not own stay.
+func (s Settings) WithBy(change *clusterpb.ChangeSettingsRequest, by Setter) (Settings, *clusterpb.PathSettings, error) {
 	p, set := path.Clean(change.GetPath()), change.GetSet()
 	switch {
 	case !strings.HasPrefix(p, "/"):
@@ -185,7 +208,7 @@ func (s Settings) With(change *clusterpb.ChangeSettingsRequest) (Settings, *clus
 	}
 	one.Path = p
 	for at, below := range s.byPath {
-		if at != p && within(at, p) {
+		if at != p && within(at, p) && (by.Owns == nil || by.Owns(at)) {
 			below = proto.CloneOf(below)
 			clearSet(below, set)
 			s.put(at, below)
@@ -199,6 +222,9 @@ func (s Settings) With(change *clusterpb.ChangeSettingsRequest) (Settings, *clus
 	}
 	if set != nil && set.TtlMs != nil && (set.GetTtlMs() > 0 || above.TTL != nil) {
 		one.TtlMs, one.TtlAction = set.TtlMs, set.GetTtlAction()
+		if by.User != "" {
+			one.TtlSetter = &clusterpb.TtlSetter{User: by.User, TtlMs: set.GetTtlMs(), TtlAction: set.GetTtlAction()}
+		}
 	}
 	if set != nil && set.CopiesMin != nil && (set.GetCopiesMin() > 0 || above.CopiesMin > 0) {
 		one.CopiesMin = set.CopiesMin
@@ -242,7 +268,7 @@ func clearSet(one, set *clusterpb.PathSettings) {
 		one.Pinned, one.Media = nil, nil
 	}
 	if set != nil && set.TtlMs != nil {
-		one.TtlMs, one.TtlAction, one.FreedUntil = nil, 0, 0
+		one.TtlMs, one.TtlAction, one.FreedUntil, one.TtlSetter = nil, 0, 0, nil
 	}
 	if set != nil && set.CopiesMin != nil {
 		one.CopiesMin = nil

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"errors"
-	"path"
 	"slices"
 	"syscall"
 
@@ -32,6 +31,10 @@ type Checker struct {
 	Lookup func(ctx context.Context, path string) (metastore.Resolution, error)
 	// LoadTree loads all that is below a directory into the namespace.
 	LoadTree func(ctx context.Context, dir metastore.Resolution) error
+	// CompareTree compares all that is below a directory with the under file system.
+	CompareTree func(ctx context.Context, dir metastore.Resolution) error
+	// PinOf is the path whose pin holds for a path; "" if it is not pinned.
+	PinOf func(path string) string
 	// SourceAt describes the mount that a path is in, and MountPoints lists all.
 	SourceAt    func(path string) Source
 	MountPoints func() []string
@@ -93,6 +96,12 @@ func (k *Checker) Allow(ctx context.Context, req any) error {
 	return nil
 }
 
+// AllowFound is [Checker.Allow] for a call about a path that the master has found by an id. The refusal names the path only if the caller
+// may list it.
+func (k *Checker) AllowFound(ctx context.Context, p string, req any) error {
+	return k.withoutHiddenPath(k.callerOf(ctx), p, k.Allow(ctx, req))
+}
+
 // IsSuperuser says whether the caller may do everything with files.
 func (k *Checker) IsSuperuser(ctx context.Context) bool { return k.exempt(k.callerOf(ctx)) }
 
@@ -106,6 +115,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 		return k.statusBatch(ctx, c, batch, handler)
 	case readsOnly(req):
 		reply, err := handler(ctx, req)
+		k.hideNames(c, req, reply)
 		if status, is := reply.(*pb.GetStatusPResponse); is && err == nil && k.grant(c, req.(*pb.GetStatusPRequest).GetPath(), status.GetFileInfo()) {
 			return reply, nil
 		}
@@ -120,6 +130,9 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 		}
 	} else if err != nil {
 		return nil, err
+	}
+	if tree, is := req.(*clusterpb.LoadTreeRequest); is && k.Check(ctx, ListTree, tree.GetPath()) != nil {
+		return &clusterpb.TreeLoaded{}, nil // the caller lists the directories one by one, as far as it may
 	}
 	reply, err := handler(ctx, req)
 	if !k.exempt(c) && !k.Disabled || c.id.Limited && !c.id.Verified() {
@@ -170,6 +183,7 @@ func (k *Checker) statusBatch(ctx context.Context, c caller, req *pb.GetStatusBa
 		}
 		visible.FileInfos = append(visible.FileInfos, info)
 	}
+	k.hideOmitted(c, visible.FileInfos...)
 	return visible, nil
 }
 
@@ -219,56 +233,16 @@ func (k *Checker) checkChange(ctx context.Context, c caller, method string, req 
 			return errDirectoryExists
 		}
 		if err == nil && r.recursive && whole {
-			err = k.checkTree(ctx, c, r, found, chain[len(chain)-1])
+			err = k.checkTree(ctx, c, r, found, &chain[len(chain)-1])
+		}
+		if named {
+			err = k.withoutHiddenPath(c, r.path, err)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// checkTree checks all that is below a directory. Before a removal it loads what the namespace may not know.
-func (k *Checker) checkTree(ctx context.Context, c caller, r requirement, found metastore.Resolution, dir metastore.Inode) error {
-	if r.action == toRemoveAll && found.Inode != nil {
-		if err := k.LoadTree(ctx, found); err != nil {
-			return err
-		}
-	}
-	return k.checkChildren(ctx, c, r, dir.ID, found.Path)
-}
-
-// listPage is how many children of a directory are read at once.
-const listPage = 1000
-
-func (k *Checker) checkChildren(ctx context.Context, c caller, r requirement, dir int64, p string) error {
-	for after := ""; ; {
-		children, err := k.Namespace.List(dir, after, listPage)
-		if err != nil && absent(err) || err == nil && len(children) == 0 {
-			return ctx.Err()
-		}
-		if err != nil {
-			return err
-		}
-		for i := range children {
-			at := path.Join(p, children[i].Name)
-			var err error
-			if !k.Disabled {
-				err = checkInode(c, r, &children[i], func(want right) error { return missingRight(c, r, want, at, &children[i]) })
-			}
-			if below := r; err == nil && c.neighbor != nil {
-				below.path = at
-				err = k.checkPath(c, below)
-			}
-			if err == nil && children[i].Dir {
-				err = k.checkChildren(ctx, c, r, children[i].ID, at)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		after = children[len(children)-1].Name
-	}
 }
 
 // requiredForBlocks returns what the removal of blocks needs: write permission on their files. Blocks of files that do not
@@ -344,5 +318,6 @@ func (l *listStream) SendMsg(m any) error {
 			return err
 		}
 	}
+	l.checker.hideNames(l.caller, l.req, m)
 	return l.ServerStream.SendMsg(m)
 }

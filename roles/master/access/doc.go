@@ -3,6 +3,9 @@
 //   - required_permissions.go: what each call needs of which paths.
 //   - permission.go: whether a caller has it, of inodes that are given. Pure functions.
 //   - authorize.go: the interceptors that check a call before its handler runs or, if it only reads, before it is answered.
+//   - tree.go: the calls that are refused whole unless they may change all of a tree.
+//   - uses.go: the check of one file, for work that goes through a tree in a user's name.
+//   - hide_names.go: what is removed from answers and errors, because it names what the caller may not list.
 //   - roles.go: the calls that are for workers or for superusers.
 //   - paths.go, host.go: what frozen states, and folders of this host, add to that.
 //   - capabilities.go: what workers are told.

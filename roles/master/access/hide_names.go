@@ -1,10 +1,14 @@
 package access
 
 import (
+	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"syscall"
 
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 
 	"google.golang.org/protobuf/proto"
 )
@@ -12,17 +16,111 @@ import (
 // hiddenReason takes the place of the text of a failure.
 const hiddenReason = "the reason may name files of other users, so only superusers see it"
 
+// OmittedXattr is the extended attribute in which a directory names entries of the under file system that it cannot show.
+const OmittedXattr = "goosefs.omitted"
+
+// shows reports whether the caller may know the names of a path below the directory known, which it has named itself: it may list each
+// directory on the way, or reaches and owns the entry.
+func (k *Checker) shows(c caller, known, p string) bool {
+	if k.exempt(c) {
+		return true
+	}
+	chain, p, _, err := k.Namespace.Chain(p)
+	if err != nil {
+		return false
+	}
+	parts := names(p)
+	for i := len(names(known)); i < min(len(parts), len(chain)); i++ {
+		dir := requirement{path: "/" + strings.Join(parts[:i], "/"), action: toRead}
+		if i+1 < len(chain) && c.owns(&chain[i+1]) {
+			dir.action, dir.rights = toAccess, search
+		}
+		if k.checkChain(c, dir, chain[:i+1], true) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// withoutHiddenPath replaces an error about a path that the caller has not named and may not list. The errno stays.
+func (k *Checker) withoutHiddenPath(c caller, p string, err error) error {
+	errno, has := errors.AsType[syscall.Errno](err)
+	if !has || k.shows(c, "/", p) {
+		return err
+	}
+	return permissionError(requirement{op: "access", path: "a file"}, errno, "user=%s, a file in a directory that the user may not list", c.user)
+}
+
+// reaches reports whether the caller may search all directories above a mount point. Clients need the mounts that they can use.
+func (k *Checker) reaches(c caller, mount string) bool {
+	return k.Disabled || k.checkPath(c, requirement{path: mount, action: toStat}) == nil
+}
+
+// hideOmitted removes [OmittedXattr] from the directories that the caller may not list.
+func (k *Checker) hideOmitted(c caller, infos ...*pb.FileInfo) {
+	for _, info := range infos {
+		if info.GetXattr()[OmittedXattr] != nil && k.checkPath(c, requirement{path: info.GetPath(), action: toRead}) != nil {
+			info.Xattr = maps.Clone(info.Xattr) // the store's
+			delete(info.Xattr, OmittedXattr)
+		}
+	}
+}
+
+// hideFailures removes the files from the report of a job that the caller may not list by now.
+func (k *Checker) hideFailures(c caller, job *clusterpb.Job) {
+	for _, f := range job.GetFailures() {
+		if k.shows(c, job.GetPath(), f.GetPath()) {
+			continue
+		}
+		if f.Path, f.Reason = job.GetPath(), hiddenReason; job.GetReason() != "" {
+			job.Reason = hiddenReason
+		}
+	}
+}
+
 // hideNames removes from an answer what may name files that the caller may not list. A failure of one change can be that of any
 // other in its mount, so its text is for those who may ask for the names of all pending changes.
 func (k *Checker) hideNames(c caller, req, reply any) {
+	if k.exempt(c) {
+		return
+	}
 	hidden := func(path string) bool {
-		return !k.exempt(c) && k.concerns(requirement{path: path, recursive: true}) && k.checkRole(c, clusterpb.Writeback_Backlog_FullMethodName) != nil
+		return k.concerns(requirement{path: path, recursive: true}) && k.checkRole(c, clusterpb.Writeback_Backlog_FullMethodName) != nil
 	}
 	switch r := reply.(type) {
+	case *pb.GetStatusPResponse:
+		k.hideOmitted(c, r.GetFileInfo())
+	case *pb.ListStatusPResponse:
+		k.hideOmitted(c, r.GetFileInfos()...)
+	case *clusterpb.FoundFile:
+		k.hideOmitted(c, r.GetInfo())
+	case *clusterpb.ListedPage:
+		k.hideOmitted(c, r.GetInfo())
+		for _, e := range r.GetEntries() {
+			k.hideOmitted(c, e.GetInfo())
+		}
+	case *pb.GetMountTablePResponse:
+		maps.DeleteFunc(r.GetMountPoints(), func(at string, _ *pb.MountPointInfo) bool { return !k.reaches(c, at) })
+	case *clusterpb.PathSettingsList:
+		if r != nil {
+			r.Settings = slices.DeleteFunc(r.Settings, func(s *clusterpb.PathSettings) bool { return !k.shows(c, "/", s.GetPath()) })
+		}
+	case *clusterpb.Job:
+		k.hideFailures(c, r)
+	case *clusterpb.JobList:
+		if r != nil {
+			r.Jobs = slices.DeleteFunc(r.Jobs, func(j *clusterpb.Job) bool { return j.GetUser() != c.user && !k.shows(c, "/", j.GetPath()) })
+		}
+		for _, j := range r.GetJobs() {
+			k.hideFailures(c, j)
+		}
 	case *clusterpb.BacklogReport:
 		for _, m := range r.GetMounts() {
 			if m.GetReason() != "" && !m.GetStopped() && hidden(m.GetPath()) { // why a mount is stopped names only the mount
 				m.Reason = hiddenReason
+			}
+			if !k.reaches(c, m.GetPath()) { // its changes still count for a flush
+				m.Path, m.Reason = clean(req.(*clusterpb.BacklogRequest).GetPath()), ""
 			}
 		}
 	case *clusterpb.PersistenceTries:

@@ -103,9 +103,9 @@ func (k *Checker) checkVersion(c caller, id int64, a action) error {
 		case !whole || chain[len(chain)-1].ID != f.ID:
 			continue // it was moved just now
 		}
-		return k.checkChain(c, r, chain, true)
+		return k.withoutHiddenPath(c, r.path, k.checkChain(c, r, chain, true))
 	}
-	return permissionError(r, syscall.EAGAIN, "path=%s changes too often", r.path)
+	return k.withoutHiddenPath(c, r.path, permissionError(r, syscall.EAGAIN, "path=%s changes too often", r.path))
 }
 
 const versionTries = 8

@@ -51,7 +51,7 @@ func (c caller) has(n *metastore.Inode, want right) bool {
 	switch {
 	case c.owns(n):
 		bits >>= 6
-	case len(n.ACL) > 0:
+	case len(n.ACL) > 0 && n.Mode&0o070 != 0: // with an empty mask Linux goes by the mode
 		return c.hasByACL(n, want)
 	case slices.Contains(c.groups, n.Group):
 		bits >>= 3
@@ -71,7 +71,7 @@ const (
 	toMake                    // w of the parent directory, or of the nearest one above that exists
 	toEnsure                  // the same, unless the path is a directory already
 	toFill                    // ownership, or w
-	toRemove                  // w of the parent directory
+	toRemove                  // w of the parent directory; if that is sticky, ownership of it or of the path
 	toRemoveAll               // the same, and rwx of all directories in the tree that are not empty
 	toChange                  // depends on the attributes that are changed
 	toOwn                     // ownership
@@ -86,6 +86,8 @@ type requirement struct {
 	rights    right // of toAccess
 	changes   attributes
 	recursive bool // the same of all that is below the path
+	reparent  bool // of toRemove: the path moves to another directory, for which a directory needs w
+	unchecked bool // of toRemoveAll: what only the under file system has is removed too
 }
 
 // attributes are those that a call changes.
@@ -122,7 +124,29 @@ func check(c caller, r requirement, chain []metastore.Inode, whole bool) error {
 			return at.missing(c, write, last-1)
 		}
 	}
+	if last > 0 {
+		if err := checkSticky(c, r, &chain[last-1], &chain[last], r.path); err != nil {
+			return err
+		}
+	}
 	return checkInode(c, r, &chain[last], func(want right) error { return at.missing(c, want, last) })
+}
+
+// checkSticky checks the removal of an inode, which has the path at, from its directory.
+func checkSticky(c caller, r requirement, dir, inode *metastore.Inode, at string) error {
+	if r.action != toRemove && r.action != toRemoveAll || dir.Mode&syscall.S_ISVTX == 0 || c.owns(dir) || c.owns(inode) {
+		return nil
+	}
+	return permissionError(r, syscall.EPERM, "user=%s owns neither path=%s nor its directory, which has the sticky bit", c.user, at)
+}
+
+// checkDescent checks that a recursive call may go through the entries of a directory. An owner who changes the permissions needs none.
+func checkDescent(c caller, r requirement, dir *metastore.Inode, at string) error {
+	grants := c.owns(dir) && (r.action == toOwn || r.action == toChange && r.changes.mode)
+	if dir.Children == 0 || grants || c.has(dir, read|search) {
+		return nil
+	}
+	return missingRight(c, r, read|search, at, dir)
 }
 
 // checkInode checks the inode itself. missing returns the error for a missing right.
@@ -144,6 +168,10 @@ func checkInode(c caller, r requirement, inode *metastore.Inode, missing func(ri
 		want = r.rights
 	case toFill:
 		if !c.owns(inode) {
+			want = write
+		}
+	case toRemove:
+		if r.reparent && inode.Dir {
 			want = write
 		}
 	case toRemoveAll:

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"path"
 
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -9,8 +10,8 @@ import (
 
 // requiredPermissions returns what a call needs of which paths. It is false for a call that names no path.
 func requiredPermissions(req any) ([]requirement, bool) {
-	one := func(op, path string, a action) ([]requirement, bool) {
-		return []requirement{{op: op, path: path, action: a}}, true
+	one := func(op, p string, a action) ([]requirement, bool) {
+		return []requirement{{op: op, path: p, action: a}}, true
 	}
 	switch r := req.(type) {
 	case *pb.GetStatusPRequest:
@@ -64,11 +65,11 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return one("persist", r.GetPath(), toFill)
 	case *pb.DeletePRequest:
 		if r.GetOptions().GetRecursive() {
-			return []requirement{{op: "delete", path: r.GetPath(), action: toRemoveAll, recursive: true}}, true
+			return []requirement{{op: "delete", path: r.GetPath(), action: toRemoveAll, recursive: true, unchecked: r.GetOptions().GetUnchecked()}}, true
 		}
 		return one("delete", r.GetPath(), toRemove)
 	case *pb.RenamePRequest:
-		return []requirement{{op: "rename", path: r.GetPath(), action: toRemove}, {op: "rename", path: r.GetDstPath(), action: toMake}}, true
+		return renamePermissions(r), true
 	case *pb.SetAttributePRequest:
 		return []requirement{setAttributePermissions(r)}, true
 	case *pb.SetAclPRequest:
@@ -80,7 +81,7 @@ func requiredPermissions(req any) ([]requirement, bool) {
 			return nil, false // it names files of all users
 		}
 		return one("flush", cmp.Or(r.GetPath(), "/"), toStat)
-	case *clusterpb.StartLoadRequest:
+	case *clusterpb.StartLoadRequest: // what is below the path is checked when the job comes to it
 		return one("load", r.GetPath(), toRead)
 	case *clusterpb.StartPersistRequest: // each file below the path is checked when the job comes to it
 		return one("persist", r.GetPath(), toStat)
@@ -93,13 +94,13 @@ func requiredPermissions(req any) ([]requirement, bool) {
 	case *clusterpb.LoadTreeRequest:
 		return one("list", r.GetPath(), toRead)
 	case *pb.CheckConsistencyPRequest:
-		return one("check", r.GetPath(), toRead)
+		return []requirement{{op: "check", path: r.GetPath(), action: toRead, recursive: true}}, true
 	case *clusterpb.ChangeSettingsRequest:
 		if len(r.GetSet().GetProperties()) > 0 || len(r.GetRemoveProperties()) > 0 {
 			return nil, false // they are of all clients
 		}
 		return one("set", r.GetPath(), toOwn)
-	case *pb.FreePRequest:
+	case *pb.FreePRequest: // each file is checked when the call comes to it
 		return one("free", r.GetPath(), toRead)
 	}
 	return nil, false
@@ -125,6 +126,17 @@ func reservedID(req any) int64 {
 		return r.GetBytes().GetId()
 	}
 	return 0
+}
+
+func renamePermissions(r *pb.RenamePRequest) []requirement {
+	required := []requirement{
+		{op: "rename", path: r.GetPath(), action: toRemove, reparent: path.Dir(clean(r.GetPath())) != path.Dir(clean(r.GetDstPath()))},
+		{op: "rename", path: r.GetDstPath(), action: toMake},
+	}
+	if r.GetOptions().GetReplace() {
+		required = append(required, requirement{op: "rename", path: r.GetDstPath(), action: toRemove})
+	}
+	return required
 }
 
 func setAttributePermissions(r *pb.SetAttributePRequest) requirement {

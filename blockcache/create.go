@@ -108,7 +108,7 @@ func (c *Cache) reserve(d *dir, n int64) bool {
 	return false
 }
 
-// Write implements [io.Writer]. After an error the writer can only be aborted.
+// Write implements [io.Writer]. After ENOSPC the same bytes may be written again. After another error the writer can only be aborted.
 func (w *Writer) Write(p []byte) (int, error) {
 	c := w.cache
 	c.running.RLock()

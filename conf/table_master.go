@@ -81,7 +81,7 @@ func masterSafety() []Property {
 		{Name: "goosefs.master.journal.init.from.backup", Env: "JOURNAL_BACKUP", Scope: Master,
 			Meaning: "The backup that a new cluster starts from. It takes effect only while the journal folder is empty and no other master has a cluster. Set it on all masters."},
 		{Name: "goosefs.master.multipart.abandoned.timeout", Type: Duration, Default: "24h", Scope: Master,
-			Meaning: "Not in GooseFS. How long a multipart upload of the S3 proxy may get no part before it is aborted, and its parts leave the cache."},
+			Meaning: "Not in GooseFS. How long a multipart upload of the S3 proxy may get no part before it is aborted, and its parts leave the cache. While more than half of the cache cannot be evicted, it is a 96th of that: 15 minutes by default."},
 		{Name: "goosefs.master.file.abandoned.timeout", Type: Duration, Default: "1h", Scope: Master,
 			Meaning: "An incomplete file is removed when it has not been written to for this long, because its writer died or gave up."},
 		{Name: "goosefs.master.small.files.bytes.max", Type: Size, Sign: ZeroToo, Default: "256MB", Scope: Master,

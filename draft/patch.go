@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/extent"
+	"goosefs/internal/room"
 )
 
 const (
@@ -32,12 +33,12 @@ func (f *File) patch(ctx context.Context, path string, why occasion) error {
 	if f.files.refusedLately() {
 		return errors.ErrUnsupported
 	}
-	upTo, short := f.turn.frozen, shortage{}
+	upTo, short := f.turn.frozen, room.Shortage{}
 	for try := 1; f.stage != removed && (f.doubt != nil || f.Dirty); try++ {
 		err := f.patchOnce(ctx, upTo, why)
 		switch {
 		case err == nil:
-			try, short = 1, shortage{}
+			try, short = 1, room.Shortage{}
 		case isNoRoom(err) && f.awaitRoom(ctx, &short):
 			try--
 		case errors.Is(err, syscall.EIDRM):

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/extent"
+	"goosefs/internal/room"
 )
 
 // versionReader is a version as an [io.ReaderAt].
@@ -84,7 +85,7 @@ func (f *File) compact(ctx context.Context, after client.Patched) {
 
 // Link gives a file another name. What was written to it here has to be published before.
 func (x *Files) Link(ctx context.Context, number int64, path string) (linked client.Info, err error) {
-	var short shortage
+	var short room.Shortage
 	for try := 0; try < patchTries; try++ {
 		var info client.Info
 		if info, err = x.fs.Find(ctx, number); err != nil {
@@ -98,7 +99,7 @@ func (x *Files) Link(ctx context.Context, number int64, path string) (linked cli
 			linked, err = x.fs.Link(ctx, info, path, copied, x.opts.Type)
 			return err
 		})
-		if isNoRoom(err) && short.await(ctx, x, all.To, false) {
+		if isNoRoom(err) && short.Await(ctx, x.fs, all.To, false) {
 			try--
 		} else if !errors.Is(err, syscall.ESTALE) {
 			break

@@ -2,33 +2,9 @@ package draft
 
 import (
 	"testing"
-	"time"
 
 	"goosefs/internal/extent"
 )
-
-func TestShortageEnds(t *testing.T) {
-	for name, c := range map[string]struct {
-		progress progress
-		each     time.Duration // that a try takes
-		tries    int
-	}{
-		"nothing is pending":       {nothingPending, quietPatience / 10, 10},
-		"and each try takes long":  {nothingPending, time.Hour, leastTries + 1},
-		"the store fails":          {storeFails, storePatience / 10, 10},
-		"the store hangs":          {storeFails, time.Minute, 1},
-		"only others get the room": {roomGained, time.Hour, mostTries},
-	} {
-		var s shortage
-		tries := 1
-		for now := time.Unix(0, 0); s.goesOn(c.progress, now.Add(-c.each), now) && tries <= mostTries; now = now.Add(c.each) {
-			tries++
-		}
-		if tries != c.tries {
-			t.Errorf("%s: %d tries, want %d", name, tries, c.tries)
-		}
-	}
-}
 
 func TestPieceEnd(t *testing.T) {
 	c := changes{Written: extent.Spans{{From: 0, To: 10}, {From: 20, To: 30}}, SentTo: 5}

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/room"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -99,8 +101,8 @@ func (f *File) nextPiece(ctx context.Context, upTo int64) (_ int64, err error) {
 	}
 	if at := f.info.Path; f.info.Length > 0 {
 		f.unlocked(func() {
-			err = f.files.fs.Drain(ctx, at, storePatience, nil)
-			time.Sleep(evictPause)
+			err = f.files.fs.Drain(ctx, at, room.StorePatience, nil)
+			time.Sleep(room.EvictPause)
 		})
 	}
 	if err != nil {

@@ -18,6 +18,7 @@ type administration interface {
 	FilePath(ctx context.Context, id int64) (string, error)
 	ConsoleLink(ctx context.Context, master string) (client.ConsoleLink, error)
 	MountSessions(ctx context.Context) (sessions []client.MountSession, older int64, err error)
+	Uploads(ctx context.Context) ([]client.Upload, error)
 	ClearMetrics(ctx context.Context) error
 	ClearWorkerMetrics(ctx context.Context, addr string) error
 

@@ -59,8 +59,10 @@ func checkWrites(ctx context.Context, s *session, c cluster) (healthy bool, err 
 	if err != nil {
 		return false, err
 	}
-	healthy = true
-	said := false
+	said, healthy, err := checkUploads(ctx, s, c)
+	if err != nil {
+		return false, err
+	}
 	for _, m := range b.Mounts {
 		trouble, remedy, hint := diagnoseBacklog(m)
 		if trouble == "" {

@@ -7,11 +7,13 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
 
 // DeleteObject removes a file, or the object that a directory is. ENOENT says that there is none.
+// Write-back removes only the version that is known, so the call fails unless the under file system tells which it has now.
 func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectRequest) (*clusterpb.ObjectsReply, error) {
 	if err := s.m.linearize(ctx); err != nil {
 		return nil, err
@@ -20,7 +22,7 @@ func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.Delete
 	var r metastore.Resolution
 	var err error
 	if !s.m.retryCache.applied(c.OpID, s.m.now()) {
-		switch r, err = s.m.metadata.stat(ctx, c.Path, s.m.maxAgeFor(c.Path, nil)); {
+		switch r, err = s.lookUpDoomed(ctx, req); {
 		case err != nil:
 			return nil, err
 		case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
@@ -43,6 +45,21 @@ func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.Delete
 		}
 	}
 	return &clusterpb.ObjectsReply{}, err
+}
+
+// lookUpDoomed compares the path of a request with the under file system.
+func (s *objectsService) lookUpDoomed(ctx context.Context, req *clusterpb.DeleteObjectRequest) (metastore.Resolution, error) {
+	r, err := s.m.store.Resolve(req.GetPath())
+	if err == nil && r.Pending && !req.GetDirectory() {
+		err = explainParked(r.Path, s.m.withLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
+	}
+	if err == nil {
+		r, err = s.m.metadata.stat(ctx, req.GetPath(), 0)
+	}
+	if err == nil {
+		err = s.m.checker.Allow(ctx, req) // what was found may belong to another user
+	}
+	return r, err
 }
 
 func (s *objectsService) files() *fileService { return &fileService{Master: s.m} }

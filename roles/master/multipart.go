@@ -3,7 +3,6 @@ package master
 import (
 	"cmp"
 	"context"
-	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -134,7 +133,7 @@ func (s *objectsService) ListMultiparts(ctx context.Context, req *clusterpb.List
 	dir, limit := strings.TrimSuffix(clean(req.GetPath()), "/")+"/", min(max(int(req.GetLimit()), 0), maxListed)
 	after := metastore.Multipart{Path: dir + req.GetAfterKey(), ID: cmp.Or(req.GetAfterUpload(), math.MaxInt64)}
 	page := &clusterpb.MultipartPage{}
-	for u := range s.m.multiparts(dir+req.GetPrefix(), after) {
+	for u := range multiparts(s.m.store, dir+req.GetPrefix(), after) {
 		if !s.owns(ctx, u) {
 			continue
 		}
@@ -142,36 +141,11 @@ func (s *objectsService) ListMultiparts(ctx context.Context, req *clusterpb.List
 			break
 		}
 		u.Description = nil
-		page.Uploads = append(page.Uploads, uploadMessage(u))
+		listed := uploadMessage(u)
+		if req.GetSizes() {
+			listed.IdleMs, listed.Bytes = s.m.now().UnixMilli()-u.Touched, bytesOf(s.m.store, u)
+		}
+		page.Uploads = append(page.Uploads, listed)
 	}
 	return page, nil
-}
-
-// multiparts yields the uploads whose paths have a prefix, from behind one on.
-func (m *Master) multiparts(prefix string, after metastore.Multipart) iter.Seq[metastore.Multipart] {
-	return func(yield func(metastore.Multipart) bool) {
-		for full := true; full; {
-			page := m.store.Multiparts(prefix, after.Path, after.ID, listPage)
-			for _, after = range page {
-				if !yield(after) {
-					return
-				}
-			}
-			full = len(page) == listPage
-		}
-	}
-}
-
-// collectMultiparts aborts the uploads that have got no part for as long as the options say. Their parts would fill the cache.
-func (m *Master) collectMultiparts(t *term) {
-	for pause(t.ctx, m.options.MultipartAfter/8) {
-		for u := range m.multiparts("/", metastore.Multipart{}) {
-			if m.now().UnixMilli()-u.Touched <= m.options.MultipartAfter.Milliseconds() {
-				continue
-			}
-			if _, err := m.proposeDone(t.ctx, metastore.AbortMultipart{Header: m.head(nil), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
-				m.log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner)
-			}
-		}
-	}
 }

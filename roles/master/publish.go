@@ -31,6 +31,9 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 		return nil, err
 	}
 	p, err := s.placeOf(ctx, req)
+	if err == nil {
+		err = s.checkChosenType(ctx, "publish", p)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"strings"
@@ -178,7 +179,7 @@ func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectR
 
 // lookUpName resolves a path that is to get a file, and refuses one that cannot.
 func (s *objectsService) lookUpName(ctx context.Context, p string, age maxAge, persist bool) (r metastore.Resolution, err error) {
-	if err := nameable("put", p); err != nil {
+	if err := cmp.Or(nameable("put", p), s.m.checkChosenType(ctx, "put", clean(p))); err != nil {
 		return r, err
 	}
 	if r, err = s.m.metadata.stat(ctx, p, age); err != nil {

@@ -127,6 +127,15 @@ func (m *Master) writeType(ctx context.Context, dir string, otherwise pb.WritePT
 	return m.writeTypeIn(dir, cmp.Or(wish.Default, otherwise))
 }
 
+// checkChosenType refuses a new file outside of all mounts if the caller has chosen a write type that needs an under file system. A
+// default gives way to that of the directory, which is MUST_CACHE there.
+func (m *Master) checkChosenType(ctx context.Context, op, p string) error {
+	if !persists(wire.WriteWishOf(ctx).Chosen) {
+		return nil
+	}
+	return checkPersistable(op, metastore.Resolution{Path: p, Mount: m.store.MountAt(p)})
+}
+
 // waitsForStore says whether a change of the name p is to happen in the under file system before it is answered.
 func (m *Master) waitsForStore(ctx context.Context, p string) bool {
 	return m.writeType(ctx, path.Dir(clean(p)), pb.WritePType_CACHE_THROUGH) != pb.WritePType_ASYNC_THROUGH

@@ -26,26 +26,26 @@ func copied(name string, d *clusterpb.ObjectDescription, modified time.Time) cop
 	return copyResult{XMLName: xml.Name{Local: name}, LastModified: timestamp(modified), ETag: quoted(d.GetEtag()), Checksum: checksumOf(d)}
 }
 
-// parseSource reads x-amz-copy-source.
+// parseSource reads x-amz-copy-source. As at Amazon, a plus sign in it is a space.
 func parseSource(header string) (object, error) {
 	escaped, version, versioned := strings.Cut(header, "?versionId=")
 	if versioned && version != nullVersion {
 		return object{}, errVersion()
 	}
-	path, err := url.PathUnescape(escaped)
+	path, err := url.QueryUnescape(escaped)
 	if err != nil || !strings.Contains(strings.Trim(path, "/"), "/") {
 		return object{}, s3err.InvalidArgument.Errorf("x-amz-copy-source must be BUCKET/KEY, escaped as in a URL.")
 	}
 	return parseObject(path)
 }
 
-// source finds the object that is to be copied, if its conditions hold.
+// source finds the object that is to be copied, as the store has it now, if its conditions hold.
 func (q *request) source() (object, client.Info, error) {
 	from, err := parseSource(q.r.Header.Get("X-Amz-Copy-Source"))
 	if err != nil {
 		return from, client.Info{}, err
 	}
-	info, err := q.stat(from, false)
+	info, err := q.stat(from, true)
 	if err != nil {
 		return from, info, err
 	}

@@ -340,8 +340,8 @@ func TestSlowClients(t *testing.T) {
 func TestCopy(t *testing.T) {
 	s := start(t, rolestest.Options{})
 	data := noise(6, blockSize+1)
-	etag := s.do("PUT /bkt/a%20+", data, "X-Amz-Meta-Of: me").ok().etag()
-	const source = "X-Amz-Copy-Source: /bkt/a%20+"
+	etag := s.do("PUT /bkt/a%20%2B", data, "X-Amz-Meta-Of: me").ok().etag()
+	const source = "X-Amz-Copy-Source: /bkt/a%20%2B"
 	if got := s.do("PUT /bkt/b", "", source).ok().text("ETag"); got != etag {
 		t.Errorf("the copy has the ETag %s, want %s", got, etag)
 	}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"goosefs/client"
@@ -30,7 +31,7 @@ func limitsOf(c *conf.Conf) Options {
 // takes plain text as masters do: from all while TLS is optional, else from this host and the networks of unverified callers.
 func FromConf(c *conf.Conf, own client.Config) (Options, error) {
 	o := limitsOf(c)
-	o.Client = own
+	o.Client, o.Domains = own, strings.Fields(strings.ReplaceAll(c.String(domainsProperty), ",", " "))
 	o.names = []string{c.String("goosefs.proxy.web.bind.host"), c.String("goosefs.worker.hostname"), c.String("goosefs.master.hostname")}
 	cluster, secured := own.Network.(*wire.TLS)
 	gate, err := auth.OptionsOf(c)

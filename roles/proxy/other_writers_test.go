@@ -165,3 +165,39 @@ func TestPutRespectsTheModeOfWhatItFinds(t *testing.T) {
 		t.Error("the file is replaced")
 	}
 }
+
+func TestDeleteAndCopyActOnWhatTheStoreHas(t *testing.T) {
+	s := start(t, rolestest.Options{})
+	through := s.another(writingThrough)
+	for _, key := range []string{"replaced", "from", "again"} {
+		through.do("PUT /bkt/"+key, "old").ok()
+	}
+	s.do("GET /bkt", "").ok()
+	s.do("DELETE /bkt/again", "").ok() // which may still be pending
+	for _, key := range []string{"added", "replaced", "from", "again"} {
+		s.outside(key)
+	}
+	s.do("PUT /bkt/a%20copy", "", "X-Amz-Copy-Source: bkt/from").ok()
+	s.do("PUT /bkt/to", "", "X-Amz-Copy-Source: bkt/a+copy").ok()
+	for _, key := range []string{"added", "replaced", "from", "again", "a%20copy"} {
+		s.do("DELETE /bkt/"+key, "").ok()
+	}
+	if got := s.store(); len(got) != 1 || got["to"] != "another program's" {
+		t.Errorf("the store has %q", got)
+	}
+}
+
+func TestDeleteFailsWithoutALookAtTheStore(t *testing.T) {
+	var sick atomic.Bool
+	s := start(t, watching(func(_ context.Context, name string) error {
+		if name == "k" && sick.Load() {
+			return syscall.EACCES
+		}
+		return nil
+	}))
+	s.outside("k")
+	s.do("GET /bkt", "").ok()
+	sick.Store(true)
+	s.do("DELETE /bkt/k", "").fails(s3err.AccessDenied)
+	s.do("HEAD /bkt/k", "").ok()
+}

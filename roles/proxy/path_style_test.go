@@ -3,6 +3,7 @@ package proxy
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -17,15 +18,21 @@ import (
 )
 
 func TestBucketInTheHostName(t *testing.T) {
-	s := start(t, rolestest.Options{})
+	s := start(t, rolestest.Options{}, func(o *Options) { o.Domains = []string{"S3.known.test"} })
 	at := func(host, line, body string) answer {
 		r := s.unsigned(line, body)
 		r.Host = host
 		return s.send(signer.SignV4(*r, s.key.ID, s.key.Secret, "", "anywhere"))
 	}
 	s.do("PUT /empty", `<CreateBucketConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><LocationConstraint>x</LocationConstraint></CreateBucketConfiguration>`).ok()
-	at("other.localhost:9211", "PUT /bkt/k", "data").fails(s3err.InvalidRequest)
-	at("bkt.localhost", "DELETE /empty", "").fails(s3err.InvalidRequest)
+	at("other.localhost:9211", "PUT /bkt/k", "data").fails(s3err.NoSuchBucket)
+	at("bkt.localhost", "DELETE /empty", "").ok() // the key
+	at("bkt.s3.unknown.test", "PUT /empty/k", "data").fails(s3err.InvalidRequest)
+	at("bkt.s3.known.test:9211", "PUT /empty/k", "data").ok()
+	if got := at("bkt.s3.known.test", "GET /?list-type=2", "").ok().text("Key"); got != "empty/k" {
+		t.Errorf("the bucket lists %q", got)
+	}
+	s.do("DELETE /bkt/empty/k", "").ok()
 	s.do("DELETE /empty?x-id=DeleteObject", "").fails(s3err.InvalidRequest)
 	s.do("PUT /file", "", "X-Amz-Copy-Source: bkt/k").fails(s3err.InvalidRequest)
 	s.do("PUT /file", "data").fails(s3err.MalformedXML)
@@ -42,11 +49,12 @@ func TestBucketInTheHostName(t *testing.T) {
 func TestOwnNames(t *testing.T) {
 	leaf := &x509.Certificate{DNSNames: []string{"s3.example.com", "example.org", "*.example.org"}}
 	o := Options{names: []string{"", "Node", "a.node"}, Certificate: func() *tls.Certificate { return &tls.Certificate{Leaf: leaf} }}.withDefaults()
-	for host, refused := range map[string]bool{
-		"b.s3.example.com:1": true, "b.c.NODE.": true, "s3.example.com": false, "s3.example.org": false, "a.node": false, "[::1]:1": false, "a.b.example.net": false,
+	for host, want := range map[string]string{
+		"b.s3.example.com:1": "{b []}", "b.c.NODE.": "{b.c []}", "s3.example.com": "{ []}", "lake.example.org": "{ [lake lake.example]}", "a.node": "{ []}",
+		"[::1]:1": "{ []}", "100.100.1.1": "{ []}", "a.b.example.net": "{ [a.b a.b.example]}",
 	} {
-		if err := o.checkHost(host); (err != nil) != refused {
-			t.Errorf("%s: %v", host, err)
+		if got := fmt.Sprint(o.addressingOf(host)); got != want {
+			t.Errorf("%s: %s, want %s", host, got, want)
 		}
 	}
 }

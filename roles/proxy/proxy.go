@@ -37,6 +37,9 @@ type Options struct {
 	Timeout  time.Duration // how long a client may take for its headers, and for each 16 KiB of a body
 	Requests int           // under way at once
 
+	// Domains are names under which clients reach the proxy. A request to BUCKET.DOMAIN has only the key as its path.
+	Domains []string
+
 	// Certificate is shown to clients that speak TLS; nil: there is no TLS.
 	Certificate func() *tls.Certificate
 	// Plain says whether a client may do without TLS; nil: all may.
@@ -75,6 +78,7 @@ type Proxy struct {
 	users   *users
 	http    *http.Server
 	buffers sync.Pool // of *[bufferSize]byte
+	absent  absences
 
 	running atomic.Int64 // requests
 	counts  struct {

@@ -137,12 +137,12 @@ func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, inli
 		}
 	}
 	file.Path = q.path()
-	w := q.fs.Fill(q.ctx, file, client.AsyncThrough) // to the cache: the write type counts when the file gets its name
+	w := q.fs.Fill(wire.WaitForRoom(q.ctx), file, client.AsyncThrough) // to the cache: the write type counts when the file gets its name
 	w.Expect(b.length)
 	err = copyRest(w, b, buffer, n, ended)
 	if file.Length = b.read; err != nil {
 		w.Cancel()
-		err = explainFull(err)
+		err = q.explainFull(err, max(b.length, b.read))
 	} else if err = commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: file.Length}); !refused(err) {
 		return err
 	}
@@ -152,14 +152,28 @@ func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, inli
 	return err
 }
 
-// explainFull replaces the advice of a worker that has no room: no write type takes an object past the cache.
-func explainFull(err error) error {
+// explainFull answers for a worker that has no room for an object of some length. Clients repeat the request, unless it can never fit.
+func (q *request) explainFull(err error, length int64) error {
 	if errnoOf(err) != syscall.ENOSPC {
 		return err
 	}
-	cause, _, _ := strings.Cut(err.Error(), "; ")
+	cause, _, _ := strings.Cut(err.Error(), "; ") // the worker's advice is for other writers
+	if workers, failed := q.fs.Workers(q.ctx); failed != nil || length < capacityOf(workers) {
+		return s3err.SlowDown.Errorf("%s. If this lasts, see goosefs fsadmin doctor writes.", cause)
+	}
 	return s3err.InsufficientStorage.Errorf("%s. An object must fit into the workers' caches with every write type: "+
-		"make room there, increase their quota, or write it to the source directly.", cause)
+		"increase their quota, or write it to the source directly.", cause)
+}
+
+func capacityOf(workers []client.Worker) (bytes int64) {
+	for _, w := range workers {
+		for _, t := range w.Tiers {
+			if w.Live {
+				bytes += t.Quota
+			}
+		}
+	}
+	return bytes
 }
 
 // copyRest writes the n bytes in buffer, after which from has returned ended, and all that follow.

@@ -76,11 +76,12 @@ func (q *request) admit() (op operation, err error) {
 	if err := q.verify(); err != nil {
 		return op, err
 	}
-	if err := q.proxy.options.checkHost(q.r.Host); err != nil {
+	q.ctx = client.WithDefaultWriteType(q.r.Context(), q.proxy.options.Writes)
+	target, err := q.target()
+	if err != nil {
 		return op, err
 	}
-	q.ctx = client.WithDefaultWriteType(q.r.Context(), q.proxy.options.Writes)
-	if q.object, err = parseObject(withoutPrefix(q.r.URL.Path)); err != nil {
+	if q.object, err = parseObject(target); err != nil {
 		return op, err
 	}
 	return route(q.r.Method, q.object, q.query, q.r.Header)

@@ -95,7 +95,12 @@ func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(c
 	if w.cache.CachedBytes(block) > 0 {
 		return blockFailed(src, block, syscall.EEXIST)
 	}
-	to, err := w.createBlock(ctx, src, block, min(max(about, 0), src.GetBlockSize()))
+	var to *blockcache.Writer
+	about = min(max(about, 0), src.GetBlockSize())
+	err = w.withRoom(turn, about, func() (err error) {
+		to, err = w.createBlock(ctx, src, block, about)
+		return err
+	})
 	if err != nil {
 		return blockFailed(src, block, err)
 	}
@@ -121,7 +126,11 @@ func (b *blockSink) Write(p []byte) (int, error) {
 	if b.Len()+int64(len(p)) > b.src.GetBlockSize() {
 		return 0, writeErrorf(b.src.GetPath(), syscall.EINVAL, "block %d of %s is longer than %d bytes", wire.BlockIndex(b.block), b.src.GetPath(), b.src.GetBlockSize())
 	}
-	n, err := b.Writer.Write(p)
+	var n int
+	err := b.worker.withRoom(b.turn, int64(len(p)), func() (err error) {
+		n, err = b.Writer.Write(p)
+		return err
+	})
 	if err != nil {
 		err = blockFailed(b.src, b.block, err)
 	}

@@ -737,6 +737,8 @@ type MultipartUpload struct {
 	Owner         string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	StartedMs     int64                  `protobuf:"varint,4,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
 	Description   *ObjectDescription     `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
+	IdleMs        int64                  `protobuf:"varint,6,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"` // since its last part; only in a listing with sizes
+	Bytes         int64                  `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                 // of its parts; the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -804,6 +806,20 @@ func (x *MultipartUpload) GetDescription() *ObjectDescription {
 		return x.Description
 	}
 	return nil
+}
+
+func (x *MultipartUpload) GetIdleMs() int64 {
+	if x != nil {
+		return x.IdleMs
+	}
+	return 0
+}
+
+func (x *MultipartUpload) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 type AddPartRequest struct {
@@ -1161,6 +1177,7 @@ type ListMultipartsRequest struct {
 	AfterKey      string                 `protobuf:"bytes,3,opt,name=after_key,json=afterKey,proto3" json:"after_key,omitempty"`
 	AfterUpload   int64                  `protobuf:"varint,4,opt,name=after_upload,json=afterUpload,proto3" json:"after_upload,omitempty"` // 0: all of that key
 	Limit         int32                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Sizes         bool                   `protobuf:"varint,6,opt,name=sizes,proto3" json:"sizes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1228,6 +1245,13 @@ func (x *ListMultipartsRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListMultipartsRequest) GetSizes() bool {
+	if x != nil {
+		return x.Sizes
+	}
+	return false
 }
 
 type MultipartPage struct {
@@ -1596,14 +1620,16 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\x15StartMultipartRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12G\n" +
-	"\vdescription\x18\x03 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\"\xb3\x01\n" +
+	"\vdescription\x18\x03 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\"\xe2\x01\n" +
 	"\x0fMultipartUpload\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1d\n" +
 	"\n" +
 	"started_ms\x18\x04 \x01(\x03R\tstartedMs\x12G\n" +
-	"\vdescription\x18\x05 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\"\xef\x01\n" +
+	"\vdescription\x18\x05 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\x12\x17\n" +
+	"\aidle_ms\x18\x06 \x01(\x03R\x06idleMs\x12\x14\n" +
+	"\x05bytes\x18\a \x01(\x03R\x05bytes\"\xef\x01\n" +
 	"\x0eAddPartRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x16\n" +
@@ -1630,13 +1656,14 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\x15AbortMultipartRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x16\n" +
-	"\x06upload\x18\x03 \x01(\x03R\x06upload\"\x99\x01\n" +
+	"\x06upload\x18\x03 \x01(\x03R\x06upload\"\xaf\x01\n" +
 	"\x15ListMultipartsRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tafter_key\x18\x03 \x01(\tR\bafterKey\x12!\n" +
 	"\fafter_upload\x18\x04 \x01(\x03R\vafterUpload\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x05R\x05limit\"l\n" +
+	"\x05limit\x18\x05 \x01(\x05R\x05limit\x12\x14\n" +
+	"\x05sizes\x18\x06 \x01(\bR\x05sizes\"l\n" +
 	"\rMultipartPage\x12=\n" +
 	"\auploads\x18\x01 \x03(\v2#.goosefs.cluster.v1.MultipartUploadR\auploads\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"f\n" +

@@ -1,0 +1,105 @@
+// Package room is how a writer waits when workers refuse bytes because their caches are full of what no under file system has yet. The
+// writer hurries that, and tries again for as long as there is progress.
+package room
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"goosefs/client"
+)
+
+const (
+	// EvictPause is the time for workers to hear that they may evict something.
+	EvictPause = 100 * time.Millisecond
+	// StorePatience is how long a writer waits while something is on its way to an under file system, and fails.
+	StorePatience = 30 * time.Second
+
+	quietPatience = 1500 * time.Millisecond // while nothing is on its way: other writers may give room back
+	leastTries    = 3                       // without progress, however long they take
+	mostTries     = 100                     // in a cluster where there is always progress, but no room
+)
+
+// Cluster is the part of [client.FS] that a wait needs.
+type Cluster interface {
+	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
+	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+}
+
+// progress is what has happened since the workers refused some bytes.
+type progress uint8
+
+const (
+	nothingPending progress = iota // no under file system is about to take anything
+	storeFails                     // one is, and has not
+	roomGained                     // one has, or fewer bytes are sent next time
+)
+
+// Shortage is the wait of one write for room. The zero value has not begun.
+type Shortage struct {
+	tries, fruitless int
+	since            time.Time // of the last progress
+	last             progress
+}
+
+// goesOn decides whether another try is made, after a wait for progress.
+func (s *Shortage) goesOn(p progress, began, now time.Time) bool {
+	s.last = p
+	if s.tries++; s.tries == 1 {
+		s.since = began
+	}
+	if s.fruitless++; p == roomGained {
+		s.fruitless, s.since = 0, now
+	}
+	switch {
+	case s.tries >= mostTries:
+		return false
+	case p == storeFails:
+		return now.Sub(s.since) < StorePatience
+	}
+	return s.fruitless <= leastTries || now.Sub(s.since) < quietPatience
+}
+
+// Idle reports whether no under file system was about to take anything in the last wait.
+func (s *Shortage) Idle() bool { return s.last == nothingPending }
+
+// Await waits for room for so many bytes, and reports whether another try may help. smaller says that they are fewer than last time.
+func (s *Shortage) Await(ctx context.Context, c Cluster, needed int64, smaller bool) bool {
+	began := time.Now()
+	p := drain(ctx, c, needed)
+	if smaller {
+		p = roomGained
+	}
+	if !s.goesOn(p, began, time.Now()) || ctx.Err() != nil {
+		return false
+	}
+	time.Sleep(EvictPause + rand.N(EvictPause*time.Duration(min(1+s.fruitless, 4)))) // so writers that have failed together part
+	return true
+}
+
+// drain has the under file systems take what is pending, and waits for so many bytes of it at most.
+func drain(ctx context.Context, c Cluster, needed int64) progress {
+	before, err := c.Backlog(ctx, "/", 0)
+	pending := before.Total().Bytes
+	if err != nil || pending == 0 {
+		return nothingPending
+	}
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	var left client.MountBacklog
+	err = c.Drain(ctx, "/", 0, func(b client.Backlog) {
+		if left = b.Total(); pending-left.Bytes >= needed {
+			enough()
+		}
+	})
+	_, stuck := errors.AsType[*client.StuckError](err)
+	switch {
+	case err == nil, left.Changes > 0 && left.Bytes < pending:
+		return roomGained
+	case stuck && left.Changes > left.Parked && !left.Stopped:
+		return storeFails
+	}
+	return nothingPending
+}

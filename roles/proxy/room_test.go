@@ -1,0 +1,51 @@
+package proxy
+
+import (
+	"fmt"
+	"testing"
+
+	"goosefs/client"
+	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/rolestest"
+	"goosefs/test/wait"
+	"goosefs/wire/auth"
+)
+
+func TestFullCacheSlowsWritersDown(t *testing.T) {
+	s, data := start(t, rolestest.Options{Quota: 4 * blockSize}), noise(1, 3*blockSize/2)
+	for i := range 6 {
+		wait.Until(t, "the object is taken", func() bool { // as clients do; on a busy host the wait may end first
+			a := s.do(fmt.Sprint("PUT /bkt/", i), data)
+			if a.code() != s3err.SlowDown {
+				a.ok()
+			}
+			return a.code() != s3err.SlowDown
+		})
+	}
+	if got := s.store(); len(got) != 6 || got["5"] != data {
+		t.Errorf("the store has %d objects", len(got))
+	}
+}
+
+func TestUnfinishedUploadFillsTheCache(t *testing.T) {
+	s, data := start(t, rolestest.Options{Quota: 4 * blockSize}), noise(1, 3*blockSize/2)
+	u := s.upload("dead").add(1, data).add(2, data) // no wait frees these
+	s.do("PUT /bkt/next", data).fails(s3err.SlowDown)
+	if uploads, err := s.fs.Uploads(t.Context()); err != nil || len(uploads) != 1 || uploads[0].Path != "/bkt/dead" || uploads[0].Bytes != 2*int64(len(data)) {
+		t.Errorf("the uploads are %v (%v)", uploads, err)
+	}
+	s.do("DELETE "+u.target, "").ok()
+}
+
+func TestChosenWriteTypeNeedsASource(t *testing.T) {
+	s := start(t, rolestest.Options{})
+	s.cluster = rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, NoRoot: true, Auth: auth.Options{Scheme: auth.SIMPLE}})
+	s.fs = s.cluster.Client()
+	s = s.another().as(s.key.User)
+	s.do("PUT /cached", "").ok()
+	s.do("PUT /cached/k", "x").ok()
+	through := s.another(func(o *Options) { o.Client.Writes = client.CacheThrough })
+	through.do("PUT /cached/k", "y").fails(s3err.InvalidArgument)
+	through.do("POST /cached/k?uploads", "").fails(s3err.InvalidArgument)
+	s.do("GET /cached/k", "").is(200, "x")
+}

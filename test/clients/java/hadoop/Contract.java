@@ -12,7 +12,7 @@ import org.junit.runners.Suite;
 @Suite.SuiteClasses({
   Contract.Create.class, Contract.Open.class, Contract.Seek.class, Contract.Rename.class, Contract.Delete.class, Contract.Mkdir.class,
   Contract.GetFileStatus.class, Contract.RootDirectory.class, Contract.SetTimes.class,
-  Contract.Unbuffer.class, Contract.ContentSummary.class, Contract.VectoredRead.class,
+  Contract.Unbuffer.class, Contract.ContentSummary.class, Contract.VectoredRead.class, Contract.Append.class,
 })
 public class Contract {
   static class Declared extends AbstractFSContract {
@@ -38,6 +38,10 @@ public class Contract {
   }
 
   public static class Create extends AbstractContractCreateTest {
+    @Override protected AbstractFSContract createContract(Configuration conf) { return new Declared(conf); }
+  }
+
+  public static class Append extends AbstractContractAppendTest {
     @Override protected AbstractFSContract createContract(Configuration conf) { return new Declared(conf); }
   }
 

@@ -278,14 +278,10 @@ public class Streams extends Harness {
   @Test
   public void whatIsNotSupportedIsDeclared() throws IOException {
     FileSystem fs = connect();
-    try (FSDataOutputStream out = fs.create(path("f"))) {
-      assertFalse(out.hasCapability(StreamCapabilities.HSYNC) || out.hasCapability("hflush"));
-    }
-    for (String capability : Arrays.asList(CommonPathCapabilities.FS_APPEND, CommonPathCapabilities.FS_TRUNCATE, CommonPathCapabilities.FS_CONCAT,
+    for (String capability : Arrays.asList(CommonPathCapabilities.FS_CONCAT,
         CommonPathCapabilities.FS_ACLS, CommonPathCapabilities.FS_XATTRS, CommonPathCapabilities.FS_CHECKSUMS, CommonPathCapabilities.FS_SYMLINKS)) {
       assertFalse(capability, fs.hasPathCapability(path("f"), capability));
     }
-    fails(UnsupportedOperationException.class, "does not append", () -> fs.append(path("f")));
-    assertThrows(UnsupportedOperationException.class, () -> fs.truncate(path("f"), 0));
+    assertThrows(UnsupportedOperationException.class, () -> fs.concat(path("f"), new Path[] {path("g")}));
   }
 }

@@ -26,10 +26,11 @@
   <property><name>fs.contract.supports-strict-exceptions</name><value>true</value></property>
   <property><name>fs.contract.supports-unbuffer</name><value>true</value></property>
   <property><name>fs.contract.supports-unix-permissions</name><value>true</value></property>
-  <property><name>fs.contract.supports-append</name><value>false</value></property>
+  <property><name>fs.contract.supports-append</name><value>true</value></property>
   <property><name>fs.contract.supports-concat</name><value>false</value></property>
-  <property><name>fs.contract.supports-hflush</name><value>false</value></property>
-  <property><name>fs.contract.supports-hsync</name><value>false</value></property>
+  <property><name>fs.contract.supports-hflush</name><value>true</value></property>
+  <property><name>fs.contract.supports-hsync</name><value>true</value></property>
+  <property><name>fs.contract.metadata_updated_on_hsync</name><value>true</value></property>
   <property><name>fs.contract.supports-file-reference</name><value>false</value></property>
   <property><name>fs.contract.supports-content-check</name><value>false</value></property>
   <property><name>fs.contract.supports-seek-on-closed-file</name><value>false</value></property>

@@ -1,9 +1,18 @@
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.LongUnaryOperator;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.FSDataInputStream;
+import org.apache.hadoop.fs.FileStatus;
+import org.apache.hadoop.fs.FileSystem;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.SparkConf;
+import org.apache.spark.api.java.JavaSparkContext;
 import org.apache.spark.scheduler.SparkListener;
 import org.apache.spark.scheduler.SparkListenerJobEnd;
 import org.apache.spark.sql.Dataset;
@@ -27,6 +36,7 @@ public class Tables {
   private static final Queue<CompletableFuture<?>> HEALING = new ConcurrentLinkedQueue<>();
 
   public static void main(String[] args) throws Exception {
+    logEvents(new Path(new Path(args[0]), "/events"));
     try (SparkSession spark = session("local[2,4]")) {
       spark.udf().register("passing", functions.udf((UDF1<Long, Long>) Tables::passing, DataTypes.LongType).asNondeterministic());
       spark.sparkContext().addSparkListener(new SparkListener() {
@@ -53,6 +63,26 @@ public class Tables {
       }
       spark.sparkContext().hadoopConfiguration().set("goosefs.master.rpc.addresses", args[3]);
       check(spark, args[2], Tables::last);
+    }
+  }
+
+  /** Spark sets the mode of its event log while that is open, and flushes it after each stage. */
+  private static void logEvents(Path folder) throws IOException {
+    FileSystem fs = folder.getFileSystem(new Configuration());
+    fs.mkdirs(folder);
+    SparkConf conf = new SparkConf().set("spark.eventLog.enabled", "true").set("spark.eventLog.dir", folder.toString())
+        .set("spark.ui.enabled", "false").set("spark.driver.host", "127.0.0.1");
+    try (JavaSparkContext spark = new JavaSparkContext("local", "events", conf)) {
+      spark.parallelize(Arrays.asList(1, 2)).count();
+    }
+    FileStatus log = fs.listStatus(folder)[0];
+    byte[] events = new byte[(int) log.getLen()];
+    try (FSDataInputStream in = fs.open(log.getPath())) {
+      in.readFully(events);
+    }
+    String text = new String(events, StandardCharsets.UTF_8);
+    if (log.getPermission().toShort() != 0660 || !text.contains("SparkListenerJobEnd") || !text.contains("SparkListenerApplicationEnd")) {
+      throw new AssertionError("the event log is " + log);
     }
   }
 

@@ -14,8 +14,9 @@ import java.util.Random;
 
 /** Brings one block of a spool to as many workers as its write type needs, each on another host. It is for one thread at a time. */
 final class BlockUpload {
-  /** What a full worker says. It helps clients that write to the under file system themselves. */
-  private static final String ADVICE_FOR_OTHERS = "or write CACHE_THROUGH or THROUGH";
+  /** In the place of what a full worker says, which is for clients that write to the under file system themselves. */
+  private static final String NO_ROOM = "its cache has no room, or no disk in service (see goosefs fsadmin doctor); persist or remove files, "
+      + "increase its quota, or write smaller files: each file of Hadoop must fit the cache, whatever its write type";
 
   final long id;
   private final Client client;
@@ -52,7 +53,7 @@ final class BlockUpload {
           continue;
         }
         try {
-          writeTo(worker);
+          writeTo(worker, deadline != null);
           holders.add(worker);
         } catch (CallException e) {
           if (e.is("EACCES", "ENOKEY", "EINVAL", "ENOENT")) {
@@ -61,7 +62,7 @@ final class BlockUpload {
           client.workers.checkHistory(file, e);
           client.workers.noteFailure(worker, e);
           hope |= !e.is("ENOSPC");
-          why = worker + ": " + e.getMessage().replace(ADVICE_FOR_OTHERS, "or write smaller files: each file of Hadoop must fit the cache, whatever its write type");
+          why = worker + ": " + (e.is("ENOSPC") ? NO_ROOM : e.getMessage());
         }
       }
       if (holders.size() >= least) {
@@ -99,10 +100,11 @@ final class BlockUpload {
     }
   }
 
-  private void writeTo(HostAndPort worker) throws IOException {
+  /** With patience, a full worker waits while the under file systems make room. That is for when no worker has taken the block at once. */
+  private void writeTo(HostAndPort worker, boolean patience) throws IOException {
     for (Deadline pauses = new Deadline(0); ; pauses.pause()) {
       try {
-        stream(client.workers.at(worker));
+        stream(client.workers.at(worker), patience);
         return;
       } catch (CallException e) {
         if (e.is("EEXIST") && isAt(worker)) {
@@ -115,10 +117,13 @@ final class BlockUpload {
     }
   }
 
-  private void stream(Server worker) throws IOException {
+  private void stream(Server worker, boolean waitForRoom) throws IOException {
     Metadata headers = Server.pinnedTo(file);
     if (Namespace.isCacheOnly(type)) {
       headers.put(Server.header("goosefs-cache-only"), "1"); // it may stay in memory
+    }
+    if (waitForRoom) {
+      headers.put(Server.header("goosefs-wait-for-room"), "1");
     }
     long patienceMs = Math.max(client.settings.silenceMs, client.settings.leaderWaitMs); // the worker asks the leader first, and syncs last
     WriteRequestCommand.Builder command = WriteRequestCommand.newBuilder().setType(RequestType.GOOSEFS_BLOCK).setId(id).setSpaceToReserve(end - start);

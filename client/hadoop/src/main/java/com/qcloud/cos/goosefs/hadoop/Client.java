@@ -1,5 +1,6 @@
 package com.qcloud.cos.goosefs.hadoop;
 
+import com.google.common.collect.MapMaker;
 import com.google.common.util.concurrent.ThreadFactoryBuilder;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -17,6 +18,8 @@ final class Client implements AutoCloseable {
   final Namespace namespace;
   final Workers workers;
   final IdleBlocks idleBlocks = new IdleBlocks();
+  /** The last stream for each path whose file has no name yet. One that is never closed is not kept. */
+  final Map<String, FileOutput> unnamed = new MapMaker().weakValues().makeMap();
   /** For the ranges of vectored reads. */
   final ExecutorService readers = pool("goosefs-read-%d");
   /** For blocks that go to workers while the next is written. */

@@ -3,6 +3,7 @@ package com.qcloud.cos.goosefs.hadoop;
 import com.google.common.net.HostAndPort;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.SetAttributePOptions;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.WritePType;
 import goosefs.cluster.v1.ClusterOuterClass.TierUsage;
 import goosefs.cluster.v1.ClusterOuterClass.WorkerStatus;
 import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
@@ -15,6 +16,7 @@ import java.util.Collection;
 import java.util.Collections;
 import java.util.EnumSet;
 import java.util.List;
+import org.apache.hadoop.HadoopIllegalArgumentException;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
 import org.apache.hadoop.fs.CommonPathCapabilities;
@@ -188,19 +190,22 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
 
   @Override
   public FSDataInputStream open(Path path, int bufferSize) throws IOException {
-    return read(path, at -> {
-      FileInfo info = existing(path, at);
-      if (info.getFolder()) {
-        throw new FileNotFoundException(makeQualified(path) + " is a directory");
-      }
-      if (!info.getSymlink().isEmpty()) {
-        throw new IOException(makeQualified(path) + " is a symbolic link to " + info.getSymlink() + ": open its target");
-      }
-      if (!info.getCompleted()) {
-        throw new IOException(makeQualified(path) + " is still being written");
-      }
-      return new FSDataInputStream(new FileInput(client, info, statistics));
-    });
+    return read(path, at -> new FSDataInputStream(new FileInput(client, regular(path, at), statistics)));
+  }
+
+  /** The complete file at a path. */
+  private FileInfo regular(Path path, String at) throws IOException {
+    FileInfo info = existing(path, at);
+    if (info.getFolder()) {
+      throw new FileNotFoundException(makeQualified(path) + " is a directory");
+    }
+    if (!info.getSymlink().isEmpty()) {
+      throw new IOException(makeQualified(path) + " is a symbolic link to " + info.getSymlink() + ": open its target");
+    }
+    if (!info.getCompleted()) {
+      throw new IOException(makeQualified(path) + " is still being written");
+    }
+    return info;
   }
 
   /** The masters decide on the block size, and the write type on copies. */
@@ -213,20 +218,39 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
   @Override
   public FSDataOutputStream create(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize, short replication, long blockSize,
       Progressable progress, Options.ChecksumOpt checksum) throws IOException {
-    return create(path, permission, overwrites(flags), true);
+    return create(path, permission, flags, true);
   }
 
   @Override
   public FSDataOutputStream createNonRecursive(Path path, FsPermission permission, EnumSet<CreateFlag> flags, int bufferSize, short replication,
       long blockSize, Progressable progress) throws IOException {
-    return create(path, permission, overwrites(flags), false);
+    return create(path, permission, flags, false);
   }
 
-  private static boolean overwrites(EnumSet<CreateFlag> flags) {
-    if (flags.contains(CreateFlag.APPEND)) {
-      throw noAppend();
+  private FSDataOutputStream create(Path path, FsPermission permission, EnumSet<CreateFlag> flags, boolean makeParents) throws IOException {
+    if (flags.contains(CreateFlag.APPEND) && (!flags.contains(CreateFlag.CREATE) || exists(path))) {
+      return append(path);
     }
-    return flags.contains(CreateFlag.OVERWRITE);
+    return create(path, permission, flags.contains(CreateFlag.OVERWRITE), makeParents);
+  }
+
+  private static String parentOf(String at) {
+    return at.substring(0, Math.max(1, at.lastIndexOf('/')));
+  }
+
+  /** Refuses a file that asks for an under file system where none is mounted. The directory is null if it does not exist yet. */
+  private void checkStore(Path path, String above, FileInfo directory) throws IOException {
+    if (!client.settings.asksForStore) {
+      return;
+    }
+    while (directory == null && !above.equals("/")) {
+      above = parentOf(above);
+      directory = client.namespace.stat(above);
+    }
+    if (directory != null && directory.getMountId() == 0) {
+      throw new IOException(makeQualified(path) + " cannot be written " + client.settings.writeType + ": no under file system is mounted there. "
+          + "Write below a mount (goosefs fs mount), or with the write type MUST_CACHE");
+    }
   }
 
   private FSDataOutputStream create(Path path, FsPermission permission, boolean overwrite, boolean makeParents) throws IOException {
@@ -235,8 +259,9 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
       if (old != null && (old.getFolder() || !overwrite)) {
         throw new FileAlreadyExistsException(makeQualified(path) + (old.getFolder() ? " is a directory" : " already exists"));
       }
-      String above = at.substring(0, Math.max(1, at.lastIndexOf('/')));
+      String above = parentOf(at);
       FileInfo parent = client.namespace.stat(above);
+      checkStore(path, above, parent);
       if (parent == null && makeParents) {
         client.namespace.mkdirs(above, mode(FsPermission.getDirDefault()) | 0300);
         parent = client.namespace.stat(above);
@@ -250,7 +275,7 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
       PublishRequest.Builder publication = PublishRequest.newBuilder().setPath(at)
           .setMode(mode(permission != null ? permission : FsPermission.getFileDefault()))
           .setOver(overwrite ? PublishRequest.Over.ANY_FILE : PublishRequest.Over.NOTHING);
-      return new FSDataOutputStream(new FileOutput(client, publication, client.namespace.writeTypeIn(parent)), statistics);
+      return new FSDataOutputStream(FileOutput.create(client, publication, client.namespace.writeTypeIn(parent)), statistics);
     });
   }
 
@@ -258,13 +283,40 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
     return permission.applyUMask(FsPermission.getUMask(getConf())).toShort() | (permission.getStickyBit() ? 01000 : 0);
   }
 
+  /** The bytes go to the end that the file has when they are published. Other writers are not shut out. */
   @Override
-  public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) {
-    throw noAppend();
+  public FSDataOutputStream append(Path path, int bufferSize, Progressable progress) throws IOException {
+    return change(path, at -> {
+      FileInfo file = changeable(path, at);
+      return new FSDataOutputStream(FileOutput.append(client, file, writeTypeOf(path, at)), statistics, file.getLength());
+    });
   }
 
-  private static UnsupportedOperationException noAppend() {
-    return new UnsupportedOperationException("goosefs's Hadoop file system does not append: write the file anew, or use a mount");
+  /** The file has its new length on return. */
+  @Override
+  public boolean truncate(Path path, long length) throws IOException {
+    return change(path, at -> {
+      FileInfo file = changeable(path, at);
+      if (length < 0 || length > file.getLength()) {
+        throw new HadoopIllegalArgumentException("Cannot truncate " + makeQualified(path) + " of " + file.getLength() + " bytes to " + length);
+      }
+      if (length < file.getLength()) {
+        new Patches(client, file, writeTypeOf(path, at)).truncate(length);
+      }
+      return true;
+    });
+  }
+
+  /** The file at a path, as its store has it now, if the user may change its bytes. */
+  private FileInfo changeable(Path path, String at) throws IOException {
+    client.namespace.lookAtTarget(at);
+    FileInfo file = regular(path, at);
+    client.namespace.checkWritable(at);
+    return file;
+  }
+
+  private WritePType writeTypeOf(Path path, String at) throws IOException {
+    return client.namespace.writeTypeIn(existing(path, parentOf(at)));
   }
 
   @Override
@@ -344,9 +396,9 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
         if (e.is("ENOENT", "ENOTDIR")) {
           return false;
         }
-        if (e.is("EBUSY") && e.getMessage().contains("UFS dir not in sync")) { // no reload here: a job's retry would delete what nobody has seen
-          throw new IOException(makeQualified(path) + " is not deleted: another program has added or changed files in its under file system. "
-              + "To list them, run: goosefs fs loadMetadata -R -F " + at + ". After that, a recursive delete removes them too", e);
+        if (e.is("EBUSY")) { // no reload here: a job's retry would delete what nobody has seen
+          throw new IOException(makeQualified(path) + " is not deleted: " + e.getMessage() + ". If another program has added or changed files "
+              + "in its under file system, list them by: goosefs fs loadMetadata -R -F " + at + ". After that, a recursive delete removes them too", e);
         }
         throw e;
       }
@@ -437,7 +489,10 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
 
   private void setAttributes(Path path, SetAttributePOptions.Builder options) throws IOException {
     change(path, at -> {
-      client.namespace.setAttributes(at, options);
+      FileOutput open = client.unnamed.get(at);
+      if (open == null || !open.setAttributes(options.build())) {
+        client.namespace.setAttributes(at, options);
+      }
       return null;
     });
   }
@@ -459,7 +514,8 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
   @Override
   public boolean hasPathCapability(Path path, String capability) throws IOException {
     return super.hasPathCapability(path, capability)
-        || capability.equals(CommonPathCapabilities.FS_PERMISSIONS) || capability.equals(CommonPathCapabilities.ABORTABLE_STREAM);
+        || Arrays.asList(CommonPathCapabilities.FS_PERMISSIONS, CommonPathCapabilities.ABORTABLE_STREAM, CommonPathCapabilities.FS_APPEND,
+            CommonPathCapabilities.FS_TRUNCATE).contains(capability);
   }
 
   @Override

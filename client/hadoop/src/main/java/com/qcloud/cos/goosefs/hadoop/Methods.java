@@ -5,6 +5,7 @@ import com.qcloud.cos.goosefs.grpc.block.BlockWorkerOuterClass.*;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.*;
 import com.qcloud.cos.goosefs.grpc.sasl.SaslServer.SaslMessage;
 import goosefs.cluster.v1.ClusterOuterClass.*;
+import goosefs.cluster.v1.FilesOuterClass.*;
 import goosefs.cluster.v1.WritesOuterClass.*;
 import io.grpc.MethodDescriptor;
 import io.grpc.protobuf.lite.ProtoLiteUtils;
@@ -15,6 +16,7 @@ final class Methods {
   private static final String BLOCKS = "com.qcloud.cos.goosefs.grpc.block.BlockWorker/";
   private static final String CLUSTER = "goosefs.cluster.v1.Cluster/";
   private static final String WRITES = "goosefs.cluster.v1.Writes/";
+  private static final String NUMBERS = "goosefs.cluster.v1.Files/";
 
   static final MethodDescriptor<SaslMessage, SaslMessage> AUTHENTICATE = stream(
       "com.qcloud.cos.goosefs.grpc.sasl.SaslAuthenticationService/authenticate", SaslMessage.getDefaultInstance(), SaslMessage.getDefaultInstance());
@@ -36,6 +38,8 @@ final class Methods {
       method(FILES + "Remove", DeletePRequest.getDefaultInstance(), DeletePResponse.getDefaultInstance());
   static final MethodDescriptor<SetAttributePRequest, SetAttributePResponse> SET_ATTRIBUTE =
       method(FILES + "SetAttribute", SetAttributePRequest.getDefaultInstance(), SetAttributePResponse.getDefaultInstance());
+  static final MethodDescriptor<CheckAccessPRequest, CheckAccessPResponse> CHECK_ACCESS =
+      method(FILES + "CheckAccess", CheckAccessPRequest.getDefaultInstance(), CheckAccessPResponse.getDefaultInstance());
   static final MethodDescriptor<GetMountTablePRequest, GetMountTablePResponse> GET_MOUNT_TABLE =
       method(FILES + "GetMountTable", GetMountTablePRequest.getDefaultInstance(), GetMountTablePResponse.getDefaultInstance());
   static final MethodDescriptor<RemoveBlocksPRequest, RemoveBlocksPResponse> REMOVE_BLOCKS =
@@ -47,6 +51,10 @@ final class Methods {
       method(WRITES + "Publish", PublishRequest.getDefaultInstance(), PublishedFile.getDefaultInstance());
   static final MethodDescriptor<PublishRequest, PublishedFile> PUBLISH_CONTENT =
       method(WRITES + "PublishContent", PublishRequest.getDefaultInstance(), PublishedFile.getDefaultInstance());
+  static final MethodDescriptor<FindRequest, FoundFile> FIND =
+      method(NUMBERS + "Find", FindRequest.getDefaultInstance(), FoundFile.getDefaultInstance());
+  static final MethodDescriptor<PatchRequest, PatchedFile> PATCH =
+      method(NUMBERS + "Patch", PatchRequest.getDefaultInstance(), PatchedFile.getDefaultInstance());
 
   static final MethodDescriptor<ReadRequest, ReadResponse> READ_BLOCK =
       method(BLOCKS + "ReadBlock", ReadRequest.getDefaultInstance(), ReadResponse.getDefaultInstance());

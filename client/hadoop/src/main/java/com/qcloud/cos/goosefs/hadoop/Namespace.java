@@ -4,6 +4,9 @@ import com.google.protobuf.ByteString;
 import com.qcloud.cos.goosefs.grpc.Common.Bits;
 import com.qcloud.cos.goosefs.grpc.Common.PMode;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.*;
+import goosefs.cluster.v1.FilesOuterClass.FindRequest;
+import goosefs.cluster.v1.FilesOuterClass.PatchRequest;
+import goosefs.cluster.v1.FilesOuterClass.PatchedFile;
 import goosefs.cluster.v1.WritesOuterClass.PublishRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReserveRequest;
 import goosefs.cluster.v1.WritesOuterClass.ReservedIDs;
@@ -124,11 +127,24 @@ final class Namespace {
   }
 
   /** Gives a written file its name. If its write type says so, it returns when the under file system has the file. */
-  void publish(FileInfo written, PublishRequest.Builder request) throws IOException {
-    UUID id = UUID.randomUUID();
-    request.setOperation(ByteString.copyFrom(ByteBuffer.allocate(16).putLong(id.getMostSignificantBits()).putLong(id.getLeastSignificantBits()).array()));
-    masters.askAll(request.getContent().isEmpty() ? Methods.PUBLISH : Methods.PUBLISH_CONTENT, request.setWriteType(settings.writeType.getNumber()).build(),
-        Server.pinnedTo(written), settings.leaderWaitMs);
+  FileInfo publish(FileInfo written, PublishRequest.Builder request) throws IOException {
+    request.setOperation(operationBytes()).setWriteType(settings.writeType.getNumber());
+    return masters.askAll(request.getContent().isEmpty() ? Methods.PUBLISH : Methods.PUBLISH_CONTENT, request.build(), Server.pinnedTo(written),
+        settings.leaderWaitMs).get(0).getInfo();
+  }
+
+  /** Changes a part of a file, of which some version is known. */
+  PatchedFile patch(FileInfo known, PatchRequest.Builder request) throws IOException {
+    return masters.askAll(Methods.PATCH, request.setOperation(operationBytes()).build(), Server.pinnedTo(known), settings.leaderWaitMs).get(0);
+  }
+
+  /** The version that a file has now, wherever it is. */
+  FileInfo find(FileInfo known, long number) throws IOException {
+    return masters.askAll(Methods.FIND, FindRequest.newBuilder().setNumber(number).build(), Server.pinnedTo(known), settings.leaderWaitMs).get(0).getInfo();
+  }
+
+  void checkWritable(String path) throws IOException {
+    masters.ask(Methods.CHECK_ACCESS, CheckAccessPRequest.newBuilder().setPath(path).setOptions(CheckAccessPOptions.newBuilder().setBits(Bits.WRITE)).build());
   }
 
   /** Has the workers drop blocks of a file that will not be published. It does not wait for a leader. */
@@ -154,6 +170,17 @@ final class Namespace {
   static PMode mode(int bits) {
     return PMode.newBuilder().setOwnerBits(Bits.forNumber((bits >> 6 & 7) + 1)).setGroupBits(Bits.forNumber((bits >> 3 & 7) + 1))
         .setOtherBits(Bits.forNumber((bits & 7) + 1)).setSpecialBits(bits >> 9 & 7).build();
+  }
+
+  /** The inverse of {@link #mode}. */
+  static int bits(PMode mode) {
+    return mode.getSpecialBits() << 9 | (mode.getOwnerBits().getNumber() - 1) << 6 | (mode.getGroupBits().getNumber() - 1) << 3
+        | (mode.getOtherBits().getNumber() - 1);
+  }
+
+  private static ByteString operationBytes() {
+    UUID id = UUID.randomUUID();
+    return ByteString.copyFrom(ByteBuffer.allocate(16).putLong(id.getMostSignificantBits()).putLong(id.getLeastSignificantBits()).array());
   }
 
   private static FileSystemMasterCommonPOptions freshness(Long maxAgeMs) {

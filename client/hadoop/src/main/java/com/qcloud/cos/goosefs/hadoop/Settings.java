@@ -45,6 +45,8 @@ final class Settings {
   final TlsMode tlsMode;
   final Path tlsFolder;
   final WritePType writeType;
+  /** The write type is set, and is one that needs an under file system. */
+  final boolean asksForStore;
   final ReadPType readType;
   final int durableCopies;
   final int durableCopiesMin;
@@ -83,6 +85,7 @@ final class Settings {
     tlsFolder = Paths.get(text("goosefs.security.tls.folder", text("goosefs.work.dir", text("goosefs.home", "/opt/goosefs")) + "/tls"));
     writeType = choice("goosefs.user.file.writetype.default", WritePType.CACHE_THROUGH, WritePType.MUST_CACHE, WritePType.TRY_CACHE,
         WritePType.CACHE_THROUGH, WritePType.THROUGH, WritePType.ASYNC_THROUGH, WritePType.NONE);
+    asksForStore = !text("goosefs.user.file.writetype.default", "").isEmpty() && !Namespace.isCacheOnly(writeType);
     readType = choice("goosefs.user.file.readtype.default", ReadPType.CACHE, ReadPType.NO_CACHE, ReadPType.CACHE, ReadPType.CACHE_PROMOTE);
     durableCopies = count("goosefs.user.file.replication.durable", 1);
     durableCopiesMin = Math.min(durableCopies, count("goosefs.user.file.replication.durable.min", durableCopies));

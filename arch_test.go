@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -20,6 +21,7 @@ var mayImport = map[string][]string{
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
+	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback"},
 	"roles/master/internal/sessions":  {"metastore", "wire"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares"},
 	"roles/worker":                    {"roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room"},
@@ -197,6 +199,9 @@ const embedMaster = `adminService clusterService consistencyCheck copyTask fileS
 	locksService metadataSync metricsService pathSettings pathsService persistTask treeJob treeListing ttlScan
 	versionService workerManagerService workersService writesService`
 
+// Types of the master that have all of it in a named field. This list only gets shorter too.
+const holdMaster = `accessKeysService accessService filesService logLeader sessionLeader`
+
 // What changes an under file system. In the master only the write-back log may call these.
 const changeStores = `ChangerOf MkdirAll EnsureDir Stage Publish Discard Changer Attributer Linker Mover Replacer Putter Trees Sweeper`
 
@@ -216,6 +221,9 @@ func TestMasterStructure(t *testing.T) {
 				if embedsAny(n, append([]string{"Master"}, embedding...)) && !slices.Contains(embedding, n.Name.Name) {
 					t.Errorf("%s: %s embeds the whole master: give it what it needs", file, n.Name.Name)
 				}
+				if namesMaster(n) && !slices.Contains(strings.Fields(holdMaster), n.Name.Name) {
+					t.Errorf("%s: %s has the whole master in a field: give it what it needs", file, n.Name.Name)
+				}
 			case *ast.SelectorExpr:
 				from, _ := n.X.(*ast.Ident)
 				if from != nil && (from.Name == "ufs" && slices.Contains(strings.Fields(changeStores), n.Sel.Name) ||
@@ -226,6 +234,11 @@ func TestMasterStructure(t *testing.T) {
 			return true
 		})
 	}
+}
+
+func namesMaster(spec *ast.TypeSpec) bool {
+	s, ok := spec.Type.(*ast.StructType)
+	return ok && slices.ContainsFunc(s.Fields.List, func(f *ast.Field) bool { return len(f.Names) > 0 && types.ExprString(f.Type) == "*Master" })
 }
 
 func embedsAny(spec *ast.TypeSpec, names []string) bool {

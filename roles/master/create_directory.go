@@ -55,16 +55,8 @@ func (s *fileService) CreateDirectory(ctx context.Context, req *pb.CreateDirecto
 // mkdir applies the command, whose path was r.
 func (m *Master) mkdir(ctx context.Context, c metastore.CreateDirectory, r metastore.Resolution, wait bool) error {
 	_, err := m.change(ctx, writeback.Change{
-		Path: c.Path, Header: c.Header, Wait: wait, CacheOnly: !c.Persisted, Touched: missingPaths(r),
+		Path: c.Path, Header: c.Header, Wait: wait, CacheOnly: !c.Persisted, Touched: r.Missing(),
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
-}
-
-// missingPaths are r's path and those above it that are not known: what a recursive creation makes.
-func missingPaths(r metastore.Resolution) (paths []string) {
-	for p := r.Path; p != r.DeepestPath; p = path.Dir(p) {
-		paths = append(paths, p)
-	}
-	return paths
 }

@@ -68,7 +68,7 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 	}
 	begun := isWriteThrough(r) && s.store.RecordOf(r.Inode.ID, metastore.Upload) != nil
 	result, err := s.change(ctx, writeback.Change{
-		Path: create.Path, Header: create.Header, CacheOnly: !persists(o.GetWriteType()), Touched: missingPaths(r),
+		Path: create.Path, Header: create.Header, CacheOnly: !persists(o.GetWriteType()), Touched: r.Missing(),
 		Adds:    o.GetWriteType() == pb.WritePType_ASYNC_THROUGH,
 		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
 	})
@@ -87,7 +87,7 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 
 // makeParents makes the directories above r in the under file system that it has not got, for from now on they are called persisted.
 func (s *fileService) makeParents(ctx context.Context, r metastore.Resolution, c metastore.CreateFile) error {
-	missing := len(missingPaths(r)) - 1
+	missing := len(r.Missing()) - 1
 	switch {
 	case r.Inode != nil || r.Mount.ID == 0 || r.Mount.ReadOnly || !r.Deepest.Dir:
 		return nil // the command says why not

@@ -39,7 +39,7 @@ func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPR
 	kind := s.writeType(ctx, path.Dir(r.Path), pb.WritePType_CACHE_THROUGH)
 	_, err = s.change(ctx, writeback.Change{
 		Path: create.Path, Header: create.Header, CacheOnly: !persists(kind) || wire.IsSpecial(create.Target), Wait: writesThrough(kind),
-		Touched: missingPaths(r),
+		Touched: r.Missing(),
 		Command: func(h metastore.Header) writeback.Command { create.Header = h; return create },
 	})
 	return &pb.CreateSymlinkPResponse{}, err

@@ -175,7 +175,7 @@ func (m *Master) runLeader(t *term) {
 	m.wg.Go(func() { t.keeper.Run(t.ctx) })
 	m.wg.Go(func() { m.jobs.run(t) })
 	m.wg.Go(func() { m.collectAbandoned(t) })
-	m.wg.Go(func() { m.collectMultiparts(t.ctx) })
+	m.wg.Go(func() { m.newObjects().Collect(t.ctx) })
 	m.wg.Go(func() {
 		for !m.options.ReadOnly && pause(t.ctx, m.options.SweepEvery) {
 			t.writeback.Sweep(m.options.SweepEvery)

@@ -210,7 +210,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{Master: m}})
 	clusterpb.RegisterWritebackServer(services, &writebackService{master: m, header: logLeader{m}.Header})
 	clusterpb.RegisterFilesServer(services, &filesService{m: m})
-	clusterpb.RegisterObjectsServer(services, &objectsService{m: m})
+	clusterpb.RegisterObjectsServer(services, m.newObjects())
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})
 	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
 	certificates := m.serveCertificates(server)

@@ -59,7 +59,7 @@ func (m *Master) addMount(ctx context.Context, mount metastore.AddMount) error {
 		r, err := m.store.Resolve(path.Dir(at))
 		if err == nil && r.Inode == nil && r.Mount.ID != 0 {
 			dir := metastore.CreateDirectory{Header: m.headOf(ctx, nil), Path: r.Path, Recursive: true, AllowExists: true}
-			_, err = m.propose(ctx, dir, missingPaths(r)...)
+			_, err = m.propose(ctx, dir, r.Missing()...)
 		}
 		if err != nil {
 			return err

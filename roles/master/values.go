@@ -79,3 +79,13 @@ func within(p, dir string) bool {
 	}
 	return len(p) > len(dir) && p[:len(dir)] == dir && p[len(dir)] == '/'
 }
+
+func refusal(op, p string, errno syscall.Errno, format string, args ...any) error {
+	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr(op, p, errno)}
+}
+
+// withOperation is a header with the caller's operation id.
+func withOperation(h metastore.Header, operation []byte) metastore.Header {
+	copy(h.OpID[:], operation)
+	return h
+}

@@ -1,7 +1,11 @@
-package master
+// Package objects is the masters' service for the S3 proxy: it shows files as S3 has them. What must be atomic, such as a conditional
+// write, is one command of the metastore. Each operation has a file of its name, and leader.go has all that the package gets of the master.
+package objects
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"syscall"
 
 	"goosefs/metastore"
@@ -11,10 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// objectsService is for the S3 proxy. Each operation has a file of its own.
-type objectsService struct {
+// Service implements [clusterpb.ObjectsServer].
+type Service struct {
 	clusterpb.UnimplementedObjectsServer
-	m *Master
+	Options
 }
 
 // maxDescription is how many bytes the description of an object, an upload or a part may have.
@@ -44,11 +48,16 @@ func errCondition(op, p string) error {
 }
 
 func refusal(op, p string, errno syscall.Errno, format string, args ...any) error {
-	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr(op, p, errno)}
+	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: &fs.PathError{Op: op, Path: p, Err: errno}}
 }
 
 // withOperation is a header with the caller's operation id.
 func withOperation(h metastore.Header, operation []byte) metastore.Header {
 	copy(h.OpID[:], operation)
 	return h
+}
+
+func errnoOf(err error) syscall.Errno {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return errno
 }

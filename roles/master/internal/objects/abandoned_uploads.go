@@ -1,4 +1,4 @@
-package master
+package objects
 
 import (
 	"cmp"
@@ -62,19 +62,24 @@ func chooseAborted(stalled []idleUpload, limit time.Duration, workers []*cluster
 	return aborted
 }
 
-// collectMultiparts aborts the uploads that their clients have abandoned, until ctx ends. Their parts would fill the cache.
-func (m *Master) collectMultiparts(ctx context.Context) {
-	limit := m.options.MultipartAfter
-	for pause(ctx, limit/stalledShare/4) {
+// Collect aborts the uploads that their clients have abandoned, until ctx ends. Their parts would fill the cache.
+func (s *Service) Collect(ctx context.Context) {
+	limit := s.AbandonedAfter
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(limit / stalledShare / 4):
+		}
 		var stalled []idleUpload
-		for u := range multiparts(m.store, "/", metastore.Multipart{}) {
-			if idle := m.now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {
-				stalled = append(stalled, idleUpload{u, idle, bytesOf(m.store, u)})
+		for u := range multiparts(s.Store, "/", metastore.Multipart{}) {
+			if idle := s.Now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {
+				stalled = append(stalled, idleUpload{u, idle, bytesOf(s.Store, u)})
 			}
 		}
-		for _, u := range chooseAborted(stalled, limit, m.registry.Status(m.now())) {
-			if _, err := m.proposeDone(ctx, metastore.AbortMultipart{Header: m.head(nil), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
-				m.log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner, "idle", u.idle.Round(time.Second), "bytes", u.bytes)
+		for _, u := range chooseAborted(stalled, limit, s.Workers.Status(s.Now())) {
+			if _, err := s.Leader.Propose(ctx, metastore.AbortMultipart{Header: s.Leader.Header(), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
+				s.Log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner, "idle", u.idle.Round(time.Second), "bytes", u.bytes)
 			}
 		}
 	}

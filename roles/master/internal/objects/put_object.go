@@ -1,7 +1,6 @@
-package master
+package objects
 
 import (
-	"cmp"
 	"context"
 	"path"
 	"strings"
@@ -18,8 +17,8 @@ import (
 const compareWithin = 2 * time.Second
 
 // CheckObject spares a client the upload of bytes that would be refused.
-func (s *objectsService) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.m.linearize(ctx); err != nil {
+func (s *Service) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	c := s.putOf(ctx, req)
@@ -30,8 +29,8 @@ func (s *objectsService) CheckObject(ctx context.Context, req *clusterpb.PutObje
 }
 
 // PutObject gives a path a new file. If the file is to be in the under file system when it is closed, it returns when it is.
-func (s *objectsService) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*pb.GetStatusPResponse, error) {
-	if err := s.m.linearize(ctx); err != nil { // a condition may fail without a command
+func (s *Service) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*pb.GetStatusPResponse, error) {
+	if err := s.Leader.Confirm(ctx); err != nil { // a condition may fail without a command
 		return nil, err
 	}
 	c := s.putOf(ctx, req)
@@ -39,14 +38,13 @@ func (s *objectsService) PutObject(ctx context.Context, req *clusterpb.PutObject
 	if n == nil && err == nil {
 		n, err = s.put(ctx, req, c)
 	}
-	if err == nil && n.Persistence == metastore.ToBePersisted && writesThrough(s.writeType(ctx, c.Path)) {
-		err = explainParked(c.Path, s.m.awaitFile(ctx, n.ID, c.Path))
+	if err == nil && n.Persistence == metastore.ToBePersisted && s.storing(ctx, c.Path) == First {
+		err = explainParked(c.Path, s.Leader.AwaitFile(ctx, n.ID, c.Path))
 	}
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.m.store.Resolve(c.Path)
-	return &pb.GetStatusPResponse{FileInfo: s.m.fileInfo(n, c.Path, r.Mount, r.UFSPath)}, err
+	return &pb.GetStatusPResponse{FileInfo: s.Paths.Describe(n, c.Path)}, nil
 }
 
 // explainParked words a conflict in the under file system. The file has its name by then, so the error must not be that of a refusal.
@@ -62,42 +60,42 @@ func explainParked(p string, err error) error {
 	return err
 }
 
-func (s *objectsService) writeType(ctx context.Context, p string) pb.WritePType {
-	return s.m.writeType(ctx, path.Dir(p), pb.WritePType_ASYNC_THROUGH)
+func (s *Service) storing(ctx context.Context, p string) Storing {
+	return s.Rules.StoringIn(ctx, path.Dir(p))
 }
 
 // putOf is the command for a request, without its conditions and description.
-func (s *objectsService) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) metastore.PutObject {
-	p, b := clean(req.GetPath()), req.GetBytes()
+func (s *Service) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) metastore.PutObject {
+	p, b := path.Clean(req.GetPath()), req.GetBytes()
 	return metastore.PutObject{
-		Header: withOperation(s.m.headOf(ctx, nil), req.GetOperation()), Path: p, Mode: req.GetMode(),
-		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: roundBlockSize(0, s.m.options.BlockSize),
-		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: persists(s.writeType(ctx, p)) && s.m.store.MountAt(p).ID != 0,
+		Header: withOperation(s.Leader.HeaderOf(ctx), req.GetOperation()), Path: p, Mode: req.GetMode(),
+		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.BlockSize,
+		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: s.storing(ctx, p) != Never && s.Store.MountAt(p).ID != 0,
 	}
 }
 
 // completedBy is the file that the command's upload has become already, if any: a client that got no answer asks again.
-func (s *objectsService) completedBy(ctx context.Context, c metastore.PutObject) (*metastore.Inode, error) {
-	if c.Upload == 0 || s.m.retryCache.applied(c.OpID, s.m.now()) {
+func (s *Service) completedBy(ctx context.Context, c metastore.PutObject) (*metastore.Inode, error) {
+	if c.Upload == 0 || s.Leader.Applied(c.OpID) {
 		return nil, nil
 	}
 	_, err := s.ownUpload(ctx, c.Path, c.Upload)
 	if errnoOf(err) == syscall.EIDRM {
-		if r, _ := s.m.store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
+		if r, _ := s.Store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
 			return r.Inode, nil
 		}
 	}
 	return nil, err
 }
 
-func (s *objectsService) put(ctx context.Context, req *clusterpb.PutObjectRequest, c metastore.PutObject) (*metastore.Inode, error) {
-	admitted, err := s.m.admitName(ctx, c.Path)
+func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c metastore.PutObject) (*metastore.Inode, error) {
+	admitted, err := s.Rules.AdmitName(ctx, c.Path)
 	if err != nil {
 		return nil, err
 	}
 	defer admitted()
 	touched := []string{c.Path}
-	if !s.m.retryCache.applied(c.OpID, s.m.now()) {
+	if !s.Leader.Applied(c.OpID) {
 		if replacesAny(req, c) {
 			if err := s.compare(ctx, req, c.Path); err != nil {
 				return nil, err
@@ -110,12 +108,12 @@ func (s *objectsService) put(ctx context.Context, req *clusterpb.PutObjectReques
 		if err != nil {
 			return nil, err
 		}
-		touched = append(touched, missingPaths(r)...)
+		touched = append(touched, r.Missing()...)
 	}
 	var done func()
-	c.Retention, done = s.m.protect(ctx, c.Path, false)
+	c.Retention, done = s.Rules.Protect(ctx, c.Path)
 	defer done()
-	result, err := s.m.change(ctx, writeback.Change{
+	result, err := s.Leader.Change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Length > 0 || c.Upload != 0, Touched: touched,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
@@ -134,32 +132,32 @@ func replacesAny(req *clusterpb.PutObjectRequest, c metastore.PutObject) bool {
 
 // compare learns which version of p the under file system has, because write-back replaces only a version that is known. If the look
 // fails, the put goes on, and is parked at worst.
-func (s *objectsService) compare(ctx context.Context, req *clusterpb.PutObjectRequest, p string) error {
+func (s *Service) compare(ctx context.Context, req *clusterpb.PutObjectRequest, p string) error {
 	looking := ctx
-	if !writesThrough(s.writeType(ctx, p)) {
+	if s.storing(ctx, p) != First {
 		var cancel context.CancelFunc
 		looking, cancel = context.WithTimeout(ctx, compareWithin)
 		defer cancel()
 	}
-	before, _ := s.m.store.Resolve(p) // admitPut reports a path that is wrong
-	_, _ = s.m.metadata.stat(looking, p, 0)
-	if now, _ := s.m.store.Resolve(p); now.Inode == nil && now.DeepestPath == before.DeepestPath {
+	before, _ := s.Store.Resolve(p) // admitPut reports a path that is wrong
+	_, _ = s.Paths.Stat(looking, p, Present)
+	if now, _ := s.Store.Resolve(p); now.Inode == nil && now.DeepestPath == before.DeepestPath {
 		return ctx.Err()
 	}
-	return s.m.checker.Allow(ctx, req) // what was found may belong to another user
+	return s.Rights.Allow(ctx, req) // what was found may belong to another user
 }
 
 // admitPut checks the path and the conditions, and has the command fail unless they still hold when it is applied.
-func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest, c *metastore.PutObject) (r metastore.Resolution, err error) {
+func (s *Service) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest, c *metastore.PutObject) (r metastore.Resolution, err error) {
 	if c.Description, err = encodeDescription(c.Path, req.GetDescription()); err != nil {
 		return r, err
 	}
 	match, noneMatch := req.GetIfMatch(), req.GetIfNoneMatch()
-	age := s.m.maxAgeFor(c.Path, nil)
+	age := Usual
 	if match+noneMatch != "" {
-		age = 0 // other writers of the under file system count too
-	} else if parent, _ := s.m.store.Resolve(path.Dir(c.Path)); parent.Inode != nil && replacesAny(req, *c) {
-		age = cachedOnly // compare does the one look
+		age = Present // other writers of the under file system count too
+	} else if parent, _ := s.Store.Resolve(path.Dir(c.Path)); parent.Inode != nil && replacesAny(req, *c) {
+		age = AsKnown // compare does the one look
 	}
 	if r, err = s.lookUpName(ctx, req.GetPath(), age, c.Persist); err != nil {
 		return r, err
@@ -178,31 +176,31 @@ func (s *objectsService) admitPut(ctx context.Context, req *clusterpb.PutObjectR
 }
 
 // lookUpName resolves a path that is to get a file, and refuses one that cannot.
-func (s *objectsService) lookUpName(ctx context.Context, p string, age maxAge, persist bool) (r metastore.Resolution, err error) {
-	if err := cmp.Or(nameable("put", p), s.m.checkChosenType(ctx, "put", clean(p))); err != nil {
+func (s *Service) lookUpName(ctx context.Context, p string, age Age, persist bool) (r metastore.Resolution, err error) {
+	if err := s.Rules.CheckPath(ctx, p); err != nil {
 		return r, err
 	}
-	if r, err = s.m.metadata.stat(ctx, p, age); err != nil {
+	if r, err = s.Paths.Stat(ctx, p, age); err != nil {
 		return r, err
 	}
-	for _, made := range missingPaths(r) {
-		if err := nameable("put", made); err != nil {
+	for _, made := range r.Missing() {
+		if err := s.Rules.CheckPath(ctx, made); err != nil {
 			return r, err
 		}
 	}
-	if err := s.m.store.CanPut(metastore.PutObject{Path: p}); err != nil || !persist {
+	if err := s.Store.CanPut(metastore.PutObject{Path: p}); err != nil || !persist {
 		return r, err
 	}
-	return r, s.m.checkName("put", p, false)
+	return r, s.Rules.CheckStoredName(p, false)
 }
 
 // admitBytes is why the bytes of a command are refused. old is the file that they replace, or nil.
-func (s *objectsService) admitBytes(ctx context.Context, c metastore.PutObject, old *metastore.Inode) (err error) {
+func (s *Service) admitBytes(ctx context.Context, c metastore.PutObject, old *metastore.Inode) (err error) {
 	more := c.Length
 	if c.Upload != 0 {
 		more, err = s.checkParts(c)
 	} else {
-		err = (&filesService{m: s.m}).checkBytes(c.Path, &clusterpb.NewBytes{Id: c.ID, Size: c.Length, Content: c.Content}, c.Persist)
+		err = s.Rules.CheckBytes(c.Path, &clusterpb.NewBytes{Id: c.ID, Size: c.Length, Content: c.Content}, c.Persist)
 	}
 	if err != nil {
 		return err
@@ -210,15 +208,15 @@ func (s *objectsService) admitBytes(ctx context.Context, c metastore.PutObject, 
 	if old != nil {
 		more -= old.Length
 	}
-	return s.m.checkQuota(ctx, c.Path, more)
+	return s.Rules.CheckQuota(ctx, c.Path, more)
 }
 
 // MarkDirectory makes an object of a directory.
-func (s *objectsService) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.m.linearize(ctx); err != nil {
+func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.m.store.Resolve(req.GetPath())
+	r, err := s.Store.Resolve(req.GetPath())
 	switch {
 	case err != nil:
 		return nil, err
@@ -234,10 +232,10 @@ func (s *objectsService) MarkDirectory(ctx context.Context, req *clusterpb.MarkD
 	})
 }
 
-func (s *objectsService) setMark(ctx context.Context, dir metastore.Resolution, c metastore.SetAttribute) error {
+func (s *Service) setMark(ctx context.Context, dir metastore.Resolution, c metastore.SetAttribute) error {
 	c.Path, c.IfID = dir.Path, dir.Inode.ID
-	_, err := s.m.change(ctx, writeback.Change{
-		Path: c.Path, Header: s.m.head(nil), CacheOnly: true, Touched: []string{c.Path},
+	_, err := s.Leader.Change(ctx, writeback.Change{
+		Path: c.Path, Header: s.Leader.Header(), CacheOnly: true, Touched: []string{c.Path},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err

@@ -1,9 +1,8 @@
-package master
+package objects
 
 import (
 	"context"
 	"path"
-	"slices"
 	"syscall"
 
 	"goosefs/metastore"
@@ -14,14 +13,14 @@ import (
 
 // DeleteObject removes a file, or the object that a directory is. ENOENT says that there is none.
 // Write-back removes only the version that is known, so the call fails unless the under file system tells which it has now.
-func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.m.linearize(ctx); err != nil {
+func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	c := metastore.Delete{Header: withOperation(s.m.head(nil), req.GetOperation()), Path: req.GetPath()}
+	c := metastore.Delete{Header: withOperation(s.Leader.Header(), req.GetOperation()), Path: req.GetPath()}
 	var r metastore.Resolution
 	var err error
-	if !s.m.retryCache.applied(c.OpID, s.m.now()) {
+	if !s.Leader.Applied(c.OpID) {
 		switch r, err = s.lookUpDoomed(ctx, req); {
 		case err != nil:
 			return nil, err
@@ -33,9 +32,9 @@ func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.Delete
 			c.IfID = r.Inode.ID
 		}
 	}
-	switch err = s.files().remove(ctx, c); {
+	switch err = s.Leader.Remove(ctx, c); {
 	case err == nil:
-		s.removeImplied(ctx, path.Dir(clean(c.Path)))
+		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
 	case errnoOf(err) == syscall.ESTALE && req.GetIfMatch() != "":
 		err = errCondition("delete", c.Path)
 	case errnoOf(err) == syscall.ENOTEMPTY && req.GetDirectory(): // it goes with its last file
@@ -48,36 +47,33 @@ func (s *objectsService) DeleteObject(ctx context.Context, req *clusterpb.Delete
 }
 
 // lookUpDoomed compares the path of a request with the under file system.
-func (s *objectsService) lookUpDoomed(ctx context.Context, req *clusterpb.DeleteObjectRequest) (metastore.Resolution, error) {
-	r, err := s.m.store.Resolve(req.GetPath())
+func (s *Service) lookUpDoomed(ctx context.Context, req *clusterpb.DeleteObjectRequest) (metastore.Resolution, error) {
+	r, err := s.Store.Resolve(req.GetPath())
 	if err == nil && r.Pending && !req.GetDirectory() {
-		err = explainParked(r.Path, s.m.withLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
+		err = explainParked(r.Path, s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
 	}
 	if err == nil {
-		r, err = s.m.metadata.stat(ctx, req.GetPath(), 0)
+		r, err = s.Paths.Stat(ctx, req.GetPath(), Present)
 	}
 	if err == nil {
-		err = s.m.checker.Allow(ctx, req) // what was found may belong to another user
+		err = s.Rights.Allow(ctx, req) // what was found may belong to another user
 	}
 	return r, err
 }
 
-func (s *objectsService) files() *fileService { return &fileService{Master: s.m} }
-
 // removeImplied removes a directory and those above it, below the top one, while they are empty, have nothing of their own, and the caller
 // may. What stays is only listed as an empty object, so failures do not count.
-func (s *objectsService) removeImplied(ctx context.Context, dir string) {
-	caller := s.m.headOf(ctx, nil)
+func (s *Service) removeImplied(ctx context.Context, dir string) {
+	caller := s.Leader.HeaderOf(ctx)
 	for ; path.Dir(dir) != "/"; dir = path.Dir(dir) {
-		chain, _, whole, err := s.m.store.Chain(dir)
+		chain, _, whole, err := s.Store.Chain(dir)
 		if err != nil || !whole {
 			return
 		}
 		n, parent := &chain[len(chain)-1], &chain[len(chain)-2]
-		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) ||
-			slices.ContainsFunc(s.m.settings.now().List(), func(set *clusterpb.PathSettings) bool { return set.GetPath() == dir }) ||
-			s.m.checker.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil ||
-			s.files().remove(ctx, metastore.Delete{Header: s.m.head(nil), Path: dir, IfID: n.ID}) != nil {
+		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.Paths.HasSettings(dir) ||
+			s.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil ||
+			s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID}) != nil {
 			return
 		}
 	}

@@ -1,7 +1,8 @@
-package master
+package objects
 
 import (
 	"context"
+	"path"
 	"strings"
 	"syscall"
 
@@ -16,8 +17,8 @@ const (
 )
 
 // ListObjects lists a page of a tree. ENOENT says that the path is no directory.
-func (s *objectsService) ListObjects(ctx context.Context, req *clusterpb.ListObjectsRequest) (*clusterpb.ObjectPage, error) {
-	if err := s.m.linearize(ctx); err != nil {
+func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsRequest) (*clusterpb.ObjectPage, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if strings.Contains(req.GetPrefix(), "/") {
@@ -25,7 +26,7 @@ func (s *objectsService) ListObjects(ctx context.Context, req *clusterpb.ListObj
 	}
 	l := &keyWalk{
 		prefix: req.GetPrefix(), delimiter: req.GetDelimiter(), from: max(req.GetFrom(), req.GetPrefix()), limit: min(max(int(req.GetLimit()), 0), maxListed),
-		children: s.m.store.ListByKey,
+		children: s.Store.ListByKey,
 		open:     func(key string) (*metastore.Inode, error) { return s.openDirectory(ctx, req, key) },
 	}
 	root, err := l.open("")
@@ -45,17 +46,17 @@ func (s *objectsService) ListObjects(ctx context.Context, req *clusterpb.ListObj
 }
 
 // openDirectory has the names of a directory of a listing known, if the caller may see them. It is nil if it is gone.
-func (s *objectsService) openDirectory(ctx context.Context, req *clusterpb.ListObjectsRequest, key string) (*metastore.Inode, error) {
-	p := clean(req.GetPath() + "/" + key)
-	age := s.m.maxAgeFor(p, nil)
+func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsRequest, key string) (*metastore.Inode, error) {
+	p := path.Clean(req.GetPath() + "/" + key)
+	age := Usual
 	if req.GetContinued() && strings.HasPrefix(req.GetFrom(), key) {
-		age = anyAge
+		age = AnyAge
 	}
-	_, r, err := s.m.metadata.refresh(ctx, p, age)
+	r, err := s.Paths.List(ctx, p, age)
 	if err != nil || r.Inode == nil || !r.Inode.Dir {
 		return nil, err
 	}
-	return r.Inode, s.m.checker.Allow(ctx, &pb.ListStatusPRequest{Path: &p})
+	return r.Inode, s.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p})
 }
 
 // keyWalk goes through a tree in the order of the keys, until it has one object more than its limit.

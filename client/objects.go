@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 
+	"goosefs/internal/history"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -56,7 +57,24 @@ func (f *FS) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (In
 
 // MarkDirectory makes an object of a directory.
 func (f *FS) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) error {
+	req.Operation = operationID()
 	_, err := changeObject(ctx, f, "put", req, clusterpb.ObjectsClient.MarkDirectory)
+	return err
+}
+
+// DescribeObject tells the headers and tags of a version of a file, also those that only its bucket has.
+func (f *FS) DescribeObject(ctx context.Context, info Info, present bool) (*clusterpb.DescribedObject, error) {
+	req := &clusterpb.DescribeObjectRequest{Path: info.Path, Id: info.ID, Present: present}
+	return callLeader(history.Pin(ctx, info.ClusterID), f, "stat", info.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DescribedObject, error) {
+		return clusterpb.NewDescriptionsClient(conn).DescribeObject(ctx, req)
+	})
+}
+
+// TagObject replaces the tags of a file.
+func (f *FS) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest) error {
+	_, err := callLeader(ctx, f, "tag", req.GetPath(), func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ObjectsReply, error) {
+		return clusterpb.NewDescriptionsClient(conn).TagObject(ctx, req)
+	})
 	return err
 }
 

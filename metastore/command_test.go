@@ -46,7 +46,7 @@ func everyCommand() []command {
 		Release{h, []int64{9, 8}},
 		SetSessions{h, []uint64{1 << 63, 2}},
 		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, []AccessKey{{"id", "u", "s", 4}}, true},
-		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}},
+		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}, true, true},
 		StartMultipart{h, "/b/f", []byte("d")},
 		AddPart{h, "/b/f", 9, UploadedPart{1, 2, 3, 4, 5, []byte("d")}},
 		AbortMultipart{h, "/b/f", 9, 8},

@@ -12,6 +12,8 @@ import (
 type Error struct {
 	Text string
 	Err  *fs.PathError
+	// Other is a path that Text tells of, and that the caller has not named; "" if there is none.
+	Other string
 }
 
 func (e *Error) Error() string { return e.Text }

@@ -9,6 +9,18 @@ import (
 // ObjectsFormat is the first format with [PutObject], multipart uploads and access keys.
 const ObjectsFormat = 11
 
+// ImpliedFormat is the first format with [PutObject.Implies] and [PutObject.Dir].
+const ImpliedFormat = 12
+
+// ImpliedXattr marks a directory that only exists for the keys below it. A bucket gets no marker for it.
+const (
+	ImpliedXattr = "goosefs.implied"
+	ImpliedValue = "true"
+)
+
+// MadeForKeys reports whether a directory has [ImpliedXattr].
+func (n *Inode) MadeForKeys() bool { return n.Xattr[ImpliedXattr] != nil }
+
 // DescriptionXattr has the id of a version, and then its [Inode.Description]. So other commands need not know of it: it does not count
 // for the next version.
 const DescriptionXattr = "goosefs.object"
@@ -44,8 +56,10 @@ func (n *Inode) Implied(parent *Inode, user, group string) bool {
 	made := Inode{Dir: true, Mode: defaultDirMode}
 	made.inherit(parent)
 	made.inheritWriteType(parent)
+	own := maps.Clone(n.Xattr)
+	delete(own, ImpliedXattr)
 	return n.Dir && n.MountID == 0 && (n.Owner == user && n.Group == group || n.Owner == parent.Owner && n.Group == parent.Group) &&
-		n.Mode == made.Mode && slices.Equal(n.ACL, made.ACL) && slices.Equal(n.DefaultACL, made.DefaultACL) && maps.EqualFunc(n.Xattr, made.Xattr, bytes.Equal)
+		n.Mode == made.Mode && slices.Equal(n.ACL, made.ACL) && slices.Equal(n.DefaultACL, made.DefaultACL) && maps.EqualFunc(own, made.Xattr, bytes.Equal)
 }
 
 // Key is the name of an inode as S3 sorts it: that of a directory ends with a slash.

@@ -29,6 +29,10 @@ type PutObject struct {
 	IfAbsent    bool   // EEXIST if there is a file
 	IfID        int64  // if not 0: ESTALE unless the path has this id
 	Retention          // of what is replaced
+
+	// These need [ImpliedFormat].
+	Implies bool // the parents that it makes get [ImpliedXattr]
+	Dir     bool // it makes a directory in the place of a file, and replaces nothing
 }
 
 // Encode is the command as the log holds it.
@@ -40,6 +44,7 @@ func (c PutObject) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_PutObject{PutObject: &metapb.PutObject{
 		Path: c.Path, Id: c.ID, Length: c.Length, BlockSize: c.BlockSize, Content: c.Content, Upload: c.Upload, Parts: c.Parts, Mode: c.Mode,
 		Description: c.Description, Persist: c.Persist, IfAbsent: c.IfAbsent, IfId: c.IfID, Retain: c.Retain, Unused: c.Unused,
+		Implies: c.Implies, Dir: c.Dir,
 	}}
 }
 
@@ -47,6 +52,7 @@ func putObjectOf(h Header, m *metapb.PutObject) PutObject {
 	return PutObject{
 		Header: h, Path: m.Path, ID: m.Id, Length: m.Length, BlockSize: m.BlockSize, Content: m.Content, Upload: m.Upload, Parts: m.Parts, Mode: m.Mode,
 		Description: m.Description, Persist: m.Persist, IfAbsent: m.IfAbsent, IfID: m.IfId, Retention: Retention{m.Retain, m.Unused},
+		Implies: m.Implies, Dir: m.Dir,
 	}
 }
 
@@ -78,6 +84,8 @@ func (c PutObject) place(t *tree) (found, error) {
 	case old == nil && c.IfID != 0:
 		return f, errStale(c.name(), clean, 0, c.IfID)
 	case old == nil:
+	case c.Dir:
+		return f, errExists(c.name(), clean)
 	case old.Dir:
 		return f, errIsDir(c.name(), clean)
 	case old.Symlink != "" || !old.Completed:
@@ -99,11 +107,11 @@ func (c PutObject) plain() PublishFile {
 func (c PutObject) decide(t *tree) (f found, parts []UploadedPart, err error) {
 	switch f, err = c.place(t); {
 	case err != nil:
-	case c.Upload == 0:
+	case c.Upload == 0 && !c.Dir:
 		err = c.plain().possible(t, f.path)
 	case c.Persist && !t.logging():
-		err = errorf(c.name(), f.path, syscall.ENOTSUP, "%s cannot consist of parts before the write-back log is open", f.path)
-	default:
+		err = errorf(c.name(), f.path, syscall.ENOTSUP, "%s cannot be put before the write-back log is open", f.path)
+	case !c.Dir:
 		parts, err = t.chosenParts(c.name(), f.path, c.Upload, c.Parts)
 	}
 	return f, parts, err
@@ -113,6 +121,9 @@ func (c PutObject) apply(t *tree) (*Result, error) {
 	f, parts, err := c.decide(t)
 	if err != nil {
 		return nil, err
+	}
+	if c.Dir {
+		return &Result{Inode: *c.makeDir(t, f), Path: f.path}, nil
 	}
 	n, over := c.takeName(t, f)
 	if c.Upload == 0 {
@@ -129,12 +140,36 @@ func (c PutObject) apply(t *tree) (*Result, error) {
 	return &Result{Inode: *n, Path: f.path}, nil
 }
 
+// makeParents makes the directories that are missing above the path, and returns the id of the last.
+func (c PutObject) makeParents(t *tree, f found) int64 {
+	v, _ := t.vacancyIn(c.name(), f, true) // place has looked
+	parent := t.makeParents(v, false)
+	for id := parent; c.Implies && id != v.dir.ID; {
+		dir := *t.inode(id)
+		dir.Xattr = map[string][]byte{ImpliedXattr: []byte(ImpliedValue)}
+		maps.Copy(dir.Xattr, t.inode(id).Xattr)
+		t.update(&dir)
+		id = dir.ParentID
+	}
+	return parent
+}
+
+func (c PutObject) makeDir(t *tree, f found) *Inode {
+	n := *t.makeDir(c.makeParents(t, f), path.Base(f.path), 0, false)
+	n.Xattr = maps.Clone(n.Xattr)
+	n.describe(c.Description)
+	t.update(&n)
+	if c.Persist {
+		t.logDirs(f.path)
+	}
+	return t.inode(n.ID)
+}
+
 // takeName makes room for the file. It returns its inode, without id and bytes, and what the UFS has under the name.
 func (c PutObject) takeName(t *tree, f found) (*Inode, Stored) {
 	old := f.inode
 	if old == nil {
-		v, _ := t.vacancyIn(c.name(), f, true) // place has looked
-		n := t.newInodeOf(0, t.makeParents(v, false), v.name())
+		n := t.newInodeOf(0, c.makeParents(t, f), path.Base(f.path))
 		n.Mode = modeOr(c.Mode, defaultFileMode)
 		n.inherit(t.inode(n.ParentID))
 		return n, Stored{}

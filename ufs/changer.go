@@ -25,6 +25,7 @@ type Draft struct {
 	ModTime time.Time   // zero: now
 
 	Attributes *Attributes // for an [AttributeKeeper]; nil: none
+	Headers    *Headers    // for a [HeaderKeeper]: they replace those of the version before. nil: those stay
 }
 
 // Changer is the ability of a UFS to change while other programs change it too. The write-back log uses nothing else.

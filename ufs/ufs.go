@@ -69,6 +69,7 @@ type Info struct {
 
 	// Omitted is why List names an entry without describing it; nil: it does. Name is
 	// "" where the name itself cannot be shown, and the other fields say nothing.
+	// EILSEQ says that it is a key which no path can name, and which no other call reaches.
 	// ENOENT says that the entry leads nowhere; with any other error the caller keeps
 	// what it knew of the entry.
 	Omitted error

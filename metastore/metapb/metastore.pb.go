@@ -3628,6 +3628,8 @@ type PutObject struct {
 	IfId          int64                  `protobuf:"varint,12,opt,name=if_id,json=ifId" json:"if_id,omitempty"`
 	Retain        bool                   `protobuf:"varint,13,opt,name=retain" json:"retain,omitempty"`
 	Unused        int64                  `protobuf:"varint,14,opt,name=unused" json:"unused,omitempty"`
+	Implies       bool                   `protobuf:"varint,60,opt,name=implies" json:"implies,omitempty"`
+	Dir           bool                   `protobuf:"varint,61,opt,name=dir" json:"dir,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3758,6 +3760,20 @@ func (x *PutObject) GetUnused() int64 {
 		return x.Unused
 	}
 	return 0
+}
+
+func (x *PutObject) GetImplies() bool {
+	if x != nil {
+		return x.Implies
+	}
+	return false
+}
+
+func (x *PutObject) GetDir() bool {
+	if x != nil {
+		return x.Dir
+	}
+	return false
 }
 
 type StartMultipart struct {
@@ -6972,7 +6988,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\n" +
 	"block_size\x18\x05 \x01(\x03R\tblockSize\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\fR\acontent\x12\x18\n" +
-	"\apersist\x18\a \x01(\bR\apersist\"\xe0\x02\n" +
+	"\apersist\x18\a \x01(\bR\apersist\"\x8c\x03\n" +
 	"\tPutObject\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x16\n" +
@@ -6989,7 +7005,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\tif_absent\x18\v \x01(\bR\bifAbsent\x12\x13\n" +
 	"\x05if_id\x18\f \x01(\x03R\x04ifId\x12\x16\n" +
 	"\x06retain\x18\r \x01(\bR\x06retain\x12\x16\n" +
-	"\x06unused\x18\x0e \x01(\x03R\x06unused\"F\n" +
+	"\x06unused\x18\x0e \x01(\x03R\x06unused\x12\x18\n" +
+	"\aimplies\x18< \x01(\bR\aimplies\x12\x10\n" +
+	"\x03dir\x18= \x01(\bR\x03dir\"F\n" +
 	"\x0eStartMultipart\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12 \n" +
 	"\vdescription\x18\x02 \x01(\fR\vdescription\"h\n" +

@@ -47,7 +47,7 @@ type consistencyCheck struct {
 // pending says whether the under file system has yet to follow a change of a path.
 func (c *consistencyCheck) pending(p string) bool {
 	r, err := c.store.Resolve(p)
-	return err == nil && r.Pending
+	return err == nil && (r.Pending || awaitsKeys(c.store, r))
 }
 
 func (c *consistencyCheck) add(p string) error {
@@ -176,5 +176,8 @@ func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (en
 		}
 		return nil
 	})
+	if errnoOf(err) == syscall.ENOENT && awaitsKeys(c.store, r) {
+		return nil, false, nil
+	}
 	return entries, err == nil, err
 }

@@ -301,6 +301,11 @@ func (l *metadataSync) trySyncDirectory(ctx context.Context, p string) (metastor
 	return r, l.readDirectory(ctx, look, r)
 }
 
+// awaitsKeys reports whether a directory has no marker in its bucket, and so may be absent there until a pending change has arrived.
+func awaitsKeys(store *metastore.Store, r metastore.Resolution) bool {
+	return r.Inode != nil && r.Inode.MadeForKeys() && store.LastTouching(r.Mount.ID, r.Rel) != 0
+}
+
 // readDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards.
 func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, r metastore.Resolution) error {
 	src, err := l.sources.get(r.Mount)
@@ -317,6 +322,9 @@ func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, 
 	err = src.callFor(ctx, listLimit, func(ctx context.Context, u ufs.UFS) (err error) {
 		began := time.Now()
 		for info, err := range u.List(ctx, r.Rel) {
+			if errnoOf(err) == syscall.ENOENT && awaitsKeys(l.store, r) {
+				break
+			}
 			if err != nil {
 				return err
 			}

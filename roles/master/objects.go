@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"syscall"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/objects"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -72,6 +74,28 @@ func (l objectsLeader) List(ctx context.Context, p string, age objects.Age) (met
 func (l objectsLeader) Describe(n *metastore.Inode, p string) *pb.FileInfo {
 	return (&filesService{m: l.m}).describe(n, p)
 }
+
+func (l objectsLeader) Bucket(ctx context.Context, mount metastore.Mount, read func(context.Context, ufs.HeaderKeeper) error) (is bool, err error) {
+	if mount.ID == 0 {
+		return false, nil
+	}
+	src, err := l.m.sources.get(mount)
+	if err != nil {
+		return false, err
+	}
+	if _, is = src.shared.UFS().(ufs.HeaderKeeper); !is || read == nil {
+		return is, nil
+	}
+	return true, src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
+		bucket, is := u.(ufs.HeaderKeeper)
+		if !is {
+			return pathErr("stat", mount.Path, syscall.EOPNOTSUPP)
+		}
+		return read(ctx, bucket)
+	})
+}
+
+func (l objectsLeader) Omitted(dir *metastore.Inode) string { return string(dir.Xattr[omittedXattr]) }
 
 func (l objectsLeader) HasSettings(p string) bool {
 	return slices.ContainsFunc(l.m.settings.now().List(), func(set *clusterpb.PathSettings) bool { return set.GetPath() == p })

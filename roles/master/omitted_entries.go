@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"syscall"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -29,6 +30,10 @@ const maxExamples = 3
 func (o *omittedEntries) add(info ufs.Info) {
 	o.count++
 	if len(o.examples) == maxExamples {
+		return
+	}
+	if errnoOf(info.Omitted) == syscall.EILSEQ { // the reason names it
+		o.examples = append(o.examples, reasonOf(info.Omitted))
 		return
 	}
 	o.examples = append(o.examples, cmp.Or(info.Name, "(unprintable name)")+": "+reasonOf(info.Omitted))

@@ -66,7 +66,7 @@ func (t persistTask) persist(ctx context.Context, file *clusterpb.FileSource) er
 	if err != nil {
 		return err
 	}
-	return t.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, r.Inode.ID) })
+	return t.checker.Conceal(ctx, t.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, r.Inode.ID) }))
 }
 
 func (persistTask) complete(context.Context, []donePiece) {}

@@ -61,7 +61,7 @@ func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishReque
 
 // awaitFile returns when the under file system has a file, or a try has failed.
 func (m *Master) awaitFile(ctx context.Context, file int64, p string) error {
-	err := m.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, file) })
+	err := m.checker.Conceal(ctx, m.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, file) }))
 	if failed, ok := errors.AsType[*metastore.Error](err); ok {
 		return &metastore.Error{Text: p + " is in the cache, and not yet in the under file system: " + failed.Text, Err: failed.Err}
 	}

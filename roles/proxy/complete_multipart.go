@@ -124,7 +124,9 @@ func (c chosenPart) is(d *clusterpb.ObjectDescription) bool {
 
 // joined describes the object that parts of an upload make.
 func joined(upload *clusterpb.MultipartUpload, parts []*clusterpb.UploadedPart) *clusterpb.ObjectDescription {
-	d := &clusterpb.ObjectDescription{Headers: upload.GetDescription().GetHeaders(), Upload: upload.GetId(), Parts: int32(len(parts))}
+	d := &clusterpb.ObjectDescription{
+		Headers: upload.GetDescription().GetHeaders(), Tags: upload.GetDescription().GetTags(), Put: true, Upload: upload.GetId(), Parts: int32(len(parts)),
+	}
 	var etags, sums []checksum.Part
 	for i, p := range parts {
 		etag, _ := hex.DecodeString(p.GetDescription().GetEtag()) // a proxy wrote it

@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -39,21 +40,48 @@ func parseSource(header string) (object, error) {
 	return parseObject(path)
 }
 
-// source finds the object that is to be copied, as the store has it now, if its conditions hold.
-func (q *request) source() (object, client.Info, error) {
-	from, err := parseSource(q.r.Header.Get("X-Amz-Copy-Source"))
-	if err != nil {
-		return from, client.Info{}, err
-	}
-	info, err := q.stat(from, true)
-	if err != nil {
-		return from, info, err
-	}
+// checkSource checks the conditions of a copy.
+func (q *request) checkSource(info client.Info) error {
 	unchanged, err := checkConditions(q.r.Header, "X-Amz-Copy-Source-", info.Object().GetEtag(), info.Modified)
 	if unchanged {
-		err = errPrecondition()
+		return errPrecondition()
 	}
-	return from, info, err
+	return err
+}
+
+// replaces reads a header that says whether a copy gets something from the request, or from its source.
+func replaces(h http.Header, name string) (bool, error) {
+	directive := h.Get(name)
+	if directive != "" && directive != "COPY" && directive != "REPLACE" {
+		return false, s3err.InvalidArgument.Errorf("%s must be COPY or REPLACE.", name)
+	}
+	return directive == "REPLACE", nil
+}
+
+// descriptionOfCopy is what a copy gets from its source and from the request. itself says that it replaces its source.
+func descriptionOfCopy(h http.Header, source *clusterpb.ObjectDescription, itself bool) (*clusterpb.ObjectDescription, error) {
+	newHeaders, err := replaces(h, "x-amz-metadata-directive")
+	if err != nil {
+		return nil, err
+	}
+	newTags, err := replaces(h, "x-amz-tagging-directive")
+	if err != nil {
+		return nil, err
+	}
+	if itself && !newHeaders {
+		return nil, s3err.InvalidRequest.Errorf("An object can be copied to itself only to replace its metadata.")
+	}
+	d, err := descriptionOf(h)
+	if err != nil {
+		return nil, err
+	}
+	if !newHeaders {
+		d.Headers = source.GetHeaders()
+	}
+	if !newTags {
+		d.Tags = source.GetTags()
+	}
+	return d, nil
 }
 
 // copyBytes answers with the result of use, which gets a span of a file as a body.
@@ -75,20 +103,18 @@ type fileAt struct {
 func (f fileAt) ReadAt(p []byte, off int64) (int, error) { return f.file.ReadAt(f.ctx, p, off) }
 
 func (q *request) copyObject() error {
-	from, info, err := q.source()
+	from, err := parseSource(q.r.Header.Get("X-Amz-Copy-Source"))
 	if err != nil {
 		return err
 	}
-	old := info.Object()
-	d := &clusterpb.ObjectDescription{Headers: old.GetHeaders()}
-	switch directive := q.r.Header.Get("X-Amz-Metadata-Directive"); {
-	case directive == "REPLACE":
-		d, err = descriptionOf(q.r.Header)
-	case directive != "" && directive != "COPY":
-		err = s3err.InvalidArgument.Errorf("x-amz-metadata-directive must be COPY or REPLACE.")
-	case from == q.object:
-		err = s3err.InvalidRequest.Errorf("An object can be copied to itself only to replace its metadata.")
+	info, old, err := q.present(from)
+	if err == nil {
+		err = q.checkSource(info)
 	}
+	if err != nil {
+		return err
+	}
+	d, err := descriptionOfCopy(q.r.Header, old, from == q.object)
 	if err != nil {
 		return err
 	}
@@ -107,7 +133,14 @@ func (q *request) copyObject() error {
 }
 
 func (q *request) uploadPartCopy() error {
-	_, info, err := q.source()
+	from, err := parseSource(q.r.Header.Get("X-Amz-Copy-Source"))
+	if err != nil {
+		return err
+	}
+	info, err := q.stat(from, true)
+	if err == nil {
+		err = q.checkSource(info)
+	}
 	if err != nil {
 		return err
 	}

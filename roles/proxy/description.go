@@ -25,7 +25,7 @@ func keptHeaders() []string {
 
 // descriptionOf is what the headers of a request say of its object.
 func descriptionOf(h http.Header) (*clusterpb.ObjectDescription, error) {
-	d, size := &clusterpb.ObjectDescription{Headers: map[string][]byte{}}, 0
+	d, size := &clusterpb.ObjectDescription{Headers: map[string][]byte{}, Put: true}, 0
 	for name, values := range h {
 		name, value := strings.ToLower(name), strings.Join(values, ",")
 		if name == "content-encoding" {
@@ -40,7 +40,9 @@ func descriptionOf(h http.Header) (*clusterpb.ObjectDescription, error) {
 	if size > maxMetadata {
 		return nil, s3err.MetadataTooLarge.Errorf("The metadata has %d bytes, at most %d are allowed.", size, maxMetadata)
 	}
-	return d, nil
+	var err error
+	d.Tags, err = tagsOf(h)
+	return d, err
 }
 
 // withoutChunked is a Content-Encoding without the encoding that the proxy undoes.

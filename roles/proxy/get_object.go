@@ -46,15 +46,18 @@ func (q *request) getObject() error {
 		if err != nil {
 			return err
 		}
-		err = q.sendObject(info)
+		err = q.sendObject(info, try == 1)
 		if errno := errnoOf(err); q.answering || try == readTries || errno != syscall.ESTALE && errno != syscall.ENOENT {
 			return err
 		}
 	}
 }
 
-func (q *request) sendObject(info client.Info) error {
-	d := info.Object()
+func (q *request) sendObject(info client.Info, first bool) error {
+	d, err := q.describeForRead(info, first)
+	if err != nil {
+		return err
+	}
 	unchanged, err := checkConditions(q.r.Header, "", d.GetEtag(), info.Modified)
 	if err != nil {
 		return err
@@ -122,6 +125,9 @@ func (q *request) beginObject(info client.Info, d *clusterpb.ObjectDescription, 
 		if strings.HasPrefix(name, metadataPrefix) {
 			h[name] = []string{string(value)} // clients show the name as it comes
 		}
+	}
+	if n := len(d.GetTags()); n > 0 {
+		h.Set("X-Amz-Tagging-Count", strconv.Itoa(n))
 	}
 	q.setVersion(info, d)
 	h.Set("Accept-Ranges", "bytes")

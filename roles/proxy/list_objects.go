@@ -100,6 +100,9 @@ func (q *request) list(l listing, after string, continued bool) (page, error) {
 	if req == nil || isAbsent(err) || errnoOf(err) == syscall.ENAMETOOLONG {
 		_, err = q.statBucket(q.bucket)
 	}
+	if errnoOf(err) == syscall.EEXIST {
+		err = s3err.KeyConflict.Errorf("%v", err)
+	}
 	for _, o := range found.GetObjects() {
 		key := base + o.GetKey()
 		if p.IsTruncated = found.GetTruncated(); p.IsTruncated {

@@ -253,7 +253,7 @@ func TestRefusals(t *testing.T) {
 		"PUT /bkt/a%5C..%5Cb": s3err.InvalidArgument, "PUT /bkt/dir/": s3err.InvalidArgument, "GET /../k": s3err.InvalidBucketName,
 		"PUT /bkt/" + strings.Repeat("a", 256): s3err.KeyTooLong, "PUT /bkt/" + strings.Repeat("a/", 512) + "a": s3err.KeyTooLong,
 		"PUT /bkt/d": s3err.KeyConflict, "PUT /bkt/d/k/below": s3err.KeyConflict, "PUT /No_Bucket": s3err.InvalidBucketName, "DELETE /bkt": s3err.BucketNotEmpty,
-		"PUT /bkt/d/k?acl": s3err.NotImplemented, "PUT /bkt/d/k?tagging": s3err.NotImplemented, "DELETE /bkt/d/k?tagging": s3err.NotImplemented,
+		"PUT /bkt/d/k?acl": s3err.NotImplemented, "PUT /bkt/d/k?tagging": s3err.MalformedXML, "DELETE /bkt/d/?tagging": s3err.NotImplemented,
 		"PUT /bkt/d/k?partNumber=1": s3err.NotImplemented, "GET /bkt?versioning": s3err.NotImplemented, "DELETE /bkt?policy": s3err.NotImplemented,
 		"POST /bkt": s3err.NotImplemented, "PATCH /bkt/d/k": s3err.NotImplemented, "DELETE /bkt/d/k?versionId=3": s3err.InvalidArgument,
 		"GET /bkt?max-keys=-1": s3err.InvalidArgument, "GET /bkt?prefix=%FF": s3err.InvalidArgument, "GET /bkt?list-type=2&continuation-token=%21": s3err.InvalidArgument,
@@ -264,6 +264,7 @@ func TestRefusals(t *testing.T) {
 	for header, code := range map[string]s3err.Code{
 		"X-Amz-Server-Side-Encryption: AES256": s3err.NotImplemented, "X-Amz-Acl: public-read": s3err.NotImplemented, "X-Amz-Write-Offset-Bytes: 3": s3err.NotImplemented,
 		"X-Amz-Checksum-Xxhash3: AAAA": s3err.NotImplemented, "X-Amz-Meta-A: " + strings.Repeat("a", maxMetadata): s3err.MetadataTooLarge,
+		"X-Amz-Tagging: a=1&a=2": s3err.InvalidTag, "X-Amz-Tagging: =1": s3err.InvalidTag, "X-Amz-Tagging: %": s3err.InvalidArgument,
 		"Content-MD5: short": s3err.InvalidDigest, `If-Match: "a", "b"`: s3err.InvalidArgument, "X-Amz-Content-Sha256: other": s3err.InvalidArgument,
 	} {
 		s.do("PUT /bkt/d/k", "x", header).fails(code)

@@ -79,6 +79,7 @@ type Proxy struct {
 	http    *http.Server
 	buffers sync.Pool // of *[bufferSize]byte
 	absent  absences
+	plain   sync.Map // of the mounts whose sources are no buckets
 
 	running atomic.Int64 // requests
 	counts  struct {

@@ -76,7 +76,18 @@ func (q *request) putDirectory(b *body, req *clusterpb.PutObjectRequest) error {
 	if _, err := q.statBucket(q.bucket); err != nil {
 		return err
 	}
-	exclusive := req.GetIfNoneMatch() != ""
+	exclusive, d := req.GetIfNoneMatch() != "", b.describe(req.GetDescription())
+	if _, err := q.fs.Stat(q.ctx, q.path(), client.StatOptions{}); isAbsent(err) {
+		err := q.fs.MarkDirectory(q.ctx, &clusterpb.MarkDirectoryRequest{Path: q.path(), Description: d, Create: true, Exclusive: exclusive})
+		if errno := errnoOf(err); errno != syscall.ENOTDIR && errno != syscall.EEXIST && errno != syscall.EISDIR { // else another came first, or a master is older
+			return err
+		}
+	}
+	return q.markDirectory(d, exclusive)
+}
+
+// markDirectory makes an object of a directory that most likely exists.
+func (q *request) markDirectory(d *clusterpb.ObjectDescription, exclusive bool) error {
 	for try := 1; ; try++ {
 		err := q.fs.Mkdir(q.ctx, q.path(), client.MkdirOptions{Recursive: true, AllowExists: !exclusive})
 		if errnoOf(err) == syscall.EEXIST && exclusive {
@@ -84,7 +95,7 @@ func (q *request) putDirectory(b *body, req *clusterpb.PutObjectRequest) error {
 		} else if err != nil {
 			return err
 		}
-		switch err := q.fs.MarkDirectory(q.ctx, &clusterpb.MarkDirectoryRequest{Path: q.path(), Description: b.describe(req.GetDescription())}); {
+		switch err := q.fs.MarkDirectory(q.ctx, &clusterpb.MarkDirectoryRequest{Path: q.path(), Description: d}); {
 		case errnoOf(err) == syscall.EACCES: // clients make all parents of their directory again, whoever owns them
 			return nil
 		case try == readTries || errnoOf(err) != syscall.ENOTDIR && errnoOf(err) != syscall.ESTALE && !isAbsent(err): // else it has gone with its last file just now

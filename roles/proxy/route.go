@@ -83,6 +83,8 @@ func onObject(method string, query url.Values, copies bool) operation {
 	const reading = "versionId partNumber response-cache-control response-content-disposition response-content-encoding " +
 		"response-content-language response-content-type response-expires"
 	switch upload := query.Has("uploadId"); {
+	case query.Has("tagging"):
+		return onTags(method)
 	case upload && method == http.MethodGet:
 		return operation{"ListParts", (*request).listParts, "uploadId max-parts part-number-marker encoding-type"}
 	case upload && method == http.MethodPut && copies:
@@ -109,6 +111,19 @@ func onObject(method string, query url.Values, copies bool) operation {
 	return operation{}
 }
 
+func onTags(method string) operation {
+	const parameters = "tagging versionId"
+	switch method {
+	case http.MethodGet:
+		return operation{"GetObjectTagging", (*request).getObjectTagging, parameters}
+	case http.MethodPut:
+		return operation{"PutObjectTagging", (*request).putObjectTagging, parameters}
+	case http.MethodDelete:
+		return operation{"DeleteObjectTagging", (*request).deleteObjectTagging, parameters}
+	}
+	return operation{}
+}
+
 // unsupported says whether a header asks for something that a client must not believe it has got.
 func unsupported(name, value string) bool {
 	name, amazon := strings.CutPrefix(name, "x-amz-")
@@ -122,7 +137,7 @@ func unsupported(name, value string) bool {
 	case name == "bucket-object-lock-enabled":
 		return !strings.EqualFold(value, "false")
 	}
-	return name == "tagging" || slices.ContainsFunc([]string{
+	return slices.ContainsFunc([]string{
 		"grant-", "server-side-encryption", "copy-source-server-side-encryption", "object-lock-", "website-", "write-offset-", "if-match-",
 	}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }

@@ -99,6 +99,7 @@ func admitted() map[string]string {
 		{"Locks", owners, "SetLock"},
 		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart AddPart ListParts AbortMultipart
 			ListMultiparts`},
+		{"Descriptions", owners, "DescribeObject TagObject"},
 		{"Paths", users, "ListSettings"},
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},

@@ -53,7 +53,12 @@ func TestKeys(t *testing.T) {
 		t.Errorf("%v, %v", b, err)
 	}
 	seen := map[string]bool{}
+	omitted := map[string]int{} // by directory
 	for info, err := range u.ListAll(t.Context(), "t") {
+		if info.Omitted != nil {
+			omitted[info.Name]++
+			continue
+		}
 		if err != nil || seen[info.Name] {
 			t.Fatalf("%+v, %v", info, err)
 		}
@@ -66,6 +71,9 @@ func TestKeys(t *testing.T) {
 	}
 	if len(seen) != 9+2500 {
 		t.Errorf("the tree has %d names", len(seen))
+	}
+	if want := "map[:8 b/:1 c/:1]"; fmt.Sprint(omitted) != want {
+		t.Errorf("the keys that are left out are in %v, want %s", omitted, want)
 	}
 }
 

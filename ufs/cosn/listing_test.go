@@ -94,6 +94,9 @@ func shown(t *testing.T, u *object.UFS) (names []string) {
 	for _, dir := range dirs {
 		for info, err := range u.List(t.Context(), dir) {
 			succeed(t, err)
+			if ufs.Errno(info.Omitted) == syscall.EILSEQ { // a key that is not shown
+				continue
+			}
 			if listed++; len(tree) < 200 {
 				if now, err := u.Stat(t.Context(), dir+info.Name); err != nil || now != info {
 					t.Errorf("%s is listed as %+v, Stat says %+v, %v", dir+info.Name, info, now, err)

@@ -79,6 +79,9 @@ func (u *UFS) nextVersion(old *minio.ObjectInfo, name string, d ufs.Draft, start
 	if d.Attributes != nil {
 		maps.Copy(options.UserMetadata, s3fs.Encode(*d.Attributes, false))
 	}
+	if d.Headers != nil {
+		return withHeaders(options, *d.Headers)
+	}
 	if old == nil {
 		return options
 	}

@@ -3,6 +3,7 @@ package object
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -183,8 +184,9 @@ func (c *collation) add(o minio.ObjectInfo) bool {
 		hidden := ufs.IsStaged(element) || mark && at+len(element) < len(rel)
 		if !hidden && !ufs.ValidElement(element) {
 			c.u.warn("a key that cannot be shown was left out of a listing", "bucket", c.u.opt.Bucket, "key", o.Key)
+			return c.enter(strings.TrimSuffix(name[:at], "/")) && c.omit(name[:at], rel[at:], "cannot be a path")
 		}
-		if hidden || !ufs.ValidElement(element) {
+		if hidden {
 			return c.enter(strings.TrimSuffix(name[:at], "/")) // which it made all the same
 		}
 		at += len(element) + 1
@@ -202,6 +204,11 @@ func (c *collation) add(o minio.ObjectInfo) bool {
 		c.waiting, c.taken = append(c.waiting, info), append(c.taken, name)
 	}
 	return true
+}
+
+// omit yields a key that no path can name. dir is empty or ends with a slash, and rest is the key from there on.
+func (c *collation) omit(dir, rest, why string) bool {
+	return c.yield(ufs.Info{Name: dir, Omitted: &ufs.Reason{Errno: syscall.EILSEQ, Text: fmt.Sprintf("the key %.100q %s", rest, why)}})
 }
 
 // enter yields the directories on the way to dir that have not been.
@@ -223,6 +230,9 @@ func (c *collation) release(rel string) bool {
 		switch {
 		case strings.HasPrefix(rel, last.Name+"/"):
 			c.u.warn("an object with the name of a directory was left out of a listing", "bucket", c.u.opt.Bucket, "key", c.prefix+last.Name)
+			if name := ufs.Base(last.Name); !c.omit(strings.TrimSuffix(last.Name, name), name, "has the name of a directory") {
+				return false
+			}
 		case strings.HasPrefix(rel, last.Name) && rel < last.Name+"/":
 			return true
 		case !c.yield(last):

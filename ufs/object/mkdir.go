@@ -77,5 +77,5 @@ func (u *UFS) keepParent(ctx context.Context, op, name string) error {
 	if there, err := u.holdsKeys(ctx, op, name, u.folder(parent)); there || err != nil {
 		return err
 	}
-	return u.mark(ctx, parent)
+	return u.keepMarker(ctx, parent)
 }

@@ -90,7 +90,7 @@ func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error
 			return err
 		}
 	}
-	if err := u.mark(ctx, dir); ufs.Errno(err) != syscall.EACCES { // removing needs no right to write
+	if err := u.keepMarker(ctx, dir); ufs.Errno(err) != syscall.EACCES { // removing needs no right to write
 		return err
 	}
 	return nil

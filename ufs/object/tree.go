@@ -133,7 +133,7 @@ func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.
 			if ufs.Errno(err) == syscall.ENOENT {
 				return
 			}
-			if (err != nil || !info.Dir) && !yield(minio.ObjectInfo{Key: folder + info.Name, LastModified: info.ModTime}, err) {
+			if (err != nil || !info.Dir && info.Omitted == nil) && !yield(minio.ObjectInfo{Key: folder + info.Name, LastModified: info.ModTime}, err) {
 				return
 			}
 		}

@@ -1,6 +1,7 @@
 package ufstest
 
 import (
+	"syscall"
 	"testing"
 
 	"goosefs/ufs"
@@ -13,6 +14,9 @@ func Tree(t testing.TB, u ufs.Flat, dir string) map[string]ufs.Info {
 	in := "" // the deepest directory that the listing has not left
 	for info, err := range u.ListAll(t.Context(), dir) {
 		must(t, err)
+		if ufs.Errno(info.Omitted) == syscall.EILSEQ {
+			continue
+		}
 		parent := ufs.Parent(info.Name)
 		for in != "" && in != parent {
 			in = ufs.Parent(in)

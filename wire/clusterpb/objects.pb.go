@@ -71,6 +71,9 @@ type ObjectDescription struct {
 	Upload            int64                  `protobuf:"varint,6,opt,name=upload,proto3" json:"upload,omitempty"`       // that has made it
 	Parts             int32                  `protobuf:"varint,7,opt,name=parts,proto3" json:"parts,omitempty"`
 	PartRuns          []*PartRun             `protobuf:"bytes,8,rep,name=part_runs,json=partRuns,proto3" json:"part_runs,omitempty"` // none if there are too many
+	Tags              map[string]string      `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Put               bool                   `protobuf:"varint,10,opt,name=put,proto3" json:"put,omitempty"`   // a client has given the headers and tags, and the bucket gets them
+	Read              bool                   `protobuf:"varint,11,opt,name=read,proto3" json:"read,omitempty"` // they were read from the bucket
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -159,6 +162,27 @@ func (x *ObjectDescription) GetPartRuns() []*PartRun {
 		return x.PartRuns
 	}
 	return nil
+}
+
+func (x *ObjectDescription) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *ObjectDescription) GetPut() bool {
+	if x != nil {
+		return x.Put
+	}
+	return false
+}
+
+func (x *ObjectDescription) GetRead() bool {
+	if x != nil {
+		return x.Read
+	}
+	return false
 }
 
 // PartRun is parts of one length that follow each other.
@@ -326,6 +350,9 @@ type MarkDirectoryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	Description   *ObjectDescription     `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	Create        bool                   `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`       // make it if it is missing. ENOTDIR if this master cannot: the caller then makes it first
+	Exclusive     bool                   `protobuf:"varint,4,opt,name=exclusive,proto3" json:"exclusive,omitempty"` // EALREADY if it is there
+	Operation     []byte                 `protobuf:"bytes,5,opt,name=operation,proto3" json:"operation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +401,191 @@ func (x *MarkDirectoryRequest) GetDescription() *ObjectDescription {
 	return nil
 }
 
+func (x *MarkDirectoryRequest) GetCreate() bool {
+	if x != nil {
+		return x.Create
+	}
+	return false
+}
+
+func (x *MarkDirectoryRequest) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
+}
+
+func (x *MarkDirectoryRequest) GetOperation() []byte {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+type DescribeObjectRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Id            int64                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	Present       bool                   `protobuf:"varint,3,opt,name=present,proto3" json:"present,omitempty"` // ask the bucket for what another program may have changed, also for the tags
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeObjectRequest) Reset() {
+	*x = DescribeObjectRequest{}
+	mi := &file_cluster_objects_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeObjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeObjectRequest) ProtoMessage() {}
+
+func (x *DescribeObjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeObjectRequest.ProtoReflect.Descriptor instead.
+func (*DescribeObjectRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DescribeObjectRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *DescribeObjectRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *DescribeObjectRequest) GetPresent() bool {
+	if x != nil {
+		return x.Present
+	}
+	return false
+}
+
+type DescribedObject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Description   *ObjectDescription     `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
+	Plain         bool                   `protobuf:"varint,2,opt,name=plain,proto3" json:"plain,omitempty"` // the source of the path is no bucket, so the status of its files says all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribedObject) Reset() {
+	*x = DescribedObject{}
+	mi := &file_cluster_objects_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribedObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribedObject) ProtoMessage() {}
+
+func (x *DescribedObject) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribedObject.ProtoReflect.Descriptor instead.
+func (*DescribedObject) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DescribedObject) GetDescription() *ObjectDescription {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+func (x *DescribedObject) GetPlain() bool {
+	if x != nil {
+		return x.Plain
+	}
+	return false
+}
+
+type TagObjectRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Tags          map[string]string      `protobuf:"bytes,2,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TagObjectRequest) Reset() {
+	*x = TagObjectRequest{}
+	mi := &file_cluster_objects_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TagObjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TagObjectRequest) ProtoMessage() {}
+
+func (x *TagObjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TagObjectRequest.ProtoReflect.Descriptor instead.
+func (*TagObjectRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *TagObjectRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *TagObjectRequest) GetTags() map[string]string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
 type DeleteObjectRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -386,7 +598,7 @@ type DeleteObjectRequest struct {
 
 func (x *DeleteObjectRequest) Reset() {
 	*x = DeleteObjectRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[5]
+	mi := &file_cluster_objects_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +610,7 @@ func (x *DeleteObjectRequest) String() string {
 func (*DeleteObjectRequest) ProtoMessage() {}
 
 func (x *DeleteObjectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[5]
+	mi := &file_cluster_objects_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +623,7 @@ func (x *DeleteObjectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectRequest.ProtoReflect.Descriptor instead.
 func (*DeleteObjectRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{5}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteObjectRequest) GetPath() string {
@@ -457,7 +669,7 @@ type ListObjectsRequest struct {
 
 func (x *ListObjectsRequest) Reset() {
 	*x = ListObjectsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[6]
+	mi := &file_cluster_objects_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +681,7 @@ func (x *ListObjectsRequest) String() string {
 func (*ListObjectsRequest) ProtoMessage() {}
 
 func (x *ListObjectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[6]
+	mi := &file_cluster_objects_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +694,7 @@ func (x *ListObjectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjectsRequest.ProtoReflect.Descriptor instead.
 func (*ListObjectsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{6}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListObjectsRequest) GetPath() string {
@@ -544,7 +756,7 @@ type ObjectPage struct {
 
 func (x *ObjectPage) Reset() {
 	*x = ObjectPage{}
-	mi := &file_cluster_objects_proto_msgTypes[7]
+	mi := &file_cluster_objects_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +768,7 @@ func (x *ObjectPage) String() string {
 func (*ObjectPage) ProtoMessage() {}
 
 func (x *ObjectPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[7]
+	mi := &file_cluster_objects_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +781,7 @@ func (x *ObjectPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObjectPage.ProtoReflect.Descriptor instead.
 func (*ObjectPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{7}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ObjectPage) GetObjects() []*ListedObject {
@@ -600,7 +812,7 @@ type ListedObject struct {
 
 func (x *ListedObject) Reset() {
 	*x = ListedObject{}
-	mi := &file_cluster_objects_proto_msgTypes[8]
+	mi := &file_cluster_objects_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +824,7 @@ func (x *ListedObject) String() string {
 func (*ListedObject) ProtoMessage() {}
 
 func (x *ListedObject) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[8]
+	mi := &file_cluster_objects_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +837,7 @@ func (x *ListedObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedObject.ProtoReflect.Descriptor instead.
 func (*ListedObject) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{8}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListedObject) GetKey() string {
@@ -681,7 +893,7 @@ type StartMultipartRequest struct {
 
 func (x *StartMultipartRequest) Reset() {
 	*x = StartMultipartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[9]
+	mi := &file_cluster_objects_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +905,7 @@ func (x *StartMultipartRequest) String() string {
 func (*StartMultipartRequest) ProtoMessage() {}
 
 func (x *StartMultipartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[9]
+	mi := &file_cluster_objects_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +918,7 @@ func (x *StartMultipartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipartRequest.ProtoReflect.Descriptor instead.
 func (*StartMultipartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{9}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StartMultipartRequest) GetPath() string {
@@ -745,7 +957,7 @@ type MultipartUpload struct {
 
 func (x *MultipartUpload) Reset() {
 	*x = MultipartUpload{}
-	mi := &file_cluster_objects_proto_msgTypes[10]
+	mi := &file_cluster_objects_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +969,7 @@ func (x *MultipartUpload) String() string {
 func (*MultipartUpload) ProtoMessage() {}
 
 func (x *MultipartUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[10]
+	mi := &file_cluster_objects_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +982,7 @@ func (x *MultipartUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartUpload.ProtoReflect.Descriptor instead.
 func (*MultipartUpload) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{10}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MultipartUpload) GetPath() string {
@@ -836,7 +1048,7 @@ type AddPartRequest struct {
 
 func (x *AddPartRequest) Reset() {
 	*x = AddPartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[11]
+	mi := &file_cluster_objects_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +1060,7 @@ func (x *AddPartRequest) String() string {
 func (*AddPartRequest) ProtoMessage() {}
 
 func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[11]
+	mi := &file_cluster_objects_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1073,7 @@ func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPartRequest.ProtoReflect.Descriptor instead.
 func (*AddPartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{11}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AddPartRequest) GetPath() string {
@@ -918,7 +1130,7 @@ type ListPartsRequest struct {
 
 func (x *ListPartsRequest) Reset() {
 	*x = ListPartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[12]
+	mi := &file_cluster_objects_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1142,7 @@ func (x *ListPartsRequest) String() string {
 func (*ListPartsRequest) ProtoMessage() {}
 
 func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[12]
+	mi := &file_cluster_objects_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1155,7 @@ func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{12}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListPartsRequest) GetPath() string {
@@ -985,7 +1197,7 @@ type PartPage struct {
 
 func (x *PartPage) Reset() {
 	*x = PartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[13]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1209,7 @@ func (x *PartPage) String() string {
 func (*PartPage) ProtoMessage() {}
 
 func (x *PartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[13]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1222,7 @@ func (x *PartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartPage.ProtoReflect.Descriptor instead.
 func (*PartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{13}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PartPage) GetUpload() *MultipartUpload {
@@ -1047,7 +1259,7 @@ type UploadedPart struct {
 
 func (x *UploadedPart) Reset() {
 	*x = UploadedPart{}
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1271,7 @@ func (x *UploadedPart) String() string {
 func (*UploadedPart) ProtoMessage() {}
 
 func (x *UploadedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1284,7 @@ func (x *UploadedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadedPart.ProtoReflect.Descriptor instead.
 func (*UploadedPart) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UploadedPart) GetNumber() int32 {
@@ -1121,7 +1333,7 @@ type AbortMultipartRequest struct {
 
 func (x *AbortMultipartRequest) Reset() {
 	*x = AbortMultipartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1345,7 @@ func (x *AbortMultipartRequest) String() string {
 func (*AbortMultipartRequest) ProtoMessage() {}
 
 func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1358,7 @@ func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipartRequest.ProtoReflect.Descriptor instead.
 func (*AbortMultipartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AbortMultipartRequest) GetPath() string {
@@ -1184,7 +1396,7 @@ type ListMultipartsRequest struct {
 
 func (x *ListMultipartsRequest) Reset() {
 	*x = ListMultipartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1408,7 @@ func (x *ListMultipartsRequest) String() string {
 func (*ListMultipartsRequest) ProtoMessage() {}
 
 func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1421,7 @@ func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMultipartsRequest.ProtoReflect.Descriptor instead.
 func (*ListMultipartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListMultipartsRequest) GetPath() string {
@@ -1264,7 +1476,7 @@ type MultipartPage struct {
 
 func (x *MultipartPage) Reset() {
 	*x = MultipartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1488,7 @@ func (x *MultipartPage) String() string {
 func (*MultipartPage) ProtoMessage() {}
 
 func (x *MultipartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1501,7 @@ func (x *MultipartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartPage.ProtoReflect.Descriptor instead.
 func (*MultipartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MultipartPage) GetUploads() []*MultipartUpload {
@@ -1318,7 +1530,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1542,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1555,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AccessKey) GetId() string {
@@ -1384,7 +1596,7 @@ type IssueAccessKeyRequest struct {
 
 func (x *IssueAccessKeyRequest) Reset() {
 	*x = IssueAccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1608,7 @@ func (x *IssueAccessKeyRequest) String() string {
 func (*IssueAccessKeyRequest) ProtoMessage() {}
 
 func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1621,7 @@ func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueAccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*IssueAccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *IssueAccessKeyRequest) GetKey() *AccessKey {
@@ -1434,7 +1646,7 @@ type ListAccessKeysRequest struct {
 
 func (x *ListAccessKeysRequest) Reset() {
 	*x = ListAccessKeysRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1658,7 @@ func (x *ListAccessKeysRequest) String() string {
 func (*ListAccessKeysRequest) ProtoMessage() {}
 
 func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1671,7 @@ func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAccessKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListAccessKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{23}
 }
 
 type AccessKeyList struct {
@@ -1471,7 +1683,7 @@ type AccessKeyList struct {
 
 func (x *AccessKeyList) Reset() {
 	*x = AccessKeyList{}
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1695,7 @@ func (x *AccessKeyList) String() string {
 func (*AccessKeyList) ProtoMessage() {}
 
 func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1708,7 @@ func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyList.ProtoReflect.Descriptor instead.
 func (*AccessKeyList) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AccessKeyList) GetKeys() []*AccessKey {
@@ -1516,7 +1728,7 @@ type AccessKeyRequest struct {
 
 func (x *AccessKeyRequest) Reset() {
 	*x = AccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1740,7 @@ func (x *AccessKeyRequest) String() string {
 func (*AccessKeyRequest) ProtoMessage() {}
 
 func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1753,7 @@ func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*AccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AccessKeyRequest) GetId() string {
@@ -1563,7 +1775,7 @@ var File_cluster_objects_proto protoreflect.FileDescriptor
 const file_cluster_objects_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/objects.proto\x12\x12goosefs.cluster.v1\x1a\x13cluster/files.proto\x1a\x1dgrpc/file_system_master.proto\"\x0e\n" +
-	"\fObjectsReply\"\x82\x03\n" +
+	"\fObjectsReply\"\xa6\x04\n" +
 	"\x11ObjectDescription\x12\x12\n" +
 	"\x04etag\x18\x01 \x01(\tR\x04etag\x12L\n" +
 	"\aheaders\x18\x02 \x03(\v22.goosefs.cluster.v1.ObjectDescription.HeadersEntryR\aheaders\x12-\n" +
@@ -1572,10 +1784,17 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\tcomposite\x18\x05 \x01(\bR\tcomposite\x12\x16\n" +
 	"\x06upload\x18\x06 \x01(\x03R\x06upload\x12\x14\n" +
 	"\x05parts\x18\a \x01(\x05R\x05parts\x128\n" +
-	"\tpart_runs\x18\b \x03(\v2\x1b.goosefs.cluster.v1.PartRunR\bpartRuns\x1a:\n" +
+	"\tpart_runs\x18\b \x03(\v2\x1b.goosefs.cluster.v1.PartRunR\bpartRuns\x12C\n" +
+	"\x04tags\x18\t \x03(\v2/.goosefs.cluster.v1.ObjectDescription.TagsEntryR\x04tags\x12\x10\n" +
+	"\x03put\x18\n" +
+	" \x01(\bR\x03put\x12\x12\n" +
+	"\x04read\x18\v \x01(\bR\x04read\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"7\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
 	"\aPartRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\"\xc2\x02\n" +
@@ -1588,10 +1807,26 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\vdescription\x18\x06 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\x12\x12\n" +
 	"\x04mode\x18\a \x01(\rR\x04mode\x12\x19\n" +
 	"\bif_match\x18\b \x01(\tR\aifMatch\x12\"\n" +
-	"\rif_none_match\x18\t \x01(\tR\vifNoneMatch\"s\n" +
+	"\rif_none_match\x18\t \x01(\tR\vifNoneMatch\"\xc7\x01\n" +
 	"\x14MarkDirectoryRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12G\n" +
-	"\vdescription\x18\x02 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\"\x80\x01\n" +
+	"\vdescription\x18\x02 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\x12\x16\n" +
+	"\x06create\x18\x03 \x01(\bR\x06create\x12\x1c\n" +
+	"\texclusive\x18\x04 \x01(\bR\texclusive\x12\x1c\n" +
+	"\toperation\x18\x05 \x01(\fR\toperation\"U\n" +
+	"\x15DescribeObjectRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x18\n" +
+	"\apresent\x18\x03 \x01(\bR\apresent\"p\n" +
+	"\x0fDescribedObject\x12G\n" +
+	"\vdescription\x18\x01 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\x12\x14\n" +
+	"\x05plain\x18\x02 \x01(\bR\x05plain\"\xa3\x01\n" +
+	"\x10TagObjectRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12B\n" +
+	"\x04tags\x18\x02 \x03(\v2..goosefs.cluster.v1.TagObjectRequest.TagsEntryR\x04tags\x1a7\n" +
+	"\tTagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x01\n" +
 	"\x13DeleteObjectRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x1c\n" +
@@ -1692,7 +1927,10 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\aAddPart\x12\".goosefs.cluster.v1.AddPartRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12O\n" +
 	"\tListParts\x12$.goosefs.cluster.v1.ListPartsRequest\x1a\x1c.goosefs.cluster.v1.PartPage\x12]\n" +
 	"\x0eAbortMultipart\x12).goosefs.cluster.v1.AbortMultipartRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12^\n" +
-	"\x0eListMultiparts\x12).goosefs.cluster.v1.ListMultipartsRequest\x1a!.goosefs.cluster.v1.MultipartPage2\xfc\x02\n" +
+	"\x0eListMultiparts\x12).goosefs.cluster.v1.ListMultipartsRequest\x1a!.goosefs.cluster.v1.MultipartPage2\xc5\x01\n" +
+	"\fDescriptions\x12`\n" +
+	"\x0eDescribeObject\x12).goosefs.cluster.v1.DescribeObjectRequest\x1a#.goosefs.cluster.v1.DescribedObject\x12S\n" +
+	"\tTagObject\x12$.goosefs.cluster.v1.TagObjectRequest\x1a .goosefs.cluster.v1.ObjectsReply2\xfc\x02\n" +
 	"\n" +
 	"AccessKeys\x12]\n" +
 	"\x0eIssueAccessKey\x12).goosefs.cluster.v1.IssueAccessKeyRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12^\n" +
@@ -1712,85 +1950,97 @@ func file_cluster_objects_proto_rawDescGZIP() []byte {
 	return file_cluster_objects_proto_rawDescData
 }
 
-var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_cluster_objects_proto_goTypes = []any{
 	(*ObjectsReply)(nil),          // 0: goosefs.cluster.v1.ObjectsReply
 	(*ObjectDescription)(nil),     // 1: goosefs.cluster.v1.ObjectDescription
 	(*PartRun)(nil),               // 2: goosefs.cluster.v1.PartRun
 	(*PutObjectRequest)(nil),      // 3: goosefs.cluster.v1.PutObjectRequest
 	(*MarkDirectoryRequest)(nil),  // 4: goosefs.cluster.v1.MarkDirectoryRequest
-	(*DeleteObjectRequest)(nil),   // 5: goosefs.cluster.v1.DeleteObjectRequest
-	(*ListObjectsRequest)(nil),    // 6: goosefs.cluster.v1.ListObjectsRequest
-	(*ObjectPage)(nil),            // 7: goosefs.cluster.v1.ObjectPage
-	(*ListedObject)(nil),          // 8: goosefs.cluster.v1.ListedObject
-	(*StartMultipartRequest)(nil), // 9: goosefs.cluster.v1.StartMultipartRequest
-	(*MultipartUpload)(nil),       // 10: goosefs.cluster.v1.MultipartUpload
-	(*AddPartRequest)(nil),        // 11: goosefs.cluster.v1.AddPartRequest
-	(*ListPartsRequest)(nil),      // 12: goosefs.cluster.v1.ListPartsRequest
-	(*PartPage)(nil),              // 13: goosefs.cluster.v1.PartPage
-	(*UploadedPart)(nil),          // 14: goosefs.cluster.v1.UploadedPart
-	(*AbortMultipartRequest)(nil), // 15: goosefs.cluster.v1.AbortMultipartRequest
-	(*ListMultipartsRequest)(nil), // 16: goosefs.cluster.v1.ListMultipartsRequest
-	(*MultipartPage)(nil),         // 17: goosefs.cluster.v1.MultipartPage
-	(*AccessKey)(nil),             // 18: goosefs.cluster.v1.AccessKey
-	(*IssueAccessKeyRequest)(nil), // 19: goosefs.cluster.v1.IssueAccessKeyRequest
-	(*ListAccessKeysRequest)(nil), // 20: goosefs.cluster.v1.ListAccessKeysRequest
-	(*AccessKeyList)(nil),         // 21: goosefs.cluster.v1.AccessKeyList
-	(*AccessKeyRequest)(nil),      // 22: goosefs.cluster.v1.AccessKeyRequest
-	nil,                           // 23: goosefs.cluster.v1.ObjectDescription.HeadersEntry
-	(*NewBytes)(nil),              // 24: goosefs.cluster.v1.NewBytes
-	(*pb.GetStatusPResponse)(nil), // 25: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	(*DescribeObjectRequest)(nil), // 5: goosefs.cluster.v1.DescribeObjectRequest
+	(*DescribedObject)(nil),       // 6: goosefs.cluster.v1.DescribedObject
+	(*TagObjectRequest)(nil),      // 7: goosefs.cluster.v1.TagObjectRequest
+	(*DeleteObjectRequest)(nil),   // 8: goosefs.cluster.v1.DeleteObjectRequest
+	(*ListObjectsRequest)(nil),    // 9: goosefs.cluster.v1.ListObjectsRequest
+	(*ObjectPage)(nil),            // 10: goosefs.cluster.v1.ObjectPage
+	(*ListedObject)(nil),          // 11: goosefs.cluster.v1.ListedObject
+	(*StartMultipartRequest)(nil), // 12: goosefs.cluster.v1.StartMultipartRequest
+	(*MultipartUpload)(nil),       // 13: goosefs.cluster.v1.MultipartUpload
+	(*AddPartRequest)(nil),        // 14: goosefs.cluster.v1.AddPartRequest
+	(*ListPartsRequest)(nil),      // 15: goosefs.cluster.v1.ListPartsRequest
+	(*PartPage)(nil),              // 16: goosefs.cluster.v1.PartPage
+	(*UploadedPart)(nil),          // 17: goosefs.cluster.v1.UploadedPart
+	(*AbortMultipartRequest)(nil), // 18: goosefs.cluster.v1.AbortMultipartRequest
+	(*ListMultipartsRequest)(nil), // 19: goosefs.cluster.v1.ListMultipartsRequest
+	(*MultipartPage)(nil),         // 20: goosefs.cluster.v1.MultipartPage
+	(*AccessKey)(nil),             // 21: goosefs.cluster.v1.AccessKey
+	(*IssueAccessKeyRequest)(nil), // 22: goosefs.cluster.v1.IssueAccessKeyRequest
+	(*ListAccessKeysRequest)(nil), // 23: goosefs.cluster.v1.ListAccessKeysRequest
+	(*AccessKeyList)(nil),         // 24: goosefs.cluster.v1.AccessKeyList
+	(*AccessKeyRequest)(nil),      // 25: goosefs.cluster.v1.AccessKeyRequest
+	nil,                           // 26: goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	nil,                           // 27: goosefs.cluster.v1.ObjectDescription.TagsEntry
+	nil,                           // 28: goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	(*NewBytes)(nil),              // 29: goosefs.cluster.v1.NewBytes
+	(*pb.GetStatusPResponse)(nil), // 30: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
 }
 var file_cluster_objects_proto_depIdxs = []int32{
-	23, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	26, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
 	2,  // 1: goosefs.cluster.v1.ObjectDescription.part_runs:type_name -> goosefs.cluster.v1.PartRun
-	24, // 2: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	1,  // 3: goosefs.cluster.v1.PutObjectRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	1,  // 4: goosefs.cluster.v1.MarkDirectoryRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	8,  // 5: goosefs.cluster.v1.ObjectPage.objects:type_name -> goosefs.cluster.v1.ListedObject
-	1,  // 6: goosefs.cluster.v1.StartMultipartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	1,  // 7: goosefs.cluster.v1.MultipartUpload.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	24, // 8: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	1,  // 9: goosefs.cluster.v1.AddPartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	10, // 10: goosefs.cluster.v1.PartPage.upload:type_name -> goosefs.cluster.v1.MultipartUpload
-	14, // 11: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
-	1,  // 12: goosefs.cluster.v1.UploadedPart.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	10, // 13: goosefs.cluster.v1.MultipartPage.uploads:type_name -> goosefs.cluster.v1.MultipartUpload
-	18, // 14: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
-	18, // 15: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
-	3,  // 16: goosefs.cluster.v1.Objects.CheckObject:input_type -> goosefs.cluster.v1.PutObjectRequest
-	3,  // 17: goosefs.cluster.v1.Objects.PutObject:input_type -> goosefs.cluster.v1.PutObjectRequest
-	4,  // 18: goosefs.cluster.v1.Objects.MarkDirectory:input_type -> goosefs.cluster.v1.MarkDirectoryRequest
-	5,  // 19: goosefs.cluster.v1.Objects.DeleteObject:input_type -> goosefs.cluster.v1.DeleteObjectRequest
-	6,  // 20: goosefs.cluster.v1.Objects.ListObjects:input_type -> goosefs.cluster.v1.ListObjectsRequest
-	9,  // 21: goosefs.cluster.v1.Objects.StartMultipart:input_type -> goosefs.cluster.v1.StartMultipartRequest
-	11, // 22: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
-	12, // 23: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
-	15, // 24: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
-	16, // 25: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
-	19, // 26: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
-	20, // 27: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
-	22, // 28: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	22, // 29: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	0,  // 30: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	25, // 31: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	0,  // 32: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
-	0,  // 33: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	7,  // 34: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
-	10, // 35: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
-	0,  // 36: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
-	13, // 37: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
-	0,  // 38: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
-	17, // 39: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
-	0,  // 40: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	21, // 41: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
-	0,  // 42: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	18, // 43: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
-	30, // [30:44] is the sub-list for method output_type
-	16, // [16:30] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	27, // 2: goosefs.cluster.v1.ObjectDescription.tags:type_name -> goosefs.cluster.v1.ObjectDescription.TagsEntry
+	29, // 3: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	1,  // 4: goosefs.cluster.v1.PutObjectRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 5: goosefs.cluster.v1.MarkDirectoryRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 6: goosefs.cluster.v1.DescribedObject.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	28, // 7: goosefs.cluster.v1.TagObjectRequest.tags:type_name -> goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	11, // 8: goosefs.cluster.v1.ObjectPage.objects:type_name -> goosefs.cluster.v1.ListedObject
+	1,  // 9: goosefs.cluster.v1.StartMultipartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	1,  // 10: goosefs.cluster.v1.MultipartUpload.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	29, // 11: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	1,  // 12: goosefs.cluster.v1.AddPartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	13, // 13: goosefs.cluster.v1.PartPage.upload:type_name -> goosefs.cluster.v1.MultipartUpload
+	17, // 14: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
+	1,  // 15: goosefs.cluster.v1.UploadedPart.description:type_name -> goosefs.cluster.v1.ObjectDescription
+	13, // 16: goosefs.cluster.v1.MultipartPage.uploads:type_name -> goosefs.cluster.v1.MultipartUpload
+	21, // 17: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
+	21, // 18: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
+	3,  // 19: goosefs.cluster.v1.Objects.CheckObject:input_type -> goosefs.cluster.v1.PutObjectRequest
+	3,  // 20: goosefs.cluster.v1.Objects.PutObject:input_type -> goosefs.cluster.v1.PutObjectRequest
+	4,  // 21: goosefs.cluster.v1.Objects.MarkDirectory:input_type -> goosefs.cluster.v1.MarkDirectoryRequest
+	8,  // 22: goosefs.cluster.v1.Objects.DeleteObject:input_type -> goosefs.cluster.v1.DeleteObjectRequest
+	9,  // 23: goosefs.cluster.v1.Objects.ListObjects:input_type -> goosefs.cluster.v1.ListObjectsRequest
+	12, // 24: goosefs.cluster.v1.Objects.StartMultipart:input_type -> goosefs.cluster.v1.StartMultipartRequest
+	14, // 25: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
+	15, // 26: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
+	18, // 27: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
+	19, // 28: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
+	5,  // 29: goosefs.cluster.v1.Descriptions.DescribeObject:input_type -> goosefs.cluster.v1.DescribeObjectRequest
+	7,  // 30: goosefs.cluster.v1.Descriptions.TagObject:input_type -> goosefs.cluster.v1.TagObjectRequest
+	22, // 31: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
+	23, // 32: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
+	25, // 33: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	25, // 34: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	0,  // 35: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	30, // 36: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	0,  // 37: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 38: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	10, // 39: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
+	13, // 40: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
+	0,  // 41: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
+	16, // 42: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
+	0,  // 43: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
+	20, // 44: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
+	6,  // 45: goosefs.cluster.v1.Descriptions.DescribeObject:output_type -> goosefs.cluster.v1.DescribedObject
+	0,  // 46: goosefs.cluster.v1.Descriptions.TagObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 47: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	24, // 48: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
+	0,  // 49: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	21, // 50: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
+	35, // [35:51] is the sub-list for method output_type
+	19, // [19:35] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_cluster_objects_proto_init() }
@@ -1805,9 +2055,9 @@ func file_cluster_objects_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_objects_proto_rawDesc), len(file_cluster_objects_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   29,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_cluster_objects_proto_goTypes,
 		DependencyIndexes: file_cluster_objects_proto_depIdxs,

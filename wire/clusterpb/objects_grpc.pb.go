@@ -48,7 +48,7 @@ type ObjectsClient interface {
 	MarkDirectory(ctx context.Context, in *MarkDirectoryRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
 	// DeleteObject removes a file, or the object that a directory is, and then the directories above that only it has implied.
 	DeleteObject(ctx context.Context, in *DeleteObjectRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
-	// ListObjects lists a page of a tree in the order of the keys.
+	// ListObjects lists a page of a tree in the order of the keys. EEXIST says that a bucket has keys there which no path can name.
 	ListObjects(ctx context.Context, in *ListObjectsRequest, opts ...grpc.CallOption) (*ObjectPage, error)
 	StartMultipart(ctx context.Context, in *StartMultipartRequest, opts ...grpc.CallOption) (*MultipartUpload, error)
 	AddPart(ctx context.Context, in *AddPartRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
@@ -180,7 +180,7 @@ type ObjectsServer interface {
 	MarkDirectory(context.Context, *MarkDirectoryRequest) (*ObjectsReply, error)
 	// DeleteObject removes a file, or the object that a directory is, and then the directories above that only it has implied.
 	DeleteObject(context.Context, *DeleteObjectRequest) (*ObjectsReply, error)
-	// ListObjects lists a page of a tree in the order of the keys.
+	// ListObjects lists a page of a tree in the order of the keys. EEXIST says that a bucket has keys there which no path can name.
 	ListObjects(context.Context, *ListObjectsRequest) (*ObjectPage, error)
 	StartMultipart(context.Context, *StartMultipartRequest) (*MultipartUpload, error)
 	AddPart(context.Context, *AddPartRequest) (*ObjectsReply, error)
@@ -475,6 +475,154 @@ var Objects_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListMultiparts",
 			Handler:    _Objects_ListMultiparts_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "cluster/objects.proto",
+}
+
+const (
+	Descriptions_DescribeObject_FullMethodName = "/goosefs.cluster.v1.Descriptions/DescribeObject"
+	Descriptions_TagObject_FullMethodName      = "/goosefs.cluster.v1.Descriptions/TagObject"
+)
+
+// DescriptionsClient is the client API for Descriptions service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Descriptions has what objects have besides their bytes.
+type DescriptionsClient interface {
+	// DescribeObject tells the headers of a version, which it reads from the bucket if they did not come by a put. ESTALE if it is gone.
+	DescribeObject(ctx context.Context, in *DescribeObjectRequest, opts ...grpc.CallOption) (*DescribedObject, error)
+	// TagObject replaces the tags of a file, also in its bucket.
+	TagObject(ctx context.Context, in *TagObjectRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
+}
+
+type descriptionsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDescriptionsClient(cc grpc.ClientConnInterface) DescriptionsClient {
+	return &descriptionsClient{cc}
+}
+
+func (c *descriptionsClient) DescribeObject(ctx context.Context, in *DescribeObjectRequest, opts ...grpc.CallOption) (*DescribedObject, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribedObject)
+	err := c.cc.Invoke(ctx, Descriptions_DescribeObject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *descriptionsClient) TagObject(ctx context.Context, in *TagObjectRequest, opts ...grpc.CallOption) (*ObjectsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ObjectsReply)
+	err := c.cc.Invoke(ctx, Descriptions_TagObject_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DescriptionsServer is the server API for Descriptions service.
+// All implementations must embed UnimplementedDescriptionsServer
+// for forward compatibility.
+//
+// Descriptions has what objects have besides their bytes.
+type DescriptionsServer interface {
+	// DescribeObject tells the headers of a version, which it reads from the bucket if they did not come by a put. ESTALE if it is gone.
+	DescribeObject(context.Context, *DescribeObjectRequest) (*DescribedObject, error)
+	// TagObject replaces the tags of a file, also in its bucket.
+	TagObject(context.Context, *TagObjectRequest) (*ObjectsReply, error)
+	mustEmbedUnimplementedDescriptionsServer()
+}
+
+// UnimplementedDescriptionsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDescriptionsServer struct{}
+
+func (UnimplementedDescriptionsServer) DescribeObject(context.Context, *DescribeObjectRequest) (*DescribedObject, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeObject not implemented")
+}
+func (UnimplementedDescriptionsServer) TagObject(context.Context, *TagObjectRequest) (*ObjectsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method TagObject not implemented")
+}
+func (UnimplementedDescriptionsServer) mustEmbedUnimplementedDescriptionsServer() {}
+func (UnimplementedDescriptionsServer) testEmbeddedByValue()                      {}
+
+// UnsafeDescriptionsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DescriptionsServer will
+// result in compilation errors.
+type UnsafeDescriptionsServer interface {
+	mustEmbedUnimplementedDescriptionsServer()
+}
+
+func RegisterDescriptionsServer(s grpc.ServiceRegistrar, srv DescriptionsServer) {
+	// If the following call panics, it indicates UnimplementedDescriptionsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Descriptions_ServiceDesc, srv)
+}
+
+func _Descriptions_DescribeObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeObjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DescriptionsServer).DescribeObject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Descriptions_DescribeObject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DescriptionsServer).DescribeObject(ctx, req.(*DescribeObjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Descriptions_TagObject_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TagObjectRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DescriptionsServer).TagObject(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Descriptions_TagObject_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DescriptionsServer).TagObject(ctx, req.(*TagObjectRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Descriptions_ServiceDesc is the grpc.ServiceDesc for Descriptions service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Descriptions_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "goosefs.cluster.v1.Descriptions",
+	HandlerType: (*DescriptionsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "DescribeObject",
+			Handler:    _Descriptions_DescribeObject_Handler,
+		},
+		{
+			MethodName: "TagObject",
+			Handler:    _Descriptions_TagObject_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

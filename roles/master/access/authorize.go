@@ -139,7 +139,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 		removeMountOptions(reply)
 	}
 	k.hideNames(c, req, reply)
-	return reply, err
+	return reply, k.Conceal(ctx, err)
 }
 
 // readsOnly says whether a call only reads the path that it names.

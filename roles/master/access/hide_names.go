@@ -1,12 +1,14 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"syscall"
 
+	"goosefs/metastore"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -49,6 +51,15 @@ func (k *Checker) withoutHiddenPath(c caller, p string, err error) error {
 		return err
 	}
 	return permissionError(requirement{op: "access", path: "a file"}, errno, "user=%s, a file in a directory that the user may not list", c.user)
+}
+
+// Conceal removes the text from an error that tells of another path, if the user of ctx may not list that.
+func (k *Checker) Conceal(ctx context.Context, err error) error {
+	e, worded := errors.AsType[*metastore.Error](err)
+	if !worded || e.Other == "" || k.shows(k.callerOf(ctx), "/", e.Other) {
+		return err
+	}
+	return &metastore.Error{Text: e.Err.Path + " waits for an earlier change, which the under file system has not followed; " + hiddenReason, Err: e.Err}
 }
 
 // reaches reports whether the caller may search all directories above a mount point. Clients need the mounts that they can use.

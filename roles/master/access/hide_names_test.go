@@ -1,8 +1,11 @@
 package access
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 
 	"goosefs/metastore"
@@ -19,6 +22,17 @@ type treeOf struct {
 func (n treeOf) Chain(p string) ([]metastore.Inode, string, bool, error) {
 	chain, whole := chainOf(n.tree, p)
 	return chain, p, whole, nil
+}
+
+func TestErrorNamesAnotherPathOnlyToWhoMayListIt(t *testing.T) {
+	k := &Checker{Namespace: treeOf{tree: readTree(t, "/ root root 755\n/hers/ alice alice 700\n")}}
+	err := &metastore.Error{Text: "it waits for /hers/SECRET", Err: &fs.PathError{Path: "/f", Err: syscall.EBUSY}, Other: "/hers/SECRET"}
+	for user, sees := range map[string]bool{"alice": true, "bob": false} {
+		got := k.Conceal(auth.With(t.Context(), auth.Identity{User: user}), err)
+		if strings.Contains(got.Error(), "SECRET") != sees || !errors.Is(got, syscall.EBUSY) {
+			t.Errorf("%s is told: %v", user, got)
+		}
+	}
 }
 
 func TestFailuresNameFilesOnlyToSuperusers(t *testing.T) {

@@ -36,8 +36,12 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return one("publish", r.GetPath(), toWrite)
 	case *clusterpb.PutObjectRequest, *clusterpb.StartMultipartRequest, *clusterpb.AddPartRequest, *clusterpb.ListPartsRequest, *clusterpb.AbortMultipartRequest:
 		return one("put", r.(interface{ GetPath() string }).GetPath(), toWrite)
-	case *clusterpb.MarkDirectoryRequest:
+	case *clusterpb.MarkDirectoryRequest: // a missing one is checked when it is made
 		return one("put", r.GetPath(), toFill)
+	case *clusterpb.DescribeObjectRequest:
+		return one("stat", r.GetPath(), toStat)
+	case *clusterpb.TagObjectRequest:
+		return one("tag", r.GetPath(), toWrite)
 	case *clusterpb.DeleteObjectRequest:
 		return one("delete", r.GetPath(), toRemove)
 	case *clusterpb.ListObjectsRequest: // each directory below it is checked when the listing comes to it

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -21,7 +22,7 @@ func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectR
 	var r metastore.Resolution
 	var err error
 	if !s.Leader.Applied(c.OpID) {
-		switch r, err = s.lookUpDoomed(ctx, req); {
+		switch r, err = s.lookUpPresent(ctx, c.Path, req.GetDirectory(), req); {
 		case err != nil:
 			return nil, err
 		case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
@@ -37,32 +38,41 @@ func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectR
 		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
 	case errnoOf(err) == syscall.ESTALE && req.GetIfMatch() != "":
 		err = errCondition("delete", c.Path)
-	case errnoOf(err) == syscall.ENOTEMPTY && req.GetDirectory(): // it goes with its last file
-		if err = nil; r.Inode != nil && r.Inode.Description() != nil {
-			err = s.setMark(ctx, r, metastore.SetAttribute{RemoveXattr: []string{metastore.DescriptionXattr}})
-			s.removeImplied(ctx, r.Path) // which may have gone just now
-		}
+	case errnoOf(err) == syscall.ENOTEMPTY && req.GetDirectory():
+		err = s.unmark(ctx, r)
 	}
 	return &clusterpb.ObjectsReply{}, err
 }
 
-// lookUpDoomed compares the path of a request with the under file system.
-func (s *Service) lookUpDoomed(ctx context.Context, req *clusterpb.DeleteObjectRequest) (metastore.Resolution, error) {
-	r, err := s.Store.Resolve(req.GetPath())
-	if err == nil && r.Pending && !req.GetDirectory() {
+// unmark has a directory that is not empty go with its last file.
+func (s *Service) unmark(ctx context.Context, dir metastore.Resolution) error {
+	if dir.Inode == nil || dir.Inode.MadeForKeys() && dir.Inode.Persistence != metastore.Persisted {
+		return nil
+	}
+	err := s.setMark(ctx, dir, false, metastore.SetAttribute{
+		RemoveXattr: []string{metastore.DescriptionXattr}, SetXattr: map[string][]byte{metastore.ImpliedXattr: []byte(metastore.ImpliedValue)},
+	})
+	s.removeImplied(ctx, dir.Path) // that file may have gone just now
+	return err
+}
+
+// lookUpPresent compares a path with the under file system, and checks the request again: what is found may belong to another user.
+func (s *Service) lookUpPresent(ctx context.Context, p string, directory bool, req any) (metastore.Resolution, error) {
+	r, err := s.Store.Resolve(p)
+	if err == nil && r.Pending && !directory {
 		err = explainParked(r.Path, s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
 	}
 	if err == nil {
-		r, err = s.Paths.Stat(ctx, req.GetPath(), Present)
+		r, err = s.Paths.Stat(ctx, p, Present)
 	}
 	if err == nil {
-		err = s.Rights.Allow(ctx, req) // what was found may belong to another user
+		err = s.Rights.Allow(ctx, req)
 	}
 	return r, err
 }
 
-// removeImplied removes a directory and those above it, below the top one, while they are empty, have nothing of their own, and the caller
-// may. What stays is only listed as an empty object, so failures do not count.
+// removeImplied removes a directory and those above it, below the top one, while they are empty, have nothing of their own, were not made on
+// purpose, and the caller may. What stays is only listed as an empty object, so failures do not count.
 func (s *Service) removeImplied(ctx context.Context, dir string) {
 	caller := s.Leader.HeaderOf(ctx)
 	for ; path.Dir(dir) != "/"; dir = path.Dir(dir) {
@@ -71,10 +81,30 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 			return
 		}
 		n, parent := &chain[len(chain)-1], &chain[len(chain)-2]
-		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.Paths.HasSettings(dir) ||
-			s.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil ||
-			s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID}) != nil {
+		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.Paths.HasSettings(dir) {
+			return
+		}
+		if s.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil || s.madeOnPurpose(ctx, dir) {
+			return
+		}
+		if err := s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID}); err != nil {
 			return
 		}
 	}
+}
+
+// madeOnPurpose reports whether a directory is more than a part of keys: a bucket tells that by its marker. In doubt it is.
+func (s *Service) madeOnPurpose(ctx context.Context, dir string) (marked bool) {
+	r, err := s.Store.Resolve(dir)
+	if err != nil || r.Inode == nil {
+		return true
+	}
+	if r.Inode.Persistence != metastore.Persisted {
+		return !r.Inode.MadeForKeys()
+	}
+	bucket, err := s.Paths.Bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) (err error) {
+		marked, err = b.MadeOnPurpose(ctx, r.Rel)
+		return err
+	})
+	return err != nil || marked || !bucket && !r.Inode.MadeForKeys()
 }

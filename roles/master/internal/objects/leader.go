@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -37,6 +38,8 @@ type Leader interface {
 	Applied(op metastore.OpID) bool
 	// KnowsFiles reports whether all masters and workers can read a file that consists of parts.
 	KnowsFiles() bool
+	// KnowsFormat reports whether all masters know a format of the journal.
+	KnowsFormat(ctx context.Context, format int) bool
 
 	// Propose applies a command that no under file system follows. ProposeNew refuses it while a disk is full.
 	Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error)
@@ -66,6 +69,10 @@ type Paths interface {
 	// List is Stat that also has the entries of a directory known.
 	List(ctx context.Context, path string, age Age) (metastore.Resolution, error)
 	Describe(n *metastore.Inode, path string) *pb.FileInfo
+	// Bucket makes a request that only reads to the source of a mount, and reports whether that is a bucket. If not, or if read is nil, it makes none.
+	Bucket(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.HeaderKeeper) error) (is bool, err error)
+	// Omitted says which entries of a directory its source has that are not shown; "" if there are none.
+	Omitted(dir *metastore.Inode) string
 	// HasSettings reports whether something is set for the path itself.
 	HasSettings(path string) bool
 }

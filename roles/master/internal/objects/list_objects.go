@@ -56,7 +56,23 @@ func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsR
 	if err != nil || r.Inode == nil || !r.Inode.Dir {
 		return nil, err
 	}
-	return r.Inode, s.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p})
+	if err := s.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p}); err != nil {
+		return nil, err
+	}
+	return r.Inode, s.checkComplete(ctx, r)
+}
+
+// checkComplete refuses a directory in which a bucket has objects that the listing would leave out.
+func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution) error {
+	omitted := s.Paths.Omitted(dir.Inode)
+	if omitted == "" {
+		return nil
+	}
+	if bucket, err := s.Paths.Bucket(ctx, dir.Mount, nil); err != nil || !bucket {
+		return err
+	}
+	return refusal("list", dir.Path, syscall.EEXIST, "The listing of %s would not be complete: %s. List it at the source, or rename those keys there "+
+		"and run goosefs fs ls -f %s", dir.Path, omitted, dir.Path)
 }
 
 // keyWalk goes through a tree in the order of the keys, until it has one object more than its limit.

@@ -15,9 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Service implements [clusterpb.ObjectsServer].
+// Service implements [clusterpb.ObjectsServer] and [clusterpb.DescriptionsServer].
 type Service struct {
 	clusterpb.UnimplementedObjectsServer
+	clusterpb.UnimplementedDescriptionsServer
 	Options
 }
 

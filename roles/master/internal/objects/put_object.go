@@ -71,6 +71,7 @@ func (s *Service) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) me
 		Header: withOperation(s.Leader.HeaderOf(ctx), req.GetOperation()), Path: p, Mode: req.GetMode(),
 		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.BlockSize,
 		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: s.storing(ctx, p) != Never && s.Store.MountAt(p).ID != 0,
+		Implies: s.Leader.KnowsFormat(ctx, metastore.ImpliedFormat),
 	}
 }
 
@@ -209,34 +210,4 @@ func (s *Service) admitBytes(ctx context.Context, c metastore.PutObject, old *me
 		more -= old.Length
 	}
 	return s.Rules.CheckQuota(ctx, c.Path, more)
-}
-
-// MarkDirectory makes an object of a directory.
-func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
-		return nil, err
-	}
-	r, err := s.Store.Resolve(req.GetPath())
-	switch {
-	case err != nil:
-		return nil, err
-	case r.Inode == nil || !r.Inode.Dir:
-		return nil, refusal("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
-	}
-	description, err := encodeDescription(r.Path, req.GetDescription())
-	if err != nil {
-		return nil, err
-	}
-	return &clusterpb.ObjectsReply{}, s.setMark(ctx, r, metastore.SetAttribute{
-		SetXattr: map[string][]byte{metastore.DescriptionXattr: metastore.DescriptionValue(r.Inode.ID, description)},
-	})
-}
-
-func (s *Service) setMark(ctx context.Context, dir metastore.Resolution, c metastore.SetAttribute) error {
-	c.Path, c.IfID = dir.Path, dir.Inode.ID
-	_, err := s.Leader.Change(ctx, writeback.Change{
-		Path: c.Path, Header: s.Leader.Header(), CacheOnly: true, Touched: []string{c.Path},
-		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
-	})
-	return err
 }

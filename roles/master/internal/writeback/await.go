@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"syscall"
 	"time"
 
@@ -86,7 +88,11 @@ func (l *Log) urgeLocked(seq, since uint64) error {
 	if first.Park == metastore.NotParked {
 		errno = syscall.EIO
 	}
-	return errorf(l.pathOf(r), errno, "%s waits for an earlier change of %s, which the under file system has not followed: %v", l.pathOf(r), l.pathOf(first), err)
+	p, other := l.pathOf(r), l.pathOf(first)
+	return &metastore.Error{
+		Text: fmt.Sprintf("%s waits for an earlier change of %s, which the under file system has not followed: %v", p, other, err),
+		Err:  &fs.PathError{Op: "persist", Path: p, Err: errno}, Other: other,
+	}
 }
 
 // hurryLocked ends the wait of a mount's records for more to come, up to one.

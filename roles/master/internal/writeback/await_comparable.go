@@ -20,5 +20,5 @@ func (l *Log) AwaitComparable(ctx context.Context, r metastore.Resolution) error
 	} else if err != nil {
 		return errorf(r.Path, syscall.EIO, "%v", err)
 	}
-	return l.await(ctx, l.Store.LastTouching(r.Mount.ID, nameIn(r.Mount, r.Path)))
+	return l.AwaitPath(ctx, r.Mount, r.Path)
 }

@@ -52,7 +52,12 @@ func (t *try) moveDir(s store, k *task) error {
 		return err
 	}
 	k.settled.Copied = s.Copies()
-	return s.MoveDir(t.ctx, k.From, k.Name, t.progress(k))
+	err := s.MoveDir(t.ctx, k.From, k.Name, t.progress(k))
+	if ufs.Errno(err) == syscall.ENOENT && !ufs.Retryable(err) && s.Copies() && t.madeForKeys(k) { // none of them has arrived under the old name
+		k.settled.Stale = true // or another program has removed them
+		return s.PutDir(t.ctx, k.Name, modeOf(k.Record))
+	}
+	return err
 }
 
 // wantEmpty is EEXIST if the store has anything in a directory.

@@ -70,6 +70,9 @@ func (t *try) mkdir(s store, k *task) error {
 			return err
 		}
 	}
+	if t.implied(s, k) {
+		return nil
+	}
 	a := t.attributes(s, k)
 	if a == nil {
 		return s.PutDir(t.ctx, k.Name, modeOf(k.Record))

@@ -28,7 +28,7 @@ func (t *try) put(s store, k *task) error {
 // write gives the store a file, unless an earlier try has.
 func (t *try) write(s store, k *task) (ufs.Info, error) {
 	d := draftOf(k.Record)
-	d.Attributes = t.attributes(s, k)
+	d.Attributes, d.Headers = t.attributes(s, k), t.headers(k)
 	if k.Link != "" {
 		return t.link(s, k, d)
 	}

@@ -64,6 +64,9 @@ func below(ctx context.Context, u ufs.UFS, dir string, isLink func(name string) 
 				if errno := ufs.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 					break
 				}
+				if ufs.Errno(info.Omitted) == syscall.EILSEQ { // it stays, and so does its directory
+					continue
+				}
 				if info.Name != "" {
 					info.Name = path.Join(rel, info.Name)
 				}

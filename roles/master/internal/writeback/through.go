@@ -51,7 +51,7 @@ func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) err
 	if l.abilities(ctx, m)&metastore.CopiesToMove != 0 {
 		return nil
 	}
-	return l.await(ctx, l.Store.LastTouching(m.ID, nameIn(m, path)))
+	return l.AwaitPath(ctx, m, path)
 }
 
 // CheckUpload is nil unless the store has another length of an incomplete file.

@@ -30,6 +30,7 @@ const (
 	InvalidPartOrder                  Code = "InvalidPartOrder"
 	InvalidRange                      Code = "InvalidRange"
 	InvalidRequest                    Code = "InvalidRequest"
+	InvalidTag                        Code = "InvalidTag"
 	KeyConflict                       Code = "KeyConflict"
 	KeyTooLong                        Code = "KeyTooLongError"
 	MalformedXML                      Code = "MalformedXML"

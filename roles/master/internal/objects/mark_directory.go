@@ -1,0 +1,126 @@
+package objects
+
+import (
+	"context"
+	"strings"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+)
+
+// MarkDirectory makes an object of a directory.
+func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	r, err := s.Paths.Stat(ctx, req.GetPath(), Usual)
+	if err != nil {
+		return nil, err
+	}
+	description, err := encodeDescription(r.Path, req.GetDescription())
+	if err != nil {
+		return nil, err
+	}
+	h := withOperation(s.Leader.HeaderOf(ctx), req.GetOperation())
+	switch {
+	case s.Leader.Applied(h.OpID), r.Inode == nil && req.GetCreate() && s.Leader.KnowsFormat(ctx, metastore.ImpliedFormat):
+		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true})
+	case r.Inode == nil || !r.Inode.Dir:
+		err = refusal("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
+	case req.GetExclusive():
+		err = errCondition("put", r.Path)
+	default:
+		err = s.setMark(ctx, r, true, metastore.SetAttribute{
+			SetXattr:    map[string][]byte{metastore.DescriptionXattr: metastore.DescriptionValue(r.Inode.ID, description)},
+			RemoveXattr: []string{metastore.ImpliedXattr},
+		})
+	}
+	return &clusterpb.ObjectsReply{}, err
+}
+
+// makeDirectory makes a directory that is an object. A bucket gets its marker, and none for its parents.
+func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) error {
+	storing := s.storing(ctx, c.Path)
+	c.Persist = storing != Never && s.Store.MountAt(c.Path).ID != 0
+	admitted, err := s.Rules.AdmitName(ctx, c.Path)
+	if err != nil {
+		return err
+	}
+	defer admitted()
+	touched := []string{c.Path}
+	if !s.Leader.Applied(c.OpID) {
+		r, err := s.lookUpName(ctx, c.Path, AsKnown, false)
+		if err == nil {
+			err = s.Rights.Allow(ctx, &pb.CreateDirectoryPRequest{Path: &c.Path})
+		}
+		if err == nil && c.Persist {
+			err = s.Rules.CheckStoredName(c.Path, true)
+		}
+		if err != nil {
+			return err
+		}
+		touched = r.Missing()
+	}
+	result, err := s.Leader.Change(ctx, writeback.Change{
+		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Touched: touched,
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	})
+	if err != nil || storing != First {
+		return err
+	}
+	return explainParked(c.Path, s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitDir(ctx, result.Inode.ID) }))
+}
+
+// setMark gives a directory the attributes by which it is an object, or is none any more. Its bucket gets or loses the marker first.
+func (s *Service) setMark(ctx context.Context, dir metastore.Resolution, marked bool, c metastore.SetAttribute) error {
+	if !marked || dir.Inode.Description() == nil {
+		if err := s.storeMark(ctx, dir, marked); err != nil {
+			return err
+		}
+	}
+	c.Path, c.IfID = dir.Path, dir.Inode.ID
+	_, err := s.Leader.Change(ctx, writeback.Change{
+		Path: c.Path, Header: s.Leader.Header(), CacheOnly: true, Touched: []string{c.Path},
+		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+	})
+	return err
+}
+
+func (s *Service) storeMark(ctx context.Context, dir metastore.Resolution, marked bool) error {
+	if dir.Inode.Persistence == metastore.NotPersisted || dir.Inode.MountID != 0 {
+		return nil
+	}
+	if bucket, err := s.Paths.Bucket(ctx, dir.Mount, nil); err != nil || !bucket {
+		return err
+	}
+	now, err := s.settled(ctx, dir)
+	if err != nil {
+		return err
+	}
+	return s.Leader.WithLog(func(l *writeback.Log) error { return l.SetMarker(ctx, now, marked) })
+}
+
+// settled resolves a path again when its source has it under that name. ESTALE says that something else has the path by then.
+func (s *Service) settled(ctx context.Context, r metastore.Resolution) (metastore.Resolution, error) {
+	err := s.Leader.WithLog(func(l *writeback.Log) error {
+		if r.Pending || r.Rel != strings.TrimPrefix(strings.TrimPrefix(r.Path, r.Mount.Path), "/") {
+			return l.AwaitPath(ctx, r.Mount, r.Path)
+		}
+		return nil
+	})
+	if err != nil {
+		return r, explainParked(r.Path, err)
+	}
+	now, err := s.Store.Resolve(r.Path)
+	if err == nil && (now.Inode == nil || now.Inode.ID != r.Inode.ID) {
+		err = errReplaced(r.Path)
+	}
+	return now, err
+}
+
+func errReplaced(p string) error {
+	return refusal("stat", p, syscall.ESTALE, "%s has been replaced or removed", p)
+}

@@ -1,0 +1,46 @@
+package objects
+
+import (
+	"context"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire/clusterpb"
+)
+
+// TagObject replaces the tags of a file. If a bucket has the file or is to get it, the call returns when that has the tags.
+func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest) (*clusterpb.ObjectsReply, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	r, err := s.lookUpPresent(ctx, req.GetPath(), false, req)
+	switch {
+	case err != nil:
+		return nil, err
+	case !isObject(r.Inode):
+		return nil, refusal("tag", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+	case r.Mount.ReadOnly:
+		return nil, refusal("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
+	}
+	if err := s.Rules.CheckWritable(r.Path); err != nil {
+		return nil, err
+	}
+	bucket, err := s.Paths.Bucket(ctx, r.Mount, nil)
+	stored := bucket && r.Inode.Persistence != metastore.NotPersisted
+	if err == nil && stored {
+		r, err = s.settled(ctx, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d, _, err := s.describe(ctx, r, false)
+	if err == nil && stored {
+		err = s.Leader.WithLog(func(l *writeback.Log) error { return l.SetTags(ctx, r, req.GetTags()) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.Tags, d.Put = req.GetTags(), d.GetPut() || !stored // a bucket that gets the file later gets them too
+	return &clusterpb.ObjectsReply{}, s.keep(ctx, r, d)
+}

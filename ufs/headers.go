@@ -1,0 +1,30 @@
+package ufs
+
+import "context"
+
+// Headers are what an S3 client says of an object besides its bytes.
+type Headers struct {
+	// Fields are by their names in lower case: content-type, content-encoding, content-language, content-disposition, cache-control,
+	// expires, and the user's metadata, whose names begin with x-amz-meta-.
+	Fields map[string]string
+	Tags   map[string]string
+}
+
+// HeaderKeeper is the ability of a bucket to show objects as an S3 client has put them. A file gets them by [Draft.Headers].
+type HeaderKeeper interface {
+	// Headers reads those of a file of that version, with its tags if the store says that it has some. ESTALE means that another version
+	// has the name.
+	Headers(ctx context.Context, o Object) (Headers, error)
+
+	// Tags reads those of a file. EOPNOTSUPP means that the store has none.
+	Tags(ctx context.Context, name string) (map[string]string, error)
+
+	// SetTags replaces those of a file of that version, which stays. ESTALE means that another version has the name.
+	SetTags(ctx context.Context, o Object, tags map[string]string) error
+
+	// MadeOnPurpose reports whether somebody has put the marker of a directory. One that a removal has left to keep it does not count.
+	MadeOnPurpose(ctx context.Context, dir string) (bool, error)
+
+	// Unmark removes the marker of a directory, unless that holds attributes. What is in the directory stays.
+	Unmark(ctx context.Context, dir string) error
+}

@@ -209,7 +209,9 @@ func (c *cluster) checkStores(t *testing.T, bucket *costest.Server) {
 	sameTree(t, "the folder", treeOf(t, filepath.Join(c.ufs, "folder")), treeOf(t, filepath.Join(mount, "folder")))
 	objects := make(map[string][]byte)
 	for _, e := range bucket.Entries() {
-		objects[e.Key], _ = bucket.Get(e.Key)
+		if !strings.HasPrefix(path.Base(e.Key), ".goosefs-attrs-") { // a mark, which no listing shows
+			objects[e.Key], _ = bucket.Get(e.Key)
+		}
 		for dir := path.Dir(strings.TrimSuffix(e.Key, "/")); dir != "."; dir = path.Dir(dir) {
 			objects[dir+"/"] = nil
 		}

@@ -89,6 +89,16 @@ func (k *Checker) hideFailures(c caller, job *clusterpb.Job) {
 	}
 }
 
+// withoutHiddenShares returns a worker without the shares of the cache whose paths the caller may not list.
+func (k *Checker) withoutHiddenShares(c caller, w *clusterpb.WorkerStatus) *clusterpb.WorkerStatus {
+	hidden := func(u *clusterpb.ShareUsage) bool { return !k.shows(c, "/", u.GetShare().GetPath()) }
+	if slices.ContainsFunc(w.GetCounters().GetShares(), hidden) {
+		w = proto.CloneOf(w)
+		w.Counters.Shares = slices.DeleteFunc(w.Counters.Shares, hidden)
+	}
+	return w
+}
+
 // hideNames removes from an answer what may name files that the caller may not list. A failure of one change can be that of any
 // other in its mount, so its text is for those who may ask for the names of all pending changes.
 func (k *Checker) hideNames(c caller, req, reply any) {
@@ -146,8 +156,9 @@ func (k *Checker) hideNames(c caller, req, reply any) {
 		}
 	case *clusterpb.WorkerList:
 		for i, w := range r.GetWorkers() {
+			r.Workers[i] = k.withoutHiddenShares(c, w)
 			if w.GetDeparture().GetProblem() != "" && hidden("/") {
-				r.Workers[i] = proto.CloneOf(w) // it shares parts with the worker's last report
+				r.Workers[i] = proto.CloneOf(r.Workers[i]) // it shares parts with the worker's last report
 				r.Workers[i].Departure.Problem = hiddenReason
 			}
 		}

@@ -58,3 +58,15 @@ func TestFailuresNameFilesOnlyToSuperusers(t *testing.T) {
 		}
 	}
 }
+
+func TestShareIsShownOnlyToWhoMayListItsPath(t *testing.T) {
+	k := &Checker{Namespace: treeOf{tree: readTree(t, "/ root root 755\n/hers/ alice alice 700\n")}}
+	reported := &clusterpb.Counters{Shares: []*clusterpb.ShareUsage{{Share: &clusterpb.CacheShare{Path: "/hers"}}, {Share: &clusterpb.CacheShare{Path: "/hers/SECRET"}}}}
+	for user, want := range map[string]int{"alice": 2, "bob": 1} {
+		reply := &clusterpb.WorkerList{Workers: []*clusterpb.WorkerStatus{{Counters: reported}}}
+		k.hideNames(caller{id: auth.Identity{User: user}, user: user}, nil, reply)
+		if got := reply.Workers[0].Counters.Shares; len(got) != want || len(reported.Shares) != 2 {
+			t.Errorf("%s gets %v, and the master keeps %v", user, got, reported)
+		}
+	}
+}

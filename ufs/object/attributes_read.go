@@ -66,7 +66,7 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 	m := u.markings.update(u.folder(dir), nil)
 	if m.since() > newest && m.listed.Before(began) && m.checked <= newest {
 		var err error
-		if m, err = u.listMarks(ctx, dir); err != nil {
+		if m, err = u.listMarks(ctx, dir); err != nil && !ufs.Refused(err) { // as above the prefix that a policy allows
 			return 0, err
 		}
 	}
@@ -85,26 +85,31 @@ func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, 
 
 // listMarks asks the store for the marker and the marks of a directory.
 func (u *UFS) listMarks(ctx context.Context, dir string) (marking, error) {
+	_, _, err := u.firstPage(ctx, dir, marksPage)
+	return u.markings.update(u.folder(dir), nil), err
+}
+
+// firstPage returns the first entries of a directory, and learns its marks. That takes a second request if they come later.
+func (u *UFS) firstPage(ctx context.Context, dir string, most int) (keys []minio.ObjectInfo, more bool, err error) {
 	const op = "stat"
 	folder, scan := u.folder(dir), &markScan{u: u, began: time.Now()}
-	scan.enter(folder)
-	keys, _, more, err := u.page(ctx, op, dir, query{prefix: folder, most: marksPage})
-	passed := !more
-	for _, o := range keys {
-		scan.add(o)
-		passed = passed || o.Key > folder+markPrefix+"~" && u.keeps(byKey|byTree) != 0
+	if keys, _, more, err = u.page(ctx, op, dir, query{prefix: folder, most: most}); err != nil {
+		return nil, false, err
 	}
-	if err == nil && !passed {
-		keys, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix})
-		for _, o := range keys {
-			scan.add(o)
+	u.broken.Or(uint32(new(sequence).add(keys)))
+	var marks []minio.ObjectInfo
+	passed := slices.ContainsFunc(keys, func(o minio.ObjectInfo) bool { return o.Key > folder+markPrefix+"~" })
+	if more && (!passed || u.keeps(byKey|byTree) == 0) {
+		if marks, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix}); err != nil {
+			return nil, false, err
 		}
 	}
-	if err != nil {
-		return marking{}, err
+	scan.enter(folder)
+	for _, o := range slices.Concat(keys, marks) {
+		scan.add(o)
 	}
 	scan.pass("")
-	return u.markings.update(folder, nil), nil
+	return keys, more, nil
 }
 
 // readMarker looks up the marker of a directory, and notes whether that is goosefs's own. Its Key is empty if there is none to read.

@@ -30,21 +30,42 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	if ufs.IsStaged(ufs.Base(name)) {
 		return u.statStaged(ctx, op, name)
 	}
-	found, ok, err := u.find(ctx, op, name)
+	found, ok, err := u.findWithMarks(ctx, op, name)
 	if err == nil && !ok {
 		err = u.failed(op, name, syscall.ENOENT, "")
 	}
 	return found, err
 }
 
+// findWithMarks is find that also learns the marks of the directory, if it was never listed. Its first page mostly shows both.
+func (u *UFS) findWithMarks(ctx context.Context, op, name string) (ufs.Info, bool, error) {
+	dir, key := ufs.Parent(name), u.key(name)
+	if !u.KeepsAttributes() || !u.markings.update(u.folder(dir), nil).listed.IsZero() {
+		return u.find(ctx, op, name)
+	}
+	keys, more, err := u.firstPage(ctx, dir, mostKeys)
+	if err != nil && !ufs.Refused(err) { // a policy may allow only longer prefixes
+		return ufs.Info{}, false, err
+	}
+	passed := slices.ContainsFunc(keys, func(o minio.ObjectInfo) bool { return o.Key > key && !strings.HasPrefix(o.Key, key) })
+	if err != nil || more && (!passed || u.keeps(byKey) == 0) {
+		return u.find(ctx, op, name)
+	}
+	return u.findAmong(ctx, op, name, slices.DeleteFunc(keys, func(o minio.ObjectInfo) bool { return !strings.HasPrefix(o.Key, key) }), false)
+}
+
 // find is Stat for a clean name that may be free.
 func (u *UFS) find(ctx context.Context, op, name string) (info ufs.Info, ok bool, err error) {
-	key := u.key(name)
-	dir := ufs.Info{Name: ufs.Base(name), Dir: true}
-	keys, _, more, err := u.page(ctx, op, name, query{prefix: key, most: 16})
+	keys, _, more, err := u.page(ctx, op, name, query{prefix: u.key(name), most: 16})
 	if err != nil {
 		return info, false, err
 	}
+	return u.findAmong(ctx, op, name, keys, more)
+}
+
+// findAmong is find with the first entries that begin with the name. more says that there are others.
+func (u *UFS) findAmong(ctx context.Context, op, name string, keys []minio.ObjectInfo, more bool) (info ufs.Info, ok bool, err error) {
+	key, dir := u.key(name), ufs.Info{Name: ufs.Base(name), Dir: true}
 	u.broken.Or(uint32(new(sequence).add(keys)))
 	passed, marked := false, false // the place of the directory; a folder marker
 	for _, o := range keys {

@@ -85,7 +85,7 @@ func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error
 	if dir == "" || s.marked || s.others && !shared {
 		return nil
 	}
-	if u.ListsLate() { // a marker with attributes may not be listed yet
+	if u.ListsLate() && u.markings.update(u.folder(ufs.Parent(dir)), nil).since() != never { // a marker with attributes may not be listed yet
 		if o, _, err := u.readMarker(ctx, dir); o.Key != "" || err != nil {
 			return err
 		}

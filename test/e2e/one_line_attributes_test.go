@@ -32,7 +32,8 @@ func TestOneLineSharesAttributesWithS3FS(t *testing.T) {
 	}
 	check := func(point string, mode os.FileMode) {
 		t.Helper()
-		o.expect(exec.Command(o.path(point, "tree", "train")), 0, "ran")
+		// This process stands still during an exec of its own, and the mount needs it to reach the store.
+		o.expect(exec.Command("env", o.path(point, "tree", "train")), 0, "ran")
 		info, err := os.Stat(o.path(point, "tree", "train"))
 		must(t, err)
 		label := make([]byte, 16)

@@ -37,8 +37,9 @@ func TestMountedState(t *testing.T) {
 			cmd.Env = append(cmd.Env, "AWS_ENDPOINT_URL=http://"+s3Address, "AWS_ACCESS_KEY_ID="+s3Key, "AWS_SECRET_ACCESS_KEY="+s3Secret)
 			r.background("mount", cmd)
 		})
+		files := r.sums("cluster.txt")
 		compare := func(bkt, one string) error {
-			return errors.Join(compareTree(bkt, r.sums("cluster.txt")), compareTree(one, r.sums("one.txt")))
+			return errors.Join(compareTree(bkt, files), compareTree(one, r.sums("one.txt")))
 		}
 		if err := compare(filepath.Join(cluster, "bkt"), single); err != nil {
 			t.Error(err)
@@ -48,6 +49,7 @@ func TestMountedState(t *testing.T) {
 		}
 
 		store := filepath.Join(r.home, "store")
+		files["w/link"] = sumOf([]byte("first")) // which that version kept in its namespace
 		s3test.StartOn(t, store, s3Address, s3Key, s3Secret)
 		wait.NoError(t, "the buckets have all changes", func() error { return compare(filepath.Join(store, "bkt"), filepath.Join(store, "one")) })
 	})

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Tree is the files and directories below a directory, by their names.
@@ -43,6 +44,7 @@ func (t Tree) Compare(dir string) error {
 		name := path[len(dir)+1:]
 		delete(missing, name)
 		switch f, known := t[name]; {
+		case d.IsDir() && strings.HasPrefix(d.Name(), ".goosefs-attrs-"): // a mark, in the folder of a bucket
 		case !known || f.Dir != d.IsDir():
 			info, _ := d.Info()
 			wrong = append(wrong, fmt.Errorf("%s is left over: %s", path, describe(info)))

@@ -188,3 +188,32 @@ func TestBucketGivesNoSettingsOrDevices(t *testing.T) {
 		}
 	})
 }
+
+func TestLaterWriteLetsARemovalPassAConflict(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		bucket := standin.New(standin.Store("amazon"))
+		bucket.Put("one/", nil)
+		bucket.Put("two/old", []byte("x"))
+		a := newHost(t, bucket, false)
+		step := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		a.listed("/one")
+		step(nil)
+		bucket.Put("one/config", []byte("theirs"))
+		step(a.stream("one/config", []byte("ours")))
+		step(a.fs.Remove(a.ctx, "/two/old", client.RemoveOptions{}))
+		if bucket.Objects()["two/old"] == nil {
+			t.Fatal("the removal has not waited for what may be its successor")
+		}
+		step(a.stream("two/new", []byte("x")))
+		if bucket.Objects()["two/old"] != nil {
+			t.Error("the removal still waits")
+		}
+	})
+}

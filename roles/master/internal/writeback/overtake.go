@@ -11,14 +11,13 @@ import (
 // allowOvertaking raises the format once a conflict is parked, so that the changes that do not depend on it go on. Until all masters know
 // that format, they wait. A cluster without conflicts keeps the format that older versions can read.
 func (l *Log) allowOvertaking() {
-	hasConflict := func(m metastore.Mount) bool { return l.Store.Parked(m.ID, metastore.Conflict) > 0 }
 	for l.RaiseFormat != nil && l.Store.Format() < metastore.OvertakeFormat {
 		select {
 		case <-time.After(l.Every):
 		case <-l.ctx.Done():
 			return
 		}
-		if slices.ContainsFunc(l.Store.Mounts(), hasConflict) {
+		if l.hasConflicts() {
 			_ = l.RaiseFormat(l.ctx, metastore.OvertakeFormat) // it is tried again
 		}
 	}
@@ -26,6 +25,30 @@ func (l *Log) allowOvertaking() {
 	defer l.mu.Unlock()
 	l.mu.again = slices.AppendSeq(l.mu.again, maps.Keys(l.mu.blocked))
 	l.wake()
+}
+
+func (l *Log) hasConflicts() bool {
+	return slices.ContainsFunc(l.Store.Mounts(), func(m metastore.Mount) bool { return l.Store.Parked(m.ID, metastore.Conflict) > 0 })
+}
+
+// blockedRemovals are the removals that wait for another record. A later write can let one pass a conflict, with no change of that record.
+type blockedRemovals struct {
+	seqs     map[uint64]bool
+	outdated bool // the log has changed since they were examined
+	examined time.Time
+}
+
+const reconsiderEvery = 2 * time.Second
+
+// reconsiderRemovalsLocked has blocked removals examined again, at a bounded rate, while conflicts are parked.
+func (l *Log) reconsiderRemovalsLocked(now time.Time, changed bool) {
+	b := &l.mu.removals
+	b.outdated = b.outdated || changed
+	if len(b.seqs) == 0 || !b.outdated || now.Sub(b.examined) < reconsiderEvery || !l.hasConflicts() {
+		return
+	}
+	b.outdated, b.examined = false, now
+	l.mu.again = slices.AppendSeq(l.mu.again, maps.Keys(b.seqs))
 }
 
 // anyUnderWay reports whether one of some changes is running or about to, and has not failed.

@@ -73,7 +73,8 @@ type schedule struct {
 	bases     map[int64]time.Time // by file number: until when, see [Log.AwaitPatch]
 	again     []uint64            // to be looked at
 	inherited uint64              // the last record that another leader may have tried
-	clock     uint64              // counts events, to tell which came first
+	removals  blockedRemovals
+	clock     uint64 // counts events, to tell which came first
 }
 
 // wait is how long a put waits because its writer said so.
@@ -127,6 +128,7 @@ func newSchedule() schedule {
 	return schedule{
 		entries: map[uint64]*entry{}, blocked: map[uint64][]uint64{}, sleeping: map[int64][]uint64{}, held: map[uint64]bool{},
 		mounts: map[int64]*queue{}, waits: map[int64]wait{}, bases: map[int64]time.Time{},
+		removals: blockedRemovals{seqs: map[uint64]bool{}},
 	}
 }
 
@@ -227,6 +229,7 @@ func (l *Log) turn(changed []uint64) time.Duration {
 			s.again = append(s.again, due...)
 		}
 	}
+	l.reconsiderRemovalsLocked(now, len(changed) > 0)
 	for seq := range s.held {
 		l.checkHeldLocked(seq)
 	}
@@ -268,6 +271,7 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	}
 	delete(s.blocked, seq)
 	delete(s.held, seq)
+	delete(s.removals.seqs, seq)
 	r, blocker := l.Store.Record(seq)
 	if r == nil {
 		if e := s.entries[seq]; e != nil && e.try == nil {
@@ -289,6 +293,9 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	case blocker != 0 && e.withdraw == nil:
 		if e.blocker != blocker {
 			e.blocker, s.blocked[blocker] = blocker, append(s.blocked[blocker], seq)
+		}
+		if r.Kind == metastore.Remove || r.Kind == metastore.RemoveTree {
+			s.removals.seqs[seq] = true
 		}
 		if r.Held != "" {
 			s.held[seq] = true

@@ -146,6 +146,7 @@ func (s *site) change(version int) {
 func (s *site) mount(o fuse.Options) (dir string, m *fuse.Mounted) {
 	need.Mount(s.t)
 	dir = s.t.TempDir()
+	o.UID, o.GID = os.Getuid(), os.Getgid()
 	m, err := fuse.Mount(s.t.Context(), fuse.FromClient(s.client()), dir, o)
 	s.must(err)
 	s.t.Cleanup(func() {

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"syscall"
@@ -49,7 +50,7 @@ func (s *fileService) CompleteFile(ctx context.Context, req *pb.CompleteFilePReq
 		}
 	case isWriteThrough(r):
 		if err := t.writeback.CheckUpload(r, complete.Length); err != nil {
-			return nil, err
+			return nil, cmp.Or(s.linearize(ctx), err) // the worker may have told a newer leader
 		}
 		s.registry.FreeWrongLength(r.Inode.ID, r.Inode.BlockSize, complete.Length)
 	case r.Inode != nil && !r.Inode.Dir && !r.Inode.Completed && complete.Length >= 0:

@@ -193,7 +193,7 @@ func TestLaterWriteLetsARemovalPassAConflict(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bucket := standin.New(standin.Store("amazon"))
-		bucket.Put("one/", nil)
+		bucket.Put("one/next", []byte("ours"))
 		bucket.Put("two/old", []byte("x"))
 		a := newHost(t, bucket, false)
 		step := func(err error) {
@@ -206,7 +206,7 @@ func TestLaterWriteLetsARemovalPassAConflict(t *testing.T) {
 		a.listed("/one")
 		step(nil)
 		bucket.Put("one/config", []byte("theirs"))
-		step(a.stream("one/config", []byte("ours")))
+		step(a.fs.Rename(a.ctx, "/one/next", "/one/config")) // which is parked, and not tried again
 		step(a.fs.Remove(a.ctx, "/two/old", client.RemoveOptions{}))
 		if bucket.Objects()["two/old"] == nil {
 			t.Fatal("the removal has not waited for what may be its successor")

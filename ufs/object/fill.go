@@ -224,7 +224,10 @@ func (u *UFS) Landed(ctx context.Context, d ufs.Draft, receipt string) (ufs.Info
 	if !made(o, d, n) {
 		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "the object is of another write")
 	}
-	return u.written(name, o, d), nil
+	if d.Attributes != nil && u.ListsLate() {
+		err = u.markParent(ctx, name, o.LastModified.Unix(), false)
+	}
+	return u.written(name, o, d), err
 }
 
 // Cancel implements [ufs.Changer]. A token leads to no upload: a store does not show their metadata.

@@ -23,6 +23,9 @@ const (
 func (t *try) findOut(s store, k *task) error {
 	var info ufs.Info
 	var err error
+	if late, able := s.plain.(ufs.LateLister); able && k.Dir { // a lookup finds a directory by a listing
+		late.Recheck(k.Name + "/")
+	}
 	switch {
 	case k.Kind == metastore.Put:
 		info, err = s.Landed(t.ctx, draftOf(k.Record), k.Receipt)

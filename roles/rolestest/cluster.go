@@ -4,9 +4,12 @@ package rolestest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +21,7 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
+	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"google.golang.org/grpc"
 )
 
@@ -161,10 +165,21 @@ func (c *Cluster) StartMaster(i int) {
 		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second
 	}
 	m, err := master.Start(o)
+	for end := time.Now().Add(Patience); isLocked(err) && time.Now().Before(end); {
+		c.pause()
+		m, err = master.Start(o)
+	}
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.Masters[i] = m
+}
+
+// isLocked reports whether a master failed to start because its journal is locked. A child process that a parallel test
+// forks shares the open files of a stopped master, and so their locks, until it executes its program.
+func isLocked(err error) bool {
+	// The journal's library wraps its error as text.
+	return err != nil && (errors.Is(err, syscall.EBUSY) || strings.Contains(err.Error(), fileutil.ErrLocked.Error()))
 }
 
 // StopMaster stops a master; a leader hands over first.

@@ -21,7 +21,6 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
-	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"google.golang.org/grpc"
 )
 
@@ -179,7 +178,7 @@ func (c *Cluster) StartMaster(i int) {
 // forks shares the open files of a stopped master, and so their locks, until it executes its program.
 func isLocked(err error) bool {
 	// The journal's library wraps its error as text.
-	return err != nil && (errors.Is(err, syscall.EBUSY) || strings.Contains(err.Error(), fileutil.ErrLocked.Error()))
+	return err != nil && (errors.Is(err, syscall.EBUSY) || strings.Contains(err.Error(), "file already locked"))
 }
 
 // StopMaster stops a master; a leader hands over first.

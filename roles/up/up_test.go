@@ -232,6 +232,14 @@ func TestSecondUpIsRefused(t *testing.T) {
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
+	// The first one is unharmed. Its orderly end also leaves no pod that writes while the folder is removed.
+	p.await("It runs until Ctrl-C")
+	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	if code := p.wait(); code != 0 {
+		t.Errorf("the first up ended with %d\n%s", code, p.out)
+	}
 }
 
 func TestDownStopsAnUpElsewhere(t *testing.T) {

@@ -94,7 +94,7 @@ func (u *UFS) addMark(ctx context.Context, dir string, at int64, believed time.D
 	if err != nil || m.since() <= at {
 		return err
 	}
-	since := at - 1 // the servers of a store may differ a little
+	since := at - 1    // the servers of a store may differ a little
 	if u.ListsLate() { // so that a repeated write puts the same mark again, if the first is not listed yet
 		since -= since % int64(ufs.ListingLag/time.Second)
 	}

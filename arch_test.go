@@ -22,6 +22,7 @@ var mayImport = map[string][]string{
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback"},
+	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers"},
 	"roles/master/internal/sessions":  {"metastore", "wire"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares"},
 	"roles/worker":                    {"roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room"},
@@ -195,9 +196,8 @@ func TestTopLevel(t *testing.T) {
 }
 
 // Types of the master that embed all of it. The list only gets shorter: a new type gets what it needs.
-const embedMaster = `adminService clusterService consistencyCheck copyTask fileService fileWalk jobs jobsService journalService loadTask
-	locksService metadataSync metricsService pathSettings pathsService persistTask treeJob treeListing ttlScan
-	versionService workerManagerService workersService writesService`
+const embedMaster = `adminService clusterService consistencyCheck fileService journalService locksService metadataSync metricsService
+	pathSettings pathsService treeListing ttlScan versionService workerManagerService workersService writesService`
 
 // Types of the master that have all of it in a named field. This list only gets shorter too.
 const holdMaster = `accessKeysService accessService filesService logLeader sessionLeader`

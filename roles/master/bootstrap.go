@@ -161,6 +161,7 @@ func (m *Master) openAndServe(mode startMode) error {
 	m.history = history.Of(clusterName(m.identity.ClusterID), m.identity.Recovery.Epoch)
 	m.retryCache.store = m.store
 	m.checker = m.newChecker()
+	m.jobs = m.newJobs()
 	m.transport = newTransport(sender{m.identity.ClusterID, m.identity.ID, m.self.Journal, m.incarnation}, o.Network, o.Log,
 		func(peer uint64, gone bool) {
 			m.raft.ReportUnreachable(peer)

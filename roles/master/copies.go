@@ -2,12 +2,10 @@ package master
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pathsettings"
 )
 
 // copiesPause is how long after the beginning of a job that was to make copies another one begins for the same, if the first did
@@ -69,7 +67,7 @@ func (p *pathSettings) makeCopies(ctx context.Context, set *clusterpb.PathSettin
 	}
 	_, err = p.propose(ctx, metastore.StartJob{Header: p.head(nil), Kind: metastore.LoadJob, Path: set.GetPath(), Options: metastore.JobOptions{Replicas: set.GetCopiesMin(), MaxAge: -1}})
 	if err == nil {
-		p.jobs.wake()
+		p.jobs.Wake()
 	}
 	return err
 }
@@ -85,30 +83,14 @@ func (p *pathSettings) copiesAreMade(set *clusterpb.PathSettings) bool {
 	return false
 }
 
-var errFound = errors.New("found")
-
 // lacksCopies says whether any block of a file at or below a path has fewer copies than are set for it, and workers that could hold more.
 func (p *pathSettings) lacksCopies(ctx context.Context, set *clusterpb.PathSettings) (bool, error) {
 	settings := p.now()
-	err := fileWalk{Master: p.Master}.inOrder(ctx, set.GetPath(), "", func(f foundFile) error {
-		if f.err == nil && p.lacksCopiesOf(&f, settings) {
-			return errFound
-		}
-		return nil
-	})
-	if errors.Is(err, errFound) {
-		return true, nil
-	}
-	if isGone(err) {
-		return false, nil // it was removed behind the masters' back
-	}
-	return false, err
+	return p.jobs.AnyStored(ctx, set.GetPath(), func(at string, n *metastore.Inode) bool { return p.lacksCopiesOf(n, settings.Of(at).CopiesMin) })
 }
 
-func (p *pathSettings) lacksCopiesOf(f *foundFile, settings pathsettings.Settings) bool {
-	n := &f.inode
-	least := settings.Of(f.path).CopiesMin
-	if least == 0 || !loadable(n) || n.Length == 0 || !persisted(*n) || f.dir.Mount.ID == 0 {
+func (p *pathSettings) lacksCopiesOf(n *metastore.Inode, least int32) bool {
+	if least == 0 {
 		return false
 	}
 	for _, lacking := range p.registry.PlanLoad(n.ID, n.Length, n.BlockSize, p.options.StripeSize, n.Length, int(least)) {

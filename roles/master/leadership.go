@@ -173,7 +173,7 @@ func (m *Master) runLeader(t *term) {
 	m.wg.Go(t.writeback.Run)
 	m.wg.Go(func() { t.keeper.Table.Run(t.ctx) })
 	m.wg.Go(func() { t.keeper.Run(t.ctx) })
-	m.wg.Go(func() { m.jobs.run(t) })
+	m.wg.Go(func() { m.jobs.Run(t.ctx) })
 	m.wg.Go(func() { m.collectAbandoned(t) })
 	m.wg.Go(func() { m.newObjects().Collect(t.ctx) })
 	m.wg.Go(func() {

@@ -23,6 +23,7 @@ import (
 	"goosefs/roles/inspect"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/audit"
+	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
@@ -75,7 +76,7 @@ type Master struct {
 	sources       *sources
 	metadata      *metadataSync
 	registry      *workers.Registry
-	jobs          *jobs
+	jobs          *jobs.Service
 	invalidations *invalidations
 	calls         metrics.Calls
 	audit         *audit.Log // nil: there is none
@@ -128,7 +129,6 @@ func Start(o Options) (*Master, error) {
 	m.journal = &journalService{Master: m}
 	m.settings = &pathSettings{Master: m}
 	m.expiries = semaphore.NewWeighted(ttlRemovals)
-	m.jobs = newJobs(m)
 	if err := m.start(); err != nil {
 		m.Close()
 		return nil, err
@@ -206,7 +206,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
 	clusterpb.RegisterPathsServer(services, &pathsService{Master: m})
 	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil)
-	clusterpb.RegisterJobsServer(services, &jobsService{Master: m})
+	clusterpb.RegisterJobsServer(services, m.jobs)
 	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{Master: m}})
 	clusterpb.RegisterWritebackServer(services, &writebackService{master: m, header: logLeader{m}.Header})
 	clusterpb.RegisterFilesServer(services, &filesService{m: m})

@@ -50,6 +50,12 @@ func errnoOf(err error) syscall.Errno {
 	return errno
 }
 
+// isGone reports whether an error says that there is no such path.
+func isGone(err error) bool {
+	errno := errnoOf(err)
+	return errno == syscall.ENOENT || errno == syscall.ENOTDIR
+}
+
 // readOnlyKind says whether no under file system of the kind can be written.
 func readOnlyKind(kind string) bool { return kind == scheme.KindWeb || kind == scheme.KindHub }
 

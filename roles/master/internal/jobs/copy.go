@@ -1,4 +1,4 @@
-package master
+package jobs
 
 import (
 	"cmp"
@@ -15,7 +15,6 @@ import (
 	"goosefs/wire/pb"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 )
 
 // copiesAtOnce is how many files of one order are made, completed or removed at the same time.
@@ -24,12 +23,7 @@ const copiesAtOnce = 32
 // copyTask copies the files of a tree to another path. This master makes each file there, a worker writes its bytes, and this master
 // completes it: until then nobody can read it. Every copy knows of which file it is ([metastore.CreateFile]), so a file is not
 // copied twice, and one that is moved is removed only if all of it is at the other path.
-type copyTask struct {
-	*treeJob
-	service *fileService
-}
-
-func newCopyTask(l *treeJob) copyTask { return copyTask{l, &fileService{Master: l.Master}} }
+type copyTask struct{ *treeJob }
 
 // target is the path of the copy of what is at p.
 func (t copyTask) target(p string) string {
@@ -49,7 +43,7 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 		}
 		return nil
 	}
-	there, err := t.store.Resolve(at)
+	there, err := t.Store.Resolve(at)
 	switch {
 	case err != nil:
 		return err
@@ -57,31 +51,22 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 		if there.Inode != nil && there.Inode.Dir {
 			return nil
 		}
-		req := &pb.CreateDirectoryPRequest{Path: &at, Options: &pb.CreateDirectoryPOptions{
-			Recursive: proto.Bool(true), AllowExists: proto.Bool(true), Mode: permissionsOf(f.inode.Mode | 0o700), WriteType: t.writeType(at).Enum(),
-		}}
-		if err := t.allow(ctx, req); err != nil {
-			return err
-		}
-		_, err = t.service.CreateDirectory(ctx, req)
-		return err
+		return t.Files.MakeDirectories(ctx, at, f.inode.Mode|0o700, t.writeType(at))
 	case there.Inode != nil && there.Inode.Symlink == f.inode.Symlink:
 		return nil
 	}
-	req := &pb.CreateSymlinkPRequest{Link: &at, Options: &pb.CreateSymlinkPOptions{Target: &f.inode.Symlink, CreateParent: proto.Bool(true)}}
-	if err := cmp.Or(t.mayTake(ctx, f), t.allow(ctx, req)); err != nil {
+	if err := t.mayTake(ctx, f); err != nil {
 		return err
 	}
-	_, err = t.service.CreateSymlink(ctx, req)
-	return err
+	return t.Files.MakeSymlink(ctx, at, f.inode.Symlink)
 }
 
 // mayTake checks that the user may read a file and, for a move, remove it. So a move that cannot end removes nothing.
 func (t copyTask) mayTake(ctx context.Context, f foundFile) error {
-	if err := t.checker.Check(ctx, access.Read, f.path); err != nil || t.job.Kind != metastore.MoveJob {
+	if err := t.Rights.Check(ctx, access.Read, f.path); err != nil || t.job.Kind != metastore.MoveJob {
 		return err
 	}
-	return t.checker.Check(ctx, access.Remove, f.path)
+	return t.Rights.Check(ctx, access.Remove, f.path)
 }
 
 // writeType is where the bytes of a copy go: the same as of a file that the user writes there.
@@ -90,12 +75,12 @@ func (t copyTask) writeType(at string) pb.WritePType {
 	if o.Write != metastore.NoWritePolicy {
 		return pb.WritePType(o.Write)
 	}
-	return t.writeTypeIn(path.Dir(at), cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
+	return t.Files.WriteTypeIn(path.Dir(at), cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
 }
 
 // copyOf is the complete copy of a file; nil: there is none.
 func (t copyTask) copyOf(id int64, p string) *metastore.Inode {
-	r, err := t.store.Resolve(t.target(p))
+	r, err := t.Store.Resolve(t.target(p))
 	if err != nil || r.Inode == nil || !r.Inode.Completed || r.Inode.CopyOf != id {
 		return nil
 	}
@@ -109,14 +94,14 @@ func (t copyTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		return file, nil
 	}
 	r := loading.Range{Len: n.Length}
-	if w := t.registry.Copier(n.ID, 0); w != 0 {
+	if w := t.Workers.Copier(n.ID, 0); w != 0 {
 		r.Workers = []int64{w}
 	}
 	return file, []loading.Range{r}
 }
 
 func (t copyTask) another(p *loading.Piece) int64 {
-	return t.registry.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
+	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
 }
 
 // begin makes the files that the worker is to write.
@@ -147,14 +132,14 @@ func atOnce(n int, do func(i int)) {
 
 // create makes the file that is to be a copy of src; nil if there is nothing left to write.
 func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clusterpb.CopyTarget, error) {
-	n, at, err := t.store.Get(src.GetFileId())
+	n, at, err := t.Store.Get(src.GetFileId())
 	if err == nil && at != src.GetPath() {
 		err = pathErr("copy", src.GetPath(), syscall.ESTALE)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := t.allow(ctx, &pb.GetStatusPRequest{Path: &at}); err != nil {
+	if err := t.Rights.Allow(ctx, &pb.GetStatusPRequest{Path: &at}); err != nil {
 		return nil, err
 	}
 	to := t.target(at)
@@ -163,17 +148,17 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 		kind = pb.WritePType_CACHE_THROUGH // it must not become easier to lose
 	}
 	o := &pb.CreateFilePOptions{WriteType: &kind}
-	if err := t.allow(ctx, &pb.CreateFilePRequest{Path: &to, Options: o}); err != nil {
+	if err := t.Rights.Allow(ctx, &pb.CreateFilePRequest{Path: &to, Options: o}); err != nil {
 		return nil, err
 	}
 	if placed, err := t.placed(ctx, to, n); placed || err != nil {
 		return nil, err
 	}
-	head := t.headOf(ctx, nil)
-	if t.job.Kind == metastore.MoveJob && (t.checker.Disabled || t.checker.Superusers.Has(t.job.User)) {
+	head := t.Leader.HeaderOf(ctx)
+	if t.job.Kind == metastore.MoveJob && (t.Rights.Disabled || t.Rights.Superusers.Has(t.job.User)) {
 		head.User, head.Group = n.Owner, n.Group
 	}
-	info, err := t.service.createFile(ctx, metastore.CreateFile{
+	info, err := t.Files.Create(ctx, metastore.CreateFile{
 		Header: head, Path: to, Mode: n.Mode, BlockSize: n.BlockSize, Recursive: true, Persisted: writesThrough(kind), CopyOf: n.ID,
 	}, o)
 	if err != nil || info.GetCompleted() {
@@ -191,7 +176,7 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 
 // placed completes a copy that has its name in its under file system, but not yet here: a leader before this one was about to.
 func (t copyTask) placed(ctx context.Context, to string, n metastore.Inode) (bool, error) {
-	r, err := t.store.Resolve(to)
+	r, err := t.Store.Resolve(to)
 	if err != nil || !isWriteThrough(r) || r.Inode.CopyOf != n.ID || r.Inode.Version == "" {
 		return false, err
 	}
@@ -210,14 +195,14 @@ func (t copyTask) complete(ctx context.Context, done []donePiece) {
 			p.err = t.completeOne(ctx, p.GetCopy(), p.GetLength())
 		}
 		if p.err != nil && lastsForever(errnoOf(p.err)) {
-			t.removeUnfinished(ctx, p.GetCopy().GetFileId())
+			t.Files.RemoveUnfinished(ctx, p.GetCopy().GetFileId())
 		}
 	})
 }
 
 // completeOne lets others read a copy. One that is complete is fine: whoever told that it is written may have to tell it twice.
 func (t copyTask) completeOne(ctx context.Context, to *clusterpb.CopyTarget, length int64) error {
-	r, err := t.store.Resolve(to.GetPath())
+	r, err := t.Store.Resolve(to.GetPath())
 	if err != nil {
 		return err
 	}
@@ -231,8 +216,7 @@ func (t copyTask) completeOne(ctx context.Context, to *clusterpb.CopyTarget, len
 	if pb.WritePType(to.GetWriteType()) == pb.WritePType_ASYNC_THROUGH {
 		o.AsyncPersistOptions = &pb.ScheduleAsyncPersistencePOptions{}
 	}
-	_, err = t.service.CompleteFile(ctx, &pb.CompleteFilePRequest{Path: &to.Path, InodeId: &to.FileId, Options: o})
-	return err
+	return t.Files.Complete(ctx, &pb.CompleteFilePRequest{Path: &to.Path, InodeId: &to.FileId, Options: o})
 }
 
 func (copyTask) impossible() error { return nil }
@@ -250,7 +234,7 @@ func (t copyTask) finish(ctx context.Context) error {
 	p := t.mu.load.Done()
 	t.mu.Unlock()
 	p.Cursor = cmp.Or(p.Cursor, t.job.Path)
-	if _, err := t.propose(ctx, metastore.AdvanceJob{Header: t.head(nil), ID: t.job.ID, Progress: p}); err != nil {
+	if _, err := t.Leader.ProposeNew(ctx, metastore.AdvanceJob{Header: t.Leader.Header(), ID: t.job.ID, Progress: p}); err != nil {
 		return err
 	}
 	t.job.Progress = p
@@ -260,7 +244,7 @@ func (t copyTask) finish(ctx context.Context) error {
 // removeSource removes each file whose copy is there, and then the directories, which must be empty by then. What was added or
 // changed since it was copied stays.
 func (t copyTask) removeSource(ctx context.Context) error {
-	walk := fileWalk{Master: t.Master, since: t.now(), directories: true}
+	walk := fileWalk{Options: &t.Options, since: t.Now(), directories: true}
 	var directories []foundFile
 	removals, within := errgroup.WithContext(ctx)
 	removals.SetLimit(copiesAtOnce)
@@ -302,17 +286,17 @@ func (t copyTask) isMoved(f foundFile) bool {
 		if !f.inode.Completed || there == nil || persisted(*there) {
 			return f.inode.Completed && there != nil
 		}
-		_, cached := t.registry.Locate(there.ID, there.Length, there.BlockSize, t.options.StripeSize)
+		_, cached := t.Workers.Locate(there.ID, there.Length, there.BlockSize, t.StripeSize)
 		return !persisted(f.inode) && cached >= there.Length
 	}
-	r, err := t.store.Resolve(t.target(f.path))
+	r, err := t.Store.Resolve(t.target(f.path))
 	return err == nil && r.Inode != nil && r.Inode.Symlink == f.inode.Symlink
 }
 
 func (t copyTask) removeOne(ctx context.Context, f foundFile) error {
-	err := t.allow(ctx, &pb.DeletePRequest{Path: &f.path})
+	err := t.Rights.Allow(ctx, &pb.DeletePRequest{Path: &f.path})
 	if err == nil {
-		err = t.service.remove(ctx, metastore.Delete{Header: t.head(nil), Path: f.path, IfID: f.inode.ID})
+		err = t.Files.Delete(ctx, metastore.Delete{Header: t.Leader.Header(), Path: f.path, IfID: f.inode.ID})
 	}
 	if isGone(err) {
 		return nil

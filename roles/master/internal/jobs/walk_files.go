@@ -1,10 +1,11 @@
-package master
+package jobs
 
 import (
 	"context"
+	"io/fs"
+	"path"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"goosefs/metastore"
@@ -13,35 +14,37 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// countAtOnce is how many directories are counted at once.
-const countAtOnce = 8
+const (
+	countAtOnce = 8    // directories
+	listPage    = 1000 // entries that are read at once
+)
 
 // fileWalk goes through the files of a tree, and brings into the namespace what is not known of it, or has not been compared with
 // the under file system since a time. It enters only the directories that the user of its context may list.
 type fileWalk struct {
-	*Master
+	*Options
 	since       time.Time // zero: what is known is believed
 	directories bool      // inOrder finds them, too
 }
 
-func (w fileWalk) maxAge() maxAge {
+func (w fileWalk) maxAge() time.Duration {
 	if w.since.IsZero() {
-		return anyAge
+		return AnyAge
 	}
-	return maxAge(w.now().Sub(w.since))
+	return max(AnyAge, w.Now().Sub(w.since))
 }
 
 // look makes sure that the children of a directory are known. Where a mount begins, all that is below it may come in one listing.
 func (w fileWalk) look(ctx context.Context, p string, begins bool) (metastore.Resolution, error) {
-	if err := w.checker.Check(ctx, access.List, p); err != nil {
+	if err := w.Rights.Check(ctx, access.List, p); err != nil {
 		return metastore.Resolution{}, err
 	}
-	if begins && w.checker.Check(ctx, access.ListTree, p) == nil {
-		if _, err := w.metadata.loadTree(ctx, p, w.maxAge()); err != nil {
+	if begins && w.Rights.Check(ctx, access.ListTree, p) == nil {
+		if err := w.Paths.LoadTree(ctx, p, w.maxAge()); err != nil {
 			return metastore.Resolution{}, err
 		}
 	}
-	_, r, err := w.metadata.refresh(ctx, p, w.maxAge())
+	r, err := w.Paths.List(ctx, p, w.maxAge())
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")
 	}
@@ -51,7 +54,7 @@ func (w fileWalk) look(ctx context.Context, p string, begins bool) (metastore.Re
 // eachChild calls do for the children of a directory whose names come after the given one, in their order.
 func (w fileWalk) eachChild(ctx context.Context, dir int64, after string, do func(n *metastore.Inode) error) error {
 	for {
-		page, err := w.store.List(dir, after, listPage)
+		page, err := w.Store.List(dir, after, listPage)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -77,7 +80,7 @@ type foundFile struct {
 
 // inOrder calls do for the files at and below p that come after cursor, in the order of the tree.
 func (w fileWalk) inOrder(ctx context.Context, p, cursor string, do func(foundFile) error) error {
-	r, err := w.metadata.stat(ctx, p, w.maxAge())
+	r, err := w.Paths.Stat(ctx, p, w.maxAge())
 	if err != nil {
 		return err
 	}
@@ -127,22 +130,22 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 	}
 	after, deeper, _ := strings.Cut(rest, "/")
 	if deeper != "" {
-		if n, err := w.store.Resolve(child(p, after)); err == nil && n.Inode != nil && n.Inode.Dir {
-			if err := w.below(ctx, child(p, after), deeper, n.Inode.MountID != 0, do); err != nil {
+		if n, err := w.Store.Resolve(path.Join(p, after)); err == nil && n.Inode != nil && n.Inode.Dir {
+			if err := w.below(ctx, path.Join(p, after), deeper, n.Inode.MountID != 0, do); err != nil {
 				return err
 			}
 		}
 	}
 	err = w.eachChild(ctx, r.Inode.ID, after, func(n *metastore.Inode) error {
 		if n.Dir && w.directories {
-			if err := do(foundFile{dir: r, path: child(p, n.Name), inode: *n}); err != nil {
+			if err := do(foundFile{dir: r, path: path.Join(p, n.Name), inode: *n}); err != nil {
 				return err
 			}
 		}
 		if n.Dir {
-			return w.below(ctx, child(p, n.Name), "", n.MountID != 0, do)
+			return w.below(ctx, path.Join(p, n.Name), "", n.MountID != 0, do)
 		}
-		return do(foundFile{dir: r, path: child(p, n.Name), inode: *n})
+		return do(foundFile{dir: r, path: path.Join(p, n.Name), inode: *n})
 	})
 	if isGone(err) {
 		return nil
@@ -175,7 +178,7 @@ func (w fileWalk) count(ctx context.Context, p string, files, bytes *atomic.Int6
 				add(n)
 				return nil
 			}
-			at, begins := child(p, n.Name), n.MountID != 0
+			at, begins := path.Join(p, n.Name), n.MountID != 0
 			if group.TryGo(func() error { return list(at, begins) }) {
 				return nil
 			}
@@ -190,11 +193,19 @@ func (w fileWalk) count(ctx context.Context, p string, files, bytes *atomic.Int6
 	return group.Wait()
 }
 
-// isGone says of an error that there is no such path.
-func isGone(err error) bool {
-	errno := errnoOf(err)
-	return errno == syscall.ENOENT || errno == syscall.ENOTDIR
-}
-
 // loadable says whether a file has bytes of its own that a load is about.
 func loadable(n *metastore.Inode) bool { return !n.Dir && n.Symlink == "" && n.Completed }
+
+// AnyStored reports whether match holds for a file at or below p whose bytes workers can fetch. A tree that is gone has none.
+func (s *Service) AnyStored(ctx context.Context, p string, match func(p string, n *metastore.Inode) bool) (found bool, err error) {
+	err = fileWalk{Options: &s.Options}.inOrder(ctx, p, "", func(f foundFile) error {
+		if found = f.err == nil && loadable(&f.inode) && fetchable(f) && match(f.path, &f.inode); found {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	if found || isGone(err) {
+		return found, nil
+	}
+	return false, err
+}

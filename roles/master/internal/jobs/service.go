@@ -1,61 +1,25 @@
-package master
+package jobs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"goosefs/metastore"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
 )
 
-// jobsService starts jobs, tells how far they are, and cancels them.
-type jobsService struct {
-	clusterpb.UnimplementedJobsServer
-	*Master
-}
-
-// StartLoad starts a job that caches the files at and below a path.
-func (s *jobsService) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest) (*clusterpb.Job, error) {
-	if err := s.linearize(ctx); err != nil {
-		return nil, err
-	}
-	err := notNegative("load", req.GetPath(), int64(req.GetReplicas()), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), req.GetExpiresMs())
+// start logs a job, and describes it.
+func (s *Service) start(ctx context.Context, c metastore.StartJob, operation []byte) (*clusterpb.Job, error) {
+	copy(c.OpID[:], operation)
+	result, err := s.Leader.ProposeNew(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	age := s.maxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
-	r, err := s.metadata.stat(ctx, req.GetPath(), age)
-	if err != nil {
-		return nil, err
-	}
-	if r.Inode == nil {
-		return nil, r.Absent("load")
-	}
-	if r.Inode.Symlink != "" {
-		return nil, linkError("load", r.Path, r.Inode.Symlink)
-	}
-	head := s.headOf(ctx, nil)
-	head.User = cmp.Or(s.actor(ctx), head.User)
-	copy(head.OpID[:], req.GetOperation())
-	ms := int64(-1)
-	if age >= 0 {
-		ms = time.Duration(age).Milliseconds()
-	}
-	result, err := s.propose(ctx, metastore.StartJob{Header: head, Kind: metastore.LoadJob, Path: r.Path, Options: metastore.JobOptions{
-		Replicas: req.GetReplicas(), Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: ms,
-		OverCapacity: req.GetOverCapacity(), Atomic: req.GetAtomic(), Expires: req.GetExpiresMs(),
-	}})
-	if err != nil {
-		return nil, err
-	}
-	s.jobs.wake()
+	s.Wake()
 	return s.job(ctx, result.Job)
 }
 
@@ -68,58 +32,58 @@ func notNegative(op, p string, options ...int64) error {
 }
 
 // GetJob tells how far a job is.
-func (s *jobsService) GetJob(ctx context.Context, req *clusterpb.GetJobRequest) (*clusterpb.Job, error) {
-	if err := s.linearize(ctx); err != nil {
+func (s *Service) GetJob(ctx context.Context, req *clusterpb.GetJobRequest) (*clusterpb.Job, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	return s.job(ctx, req.GetId())
 }
 
 // job is a job as its owner, or a superuser, may see it.
-func (s *jobsService) job(ctx context.Context, id int64) (*clusterpb.Job, error) {
-	j, err := s.store.Job(id)
+func (s *Service) job(ctx context.Context, id int64) (*clusterpb.Job, error) {
+	j, err := s.Store.Job(id)
 	if err != nil {
 		return nil, err
 	}
 	if !s.maySee(ctx, j) {
 		return nil, &metastore.Error{Text: fmt.Sprintf("Job %d is another user's", id), Err: pathErr("job", j.Path, syscall.EACCES)}
 	}
-	return s.jobs.describe(j), nil
+	return s.describe(j), nil
 }
 
 // maySee says whether the caller started a job, or is a superuser; or whether nobody asks who does what.
-func (s *jobsService) maySee(ctx context.Context, j metastore.Job) bool {
+func (s *Service) maySee(ctx context.Context, j metastore.Job) bool {
 	caller, known := auth.Of(ctx)
-	return !s.options.Permissions || known && (caller.User == j.User || s.checker.IsSuperuser(ctx))
+	return s.Rights.Disabled || known && (caller.User == j.User || s.Rights.IsSuperuser(ctx))
 }
 
 // ListJobs lists the jobs that the caller may see.
-func (s *jobsService) ListJobs(ctx context.Context, _ *clusterpb.ListJobsRequest) (*clusterpb.JobList, error) {
-	if err := s.linearize(ctx); err != nil {
+func (s *Service) ListJobs(ctx context.Context, _ *clusterpb.ListJobsRequest) (*clusterpb.JobList, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	list := &clusterpb.JobList{}
-	for _, j := range s.store.Jobs() {
+	for _, j := range s.Store.Jobs() {
 		if s.maySee(ctx, j) {
-			list.Jobs = append(list.Jobs, s.jobs.describe(j))
+			list.Jobs = append(list.Jobs, s.describe(j))
 		}
 	}
 	return list, nil
 }
 
 // CancelJob ends a job. What it has cached stays. One that has ended stays as it is.
-func (s *jobsService) CancelJob(ctx context.Context, req *clusterpb.CancelJobRequest) (*clusterpb.Job, error) {
-	if err := s.linearize(ctx); err != nil {
+func (s *Service) CancelJob(ctx context.Context, req *clusterpb.CancelJobRequest) (*clusterpb.Job, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if _, err := s.job(ctx, req.GetId()); err != nil {
 		return nil, err
 	}
-	l := s.jobs.underway(req.GetId())
+	l := s.underway(req.GetId())
 	if l != nil {
 		l.noteProgress(ctx)
 	}
-	_, err := s.propose(ctx, metastore.EndJob{Header: s.headOf(ctx, nil), ID: req.GetId(), Status: metastore.JobCanceled})
+	_, err := s.Leader.ProposeNew(ctx, metastore.EndJob{Header: s.Leader.HeaderOf(ctx), ID: req.GetId(), Status: metastore.JobCanceled})
 	if err != nil && errnoOf(err) != syscall.EALREADY {
 		return nil, err
 	}
@@ -132,19 +96,19 @@ func (s *jobsService) CancelJob(ctx context.Context, req *clusterpb.CancelJobReq
 // noteProgress says in the log how far a job is that is about to be canceled: what is done behind the cursor counts, too, for
 // nobody goes on with it.
 func (l *treeJob) noteProgress(ctx context.Context) {
-	_, err := l.propose(ctx, metastore.AdvanceJob{Header: l.head(nil), ID: l.job.ID, Progress: l.progress()})
+	_, err := l.Leader.ProposeNew(ctx, metastore.AdvanceJob{Header: l.Leader.Header(), ID: l.job.ID, Progress: l.progress()})
 	if err != nil && !refused(err) {
-		l.log.Warn("cannot record how far a canceled job was", "job", l.job.ID, "err", err)
+		l.Log.Warn("cannot record how far a canceled job was", "job", l.job.ID, "err", err)
 	}
 }
 
 // describe is a job for its users: as the log has it, or, while it is being done, as it is.
-func (j *jobs) describe(job metastore.Job) *clusterpb.Job {
+func (s *Service) describe(job metastore.Job) *clusterpb.Job {
 	d := &clusterpb.Job{
 		Id: job.ID, Name: jobName(job.Kind), Path: job.Path, Target: job.Options.Target, Description: describeJob(job), User: job.User,
 		CreatedMs: job.Created, ChangedMs: job.Changed, Reason: job.Reason, Status: "CREATED",
 	}
-	l := j.underway(job.ID)
+	l := s.underway(job.ID)
 	p := job.Progress
 	if l != nil {
 		d.TotalFiles, d.TotalBytes, d.Counted = l.files.Load(), l.bytes.Load(), l.counted.Load()

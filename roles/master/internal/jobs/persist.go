@@ -1,4 +1,4 @@
-package master
+package jobs
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -25,14 +24,14 @@ func (t persistTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		return file, nil
 	}
 	r := loading.Range{Len: n.Length}
-	if w := t.registry.Copier(n.ID, 0); w != 0 {
+	if w := t.Workers.Copier(n.ID, 0); w != 0 {
 		r.Workers = []int64{w}
 	}
 	return file, []loading.Range{r}
 }
 
 func (t persistTask) another(p *loading.Piece) int64 {
-	return t.registry.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
+	return t.Workers.Copier(p.File.Info.(*clusterpb.FileSource).GetFileId(), p.Worker)
 }
 
 // begin leaves no piece to the workers: the write-back log gives them its own orders.
@@ -40,9 +39,9 @@ func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, piec
 	ctx, cancel := context.WithCancel(t.asUser(ctx))
 	defer cancel()
 	t.sending.Go(func() { // no worker says that the order is still being worked on
-		for pause(ctx, t.options.PersistEvery) {
+		for pause(ctx, t.PersistEvery) {
 			t.mu.Lock()
-			t.mu.load.Hear(order.GetBatch(), t.now())
+			t.mu.load.Hear(order.GetBatch(), t.Now())
 			t.mu.Unlock()
 		}
 	})
@@ -53,20 +52,10 @@ func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, piec
 
 // persist returns when the under file system has a file, or it is not what its path means any more.
 func (t persistTask) persist(ctx context.Context, file *clusterpb.FileSource) error {
-	if err := t.allow(ctx, &pb.ScheduleAsyncPersistencePRequest{Path: &file.Path}); err != nil {
+	if err := t.Rights.Allow(ctx, &pb.ScheduleAsyncPersistencePRequest{Path: &file.Path}); err != nil {
 		return err
 	}
-	r, err := t.store.Resolve(file.GetPath())
-	if err == nil {
-		err = persistable(r)
-	}
-	if err == nil {
-		err = t.schedule(ctx, t.head(nil), r, 0)
-	}
-	if err != nil {
-		return err
-	}
-	return t.checker.Conceal(ctx, t.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, r.Inode.ID) }))
+	return t.Files.Persist(ctx, file.GetPath())
 }
 
 func (persistTask) complete(context.Context, []donePiece) {}
@@ -76,14 +65,14 @@ func (persistTask) impossible() error { return nil }
 func (persistTask) finish(context.Context) error { return nil }
 
 // StartPersist starts a job that writes what is only cached at and below a path to the under file system.
-func (s *jobsService) StartPersist(ctx context.Context, req *clusterpb.StartPersistRequest) (*clusterpb.Job, error) {
-	if err := s.linearize(ctx); err != nil {
+func (s *Service) StartPersist(ctx context.Context, req *clusterpb.StartPersistRequest) (*clusterpb.Job, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if err := notNegative("persist", req.GetPath(), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth()); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetPath(), cachedOnly)
+	r, err := s.Paths.Stat(ctx, req.GetPath(), AsKnown)
 	if err != nil {
 		return nil, err
 	}
@@ -93,15 +82,9 @@ func (s *jobsService) StartPersist(ctx context.Context, req *clusterpb.StartPers
 	case r.Inode.Symlink != "":
 		return nil, linkError("persist", r.Path, r.Inode.Symlink)
 	}
-	start := metastore.StartJob{Header: s.headOf(ctx, nil), Kind: metastore.PersistJob, Path: r.Path, Options: metastore.JobOptions{
+	start := metastore.StartJob{Header: s.Leader.HeaderOf(ctx), Kind: metastore.PersistJob, Path: r.Path, Options: metastore.JobOptions{
 		Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: -1,
 	}}
-	start.User = cmp.Or(s.actor(ctx), start.User)
-	copy(start.OpID[:], req.GetOperation())
-	result, err := s.propose(ctx, start)
-	if err != nil {
-		return nil, err
-	}
-	s.jobs.wake()
-	return s.job(ctx, result.Job)
+	start.User = cmp.Or(s.Leader.Actor(ctx), start.User)
+	return s.start(ctx, start, req.GetOperation())
 }

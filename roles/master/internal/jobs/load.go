@@ -1,6 +1,7 @@
-package master
+package jobs
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/internal/shares"
+	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
@@ -35,7 +37,7 @@ const (
 )
 
 func (t loadTask) find(ctx context.Context, f foundFile) error {
-	return t.checker.Check(ctx, access.Read, f.path)
+	return t.Rights.Check(ctx, access.Read, f.path)
 }
 
 // fetchable reports whether a file has bytes that workers can fetch.
@@ -56,12 +58,12 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
 	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
-	return file, t.registry.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.options.StripeSize, most, int(t.job.Options.Replicas))
+	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.StripeSize, most, int(t.job.Options.Replicas))
 }
 
 func (t loadTask) another(p *loading.Piece) int64 {
 	src := p.File.Info.(*clusterpb.FileSource)
-	return t.registry.AnotherLoader(wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, p.Others())
+	return t.Workers.AnotherLoader(wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, p.Others())
 }
 
 // begin tells of each mount once what all its files need.
@@ -73,7 +75,7 @@ func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loa
 		src := p.File.Info.(*clusterpb.FileSource)
 		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Offset: p.Range.Off, Length: p.Range.Len})
 		if !slices.ContainsFunc(m.Mounts, func(known *clusterpb.FileSource) bool { return known.GetMountId() == src.GetMountId() }) {
-			uri, options, _ := t.sources.forWorkers(t.store.MountAt(p.File.Path))
+			uri, options := t.Paths.Source(t.Store.MountAt(p.File.Path))
 			m.Mounts = append(m.Mounts, &clusterpb.FileSource{MountId: src.GetMountId(), Ufs: uri, Options: options})
 		}
 	}
@@ -86,7 +88,7 @@ func (loadTask) complete(context.Context, []donePiece) {}
 func (t loadTask) impossible() error {
 	o := t.job.Options
 	want := t.bytes.Load() * int64(max(1, o.Replicas))
-	if capacity := t.registry.LoadCapacity(); !o.OverCapacity && capacity > 0 && want > capacity {
+	if capacity := t.Workers.LoadCapacity(); !o.OverCapacity && capacity > 0 && want > capacity {
 		return t.errorf(syscall.ENOSPC, "the workers can hold %d bytes, and %s has %d or more: add workers, or load it all the same by -ignoreCap", capacity, t.job.Path, want)
 	}
 	return nil
@@ -110,7 +112,7 @@ func (t loadTask) finish(ctx context.Context) error {
 		t.mu.Lock()
 		t.planned.tally, t.planned.again = workers.Tally{}, true
 		t.mu.Unlock()
-		if err := t.pass(ctx, fileWalk{Master: t.Master}, ""); err != nil {
+		if err := t.pass(ctx, fileWalk{Options: &t.Options}, ""); err != nil {
 			return err
 		}
 	}
@@ -120,14 +122,14 @@ func (t loadTask) finish(ctx context.Context) error {
 func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) {
 	reports, cancel := context.WithTimeout(ctx, reportsWithin)
 	defer cancel()
-	_ = t.registry.RunOnAll(reports, &clusterpb.WorkerOrders{}) // of a silent worker, the last report has to do
+	_ = t.Workers.RunOnAll(reports, &clusterpb.WorkerOrders{}) // of a silent worker, the last report has to do
 	t.mu.Lock()
 	newest := t.planned.newest
 	t.mu.Unlock()
-	demand := shares.NewDemand(t.settings.shares())
-	err = fileWalk{Master: t.Master}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
+	demand := shares.NewDemand(t.Paths.Shares())
+	err = fileWalk{Options: &t.Options}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
-			missing, all = missing+t.registry.Uncached(n.ID, n.Length), all+n.Length
+			missing, all = missing+t.Workers.Uncached(n.ID, n.Length), all+n.Length
 			demand.Add(f.path, n.Length)
 		}
 		return nil
@@ -135,9 +137,41 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	if isGone(err) {
 		return 0, 0, nil
 	}
-	_, capacity := t.registry.Loaders()
+	_, capacity := t.Workers.Loaders()
 	if exceeded := demand.Check(capacity); err == nil && exceeded != nil {
 		err = t.errorf(syscall.ENOSPC, "%v", exceeded)
 	}
 	return missing, all, err
+}
+
+// StartLoad starts a job that caches the files at and below a path.
+func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest) (*clusterpb.Job, error) {
+	if err := s.Leader.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	err := notNegative("load", req.GetPath(), int64(req.GetReplicas()), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), req.GetExpiresMs())
+	if err != nil {
+		return nil, err
+	}
+	age := s.Paths.AgeFor(req.GetPath(), req.SyncIntervalMs)
+	r, err := s.Paths.Stat(ctx, req.GetPath(), age)
+	if err != nil {
+		return nil, err
+	}
+	if r.Inode == nil {
+		return nil, r.Absent("load")
+	}
+	if r.Inode.Symlink != "" {
+		return nil, linkError("load", r.Path, r.Inode.Symlink)
+	}
+	head := s.Leader.HeaderOf(ctx)
+	head.User = cmp.Or(s.Leader.Actor(ctx), head.User)
+	ms := int64(-1)
+	if age >= 0 {
+		ms = age.Milliseconds()
+	}
+	return s.start(ctx, metastore.StartJob{Header: head, Kind: metastore.LoadJob, Path: r.Path, Options: metastore.JobOptions{
+		Replicas: req.GetReplicas(), Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: ms,
+		OverCapacity: req.GetOverCapacity(), Atomic: req.GetAtomic(), Expires: req.GetExpiresMs(),
+	}}, req.GetOperation())
 }

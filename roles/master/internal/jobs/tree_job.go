@@ -1,8 +1,7 @@
-package master
+package jobs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
-	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
 
@@ -29,7 +27,7 @@ const (
 // treeJob has workers do something with each file of a tree, under this leader. One goroutine finds the files, one counts them, and
 // one tells the workers what to do.
 type treeJob struct {
-	*jobs
+	*Service
 	job    metastore.Job
 	task   treeTask
 	term   context.Context // ends when this master leads no more
@@ -82,8 +80,8 @@ type sentOrder struct {
 	indexes []int // of the pieces, among those of the order
 }
 
-func newTreeJob(ctx context.Context, j *jobs, job metastore.Job) *treeJob {
-	l := &treeJob{jobs: j, job: job, term: ctx, news: make(chan struct{}, 1)}
+func newTreeJob(ctx context.Context, s *Service, job metastore.Job) *treeJob {
+	l := &treeJob{Service: s, job: job, term: ctx, news: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	o := job.Options
 	limits := loading.Limits{Files: int(o.Files), Batch: int(o.Batch), Bandwidth: o.Bandwidth}
@@ -93,11 +91,10 @@ func newTreeJob(ctx context.Context, j *jobs, job metastore.Job) *treeJob {
 	if limits.Batch <= 0 {
 		limits.Batch = jobBatch
 	}
-	role, _ := j.raft.Watch()
-	l.mu.load, l.mu.sent, l.mu.hosts = loading.New(limits, job.Progress, int64(role.Term)<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
+	l.mu.load, l.mu.sent, l.mu.hosts = loading.New(limits, job.Progress, int64(s.Leader.Term())<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
 	switch job.Kind {
 	case metastore.CopyJob, metastore.MoveJob:
-		l.task = newCopyTask(l)
+		l.task = copyTask{l}
 	case metastore.PersistJob:
 		l.task = persistTask{l}
 	default:
@@ -109,7 +106,7 @@ func newTreeJob(ctx context.Context, j *jobs, job metastore.Job) *treeJob {
 // run does the job until it has ended, or this master leads no more.
 func (l *treeJob) run() {
 	defer l.cancel()
-	l.log.Info("job begins", "job", l.job.ID, "kind", jobName(l.job.Kind), "path", l.job.Path, "from", l.job.Progress.Cursor)
+	l.Log.Info("job begins", "job", l.job.ID, "kind", jobName(l.job.Kind), "path", l.job.Path, "from", l.job.Progress.Cursor)
 	status, reason := metastore.JobCompleted, ""
 	if err := l.work(); err != nil {
 		status, reason = metastore.JobFailed, err.Error()
@@ -119,8 +116,8 @@ func (l *treeJob) run() {
 		return
 	}
 	l.advance()
-	l.jobs.end(l.ctx, l.job.ID, status, reason)
-	l.log.Info("job ended", "job", l.job.ID, "kind", jobName(l.job.Kind), "path", l.job.Path, "reason", reason)
+	l.end(l.ctx, l.job.ID, status, reason)
+	l.Log.Info("job ended", "job", l.job.ID, "kind", jobName(l.job.Kind), "path", l.job.Path, "reason", reason)
 }
 
 // giveUp undoes what workers have begun and not done, if the job was canceled and not left to another leader.
@@ -139,7 +136,7 @@ func (l *treeJob) giveUp() {
 // work returns when all files are done or have failed, with an error if that makes no sense any more.
 func (l *treeJob) work() error {
 	defer l.sending.Wait()
-	walk := fileWalk{Master: l.Master, directories: l.job.Options.Target != ""}
+	walk := fileWalk{Options: &l.Options, directories: l.job.Options.Target != ""}
 	if age := l.job.Options.MaxAge; age >= 0 {
 		walk.since = time.UnixMilli(l.job.Created - age)
 	}
@@ -189,7 +186,7 @@ func (l *treeJob) pass(ctx context.Context, walk fileWalk, cursor string) error 
 func (l *treeJob) doAll(found <-chan foundFile) error {
 	tick := time.NewTicker(jobTick)
 	defer tick.Stop()
-	logged, served := l.now(), l.now()
+	logged, served := l.Now(), l.Now()
 	for {
 		room, idle := l.order(found != nil)
 		if found == nil && idle {
@@ -212,13 +209,13 @@ func (l *treeJob) doAll(found <-chan foundFile) error {
 				return err
 			}
 			if l.rehouse() {
-				served = l.now()
-			} else if l.now().Sub(served) > noWorkersFor {
+				served = l.Now()
+			} else if l.Now().Sub(served) > noWorkersFor {
 				return l.errorf(syscall.EIO, "no available GooseFS worker found")
 			}
-			if l.now().Sub(logged) >= jobLogged {
+			if l.Now().Sub(logged) >= jobLogged {
 				l.advance()
-				logged = l.now()
+				logged = l.Now()
 			}
 		case <-l.ctx.Done():
 			return l.ctx.Err()
@@ -235,7 +232,7 @@ func (l *treeJob) errorf(errno syscall.Errno, format string, args ...any) error 
 // broken is why the job cannot be done as it was meant.
 func (l *treeJob) broken() error {
 	o := l.job.Options
-	if took := l.now().UnixMilli() - l.job.Created; o.Expires > 0 && took > o.Expires {
+	if took := l.Now().UnixMilli() - l.job.Created; o.Expires > 0 && took > o.Expires {
 		return l.errorf(syscall.ETIMEDOUT, "not done after %v", time.Duration(o.Expires)*time.Millisecond)
 	}
 	if p := l.progress(); o.Atomic && p.Failed > 0 {
@@ -288,7 +285,7 @@ func (l *treeJob) order(more bool) (room, idle bool) {
 	hosts, _ := l.workers()
 	maps.Copy(l.mu.hosts, hosts)
 	for _, worker := range slices.Sorted(maps.Keys(hosts)) {
-		for o := l.mu.load.Next(worker, more, l.now()); o != nil; o = l.mu.load.Next(worker, more, l.now()) {
+		for o := l.mu.load.Next(worker, more, l.Now()); o != nil; o = l.mu.load.Next(worker, more, l.Now()) {
 			pieces := slices.Clone(o.Pieces) // it loses those that are over
 			l.sending.Go(func() { l.send(o, pieces) })
 		}
@@ -299,9 +296,9 @@ func (l *treeJob) order(more bool) (room, idle bool) {
 // workers are those that obey the job's orders.
 func (l *treeJob) workers() (hosts map[int64]string, capacity int64) {
 	if l.job.Kind == metastore.LoadJob {
-		return l.registry.Loaders()
+		return l.Workers.Loaders()
 	}
-	return l.registry.Copiers(), 0
+	return l.Workers.Copiers(), 0
 }
 
 // send tells a worker an order.
@@ -319,10 +316,10 @@ func (l *treeJob) send(o *loading.Order, pieces []*loading.Piece) {
 			sent.indexes = append(sent.indexes, i)
 		}
 	}
-	if len(sent.pieces) == 0 || !l.mu.load.Hear(o.ID, l.now()) {
+	if len(sent.pieces) == 0 || !l.mu.load.Hear(o.ID, l.Now()) {
 		return
 	}
-	if sent.session = l.registry.OrderLoad(o.Worker, m); sent.session == nil {
+	if sent.session = l.Workers.OrderLoad(o.Worker, m); sent.session == nil {
 		l.mu.load.Return(o)
 		return
 	}
@@ -340,10 +337,10 @@ func (l *treeJob) wakeLocked() {
 // endLocked notes what came of a piece.
 func (l *treeJob) endLocked(order int64, index int, err error) {
 	if err == nil {
-		l.mu.load.End(order, index, "", false, l.now())
+		l.mu.load.End(order, index, "", false, l.Now())
 		return
 	}
-	l.mu.load.End(order, index, err.Error(), lastsForever(errnoOf(err)), l.now())
+	l.mu.load.End(order, index, err.Error(), lastsForever(errnoOf(err)), l.Now())
 }
 
 // told takes what a worker tells of an order. It is false if nobody waits for that any more.
@@ -369,7 +366,7 @@ func (l *treeJob) told(req *clusterpb.LoadedRequest) bool {
 func (l *treeJob) settle(req *clusterpb.LoadedRequest) (indexes []int, done []donePiece, wanted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	wanted = l.mu.load.Hear(req.GetBatch(), l.now())
+	wanted = l.mu.load.Hear(req.GetBatch(), l.Now())
 	sent := l.mu.sent[req.GetBatch()]
 	for _, p := range req.GetPieces() {
 		i := int(p.GetIndex())
@@ -401,7 +398,7 @@ func lastsForever(errno syscall.Errno) bool {
 func (l *treeJob) rehouse() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.load.Desert(func(worker, order int64) bool { return l.registry.Reports(worker, l.mu.sent[order].session) }, l.now())
+	l.mu.load.Desert(func(worker, order int64) bool { return l.Workers.Reports(worker, l.mu.sent[order].session) }, l.Now())
 	l.mu.load.House(l.task.another)
 	maps.DeleteFunc(l.mu.sent, func(order int64, _ sentOrder) bool { return !l.mu.load.Expects(order) })
 	hosts, _ := l.workers()
@@ -416,7 +413,7 @@ func (l *treeJob) advance() {
 	if p.Cursor == l.job.Progress.Cursor {
 		return
 	}
-	_, err := l.propose(l.ctx, metastore.AdvanceJob{Header: l.head(nil), ID: l.job.ID, Progress: p})
+	_, err := l.Leader.ProposeNew(l.ctx, metastore.AdvanceJob{Header: l.Leader.Header(), ID: l.job.ID, Progress: p})
 	switch {
 	case err == nil:
 		l.job.Progress = p
@@ -425,21 +422,7 @@ func (l *treeJob) advance() {
 	}
 }
 
-// refused says of an error that the namespace will not have a command, now or later.
-func refused(err error) bool {
-	var said *metastore.Error
-	return errors.As(err, &said)
-}
-
 // asUser makes calls those of the user that started the job.
 func (l *treeJob) asUser(ctx context.Context) context.Context {
-	if l.options.Auth.Scheme == auth.NOSASL {
-		return ctx
-	}
-	return actingFor(ctx, l.job.User)
-}
-
-// allow says whether the user may make a call.
-func (l *treeJob) allow(ctx context.Context, req any) error {
-	return l.checker.Allow(ctx, req)
+	return l.Leader.ActFor(ctx, l.job.User)
 }

@@ -97,6 +97,11 @@ func (f *FS) StartMultipart(ctx context.Context, req *clusterpb.StartMultipartRe
 	return upload.GetId(), err
 }
 
+// PlacePart says where the bytes of a part are to be written.
+func (f *FS) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest) (*clusterpb.PartPlace, error) {
+	return changeObject(ctx, f, "upload", req, clusterpb.ObjectsClient.PlacePart)
+}
+
 // AddPart gives an upload a part that was written under an id of [FS.Reserve].
 func (f *FS) AddPart(ctx context.Context, req *clusterpb.AddPartRequest) error {
 	req.Operation = operationID()

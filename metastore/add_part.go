@@ -36,12 +36,14 @@ func (c AddPart) apply(t *tree) (*Result, error) {
 		return nil, errorf(c.name(), c.Path, syscall.EINVAL, "Invalid part %d of %d bytes for %s", p.Number, p.Length, c.Path)
 	case !t.isReserved(p.ID):
 		return nil, errNotReserved(c.name(), c.Path, p.ID)
+	case t.log().partRecord(u.ID, p.ID) != nil && !t.storesPart(c.Path, u.ID, p):
+		return nil, errorf(c.name(), c.Path, syscall.EIO, "The under file system has not got the %d bytes of part %d of %s", p.Length, p.Number, c.Path)
 	}
 	key := partKey(u.ID, p.Number)
 	if old := t.get(key); old != nil {
-		t.freePart(decodePart(old))
+		t.freePart(u.ID, decodePart(old))
 	}
-	if t.useReserved(p.ID); p.Length > 0 {
+	if t.useReserved(p.ID); p.Length > 0 && !t.storesPart(c.Path, u.ID, p) {
 		t.setSource(p.ID, &metapb.SourceRecord{Number: u.ID, Length: p.Length, BlockSize: p.BlockSize})
 	}
 	p.Time, u.Touched = c.Time, c.Time

@@ -7,7 +7,7 @@ import (
 )
 
 // BeginUpload notes the upload of a file that is being written through: its token, then its handle, and later that it is filled. So any
-// leader can complete or cancel it.
+// leader can complete or cancel it. It also notes the receipt of a [BeginPart].
 type BeginUpload struct {
 	Header
 	File                int64
@@ -37,6 +37,12 @@ func (c BeginUpload) apply(t *tree) (*Result, error) {
 		p, named = t.pathOf(n)
 	}
 	old := t.log().recordOf(c.File, Upload)
+	if old != nil && old.Multipart != 0 && old.Upload == c.Upload && c.Receipt != "" {
+		filled := *old
+		filled.Receipt, filled.Length = c.Receipt, c.Length
+		t.setRecord(&filled)
+		return &Result{}, nil
+	}
 	if !named || n.Completed || t.s.mu.mounts.nearest(p).ID == 0 || c.Receipt != "" && (old == nil || old.Upload != c.Upload) {
 		return nil, errorf(c.name(), p, syscall.ESTALE, "File %d was removed, or replaced, while it was written", c.File)
 	}

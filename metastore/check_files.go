@@ -65,7 +65,7 @@ func (c *checker) lists() {
 	}
 }
 
-// multiparts checks that each part belongs to an upload, and is a source of that, which it marks as used.
+// multiparts checks that each part belongs to an upload, and that a cached one is a source of that, which it marks as used.
 func (c *checker) multiparts(known map[int64]*metapb.SourceRecord, used map[int64]bool) {
 	open := map[int64]bool{}
 	c.each(multiparts, func(key string, _ []byte) {
@@ -76,10 +76,10 @@ func (c *checker) multiparts(known map[int64]*metapb.SourceRecord, used map[int6
 		upload, _ := splitNumber(key)
 		p := decodePart(raw)
 		s := known[p.ID]
-		if !open[int64(upload)] || p.Length > 0 && (s.GetNumber() != int64(upload) || s.Length != p.Length) {
+		if !open[int64(upload)] || s != nil && (s.GetNumber() != int64(upload) || s.Length != p.Length) {
 			c.bad("upload %d is open: %t, and has the part %+v with the source %v", upload, open[int64(upload)], p, s)
 		}
-		if p.Length > 0 {
+		if s != nil {
 			used[p.ID] = true
 		}
 	})

@@ -100,7 +100,7 @@ func (h Header) head() Header { return h }
 //	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
-//	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir
+//	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart
 const Format = 12
 
 // FormatOf is the oldest format that has a command with all that is set in it.
@@ -110,6 +110,9 @@ func FormatOf(c any) int {
 	}
 	if needsMetadata(c) {
 		return MetadataFormat
+	}
+	if _, ok := c.(BeginPart); ok {
+		return PartsFormat
 	}
 	if c, ok := c.(PutObject); ok && (c.Implies || c.Dir) {
 		return ImpliedFormat
@@ -334,6 +337,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.PutObject
 	case *metapb.Command_StartMultipart:
 		return b.StartMultipart
+	case *metapb.Command_BeginPart:
+		return b.BeginPart
 	case *metapb.Command_AddPart:
 		return b.AddPart
 	case *metapb.Command_AbortMultipart:
@@ -412,6 +417,8 @@ func commandOf(h Header, body proto.Message) command {
 		return putObjectOf(h, b)
 	case *metapb.StartMultipart:
 		return StartMultipart{Header: h, Path: b.Path, Description: b.Description}
+	case *metapb.BeginPart:
+		return BeginPart{Header: h, Path: b.Path, Multipart: b.Multipart, File: b.File, Token: b.Token, Upload: b.Upload}
 	case *metapb.AddPart:
 		return AddPart{Header: h, Path: b.Path, Upload: b.Upload, Part: uploadedPartOf(b.Part)}
 	case *metapb.AbortMultipart:

@@ -49,6 +49,7 @@ func everyCommand() []command {
 		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}, true, true},
 		StartMultipart{h, "/b/f", []byte("d")},
 		AddPart{h, "/b/f", 9, UploadedPart{1, 2, 3, 4, 5, []byte("d")}},
+		BeginPart{h, "/b/f", 9, 8, "t", "u"},
 		AbortMultipart{h, "/b/f", 9, 8},
 		AddAccessKey{h, AccessKey{"id", "u", "s", 4}},
 		RemoveAccessKey{h, "id"},
@@ -74,7 +75,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 36 {
+	if len(seen) != 37 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

@@ -124,6 +124,10 @@ func changedPaths(c command) (paths []string, trees bool) {
 		return []string{c.Path}, true
 	case PutObject:
 		return []string{c.Path}, true
+	case AddPart:
+		return []string{c.Path}, false
+	case AbortMultipart:
+		return []string{c.Path}, false
 	case Link:
 		return []string{c.Path}, true
 	case CompleteFile:
@@ -155,6 +159,8 @@ func (t *tree) applyHeld(r *Record, s Step) error {
 	case CompleteFile:
 		held.Persistence, held.Version, held.Weak = Persisted, s.Version, s.Weak
 		c = held
+	case PutObject:
+		c = putStored{held, s.Version, s.Weak}
 	}
 	outer := t.header
 	t.header, t.settling = c.head(), true

@@ -61,7 +61,7 @@ func edit[K comparable](sets map[K]seqs, key K, seq uint64, add bool) {
 type logIndex struct {
 	records    map[uint64]*Record
 	mounts     map[int64]*mountLog // that have records
-	byFile     map[int64]seqs      // that have the id in File, Over or Source
+	byFile     map[int64]seqs      // that have the id in File, Over, Source or Multipart
 	held       seqs
 	smallBytes int64 // of the puts that may have content
 	none       mountLog
@@ -118,6 +118,7 @@ func (r *Record) indexed() Record {
 	return Record{
 		Kind: r.Kind, Name: r.Name, From: r.From, File: r.File, Over: Stored{File: r.Over.File}, Source: Stored{File: r.Source.File},
 		Dir: r.Dir, Length: r.Length, Link: r.Link, Client: r.Client, Copied: r.Copied, Renamed: r.Renamed, Held: r.Held, Doubted: r.Doubted,
+		Multipart: r.Multipart,
 	}
 }
 
@@ -138,7 +139,7 @@ func (l *logIndex) index(r *Record, add bool) {
 	if r.Held != "" {
 		l.held = change(l.held, r.Seq)
 	}
-	for _, id := range []int64{r.File, r.Over.File, r.Source.File} {
+	for _, id := range []int64{r.File, r.Over.File, r.Source.File, r.Multipart} {
 		if id != 0 {
 			edit(l.byFile, id, r.Seq, add)
 		}

@@ -71,6 +71,7 @@ type Record struct {
 	ModTime           int64  // 0: none
 	Link              string // the target, if File is a symbolic link
 	Patched           int64  // the number of the file, if this version is a list of extents
+	Multipart         int64  // the upload of which File is a part, or which this put completes; see [BeginPart]
 
 	Client string
 	Time   int64 // of the oldest change that is merged in it
@@ -131,9 +132,9 @@ func (r *Record) places() []string {
 	return []string{r.Name}
 }
 
-// Bytes is how much the record has to send.
+// Bytes is how much the record has to send. The parts of an upload do not count.
 func (r *Record) Bytes() int64 {
-	if r.Kind != Put || r.Link != "" {
+	if r.Kind != Put || r.Link != "" || r.Multipart != 0 {
 		return 0
 	}
 	return r.Length
@@ -155,7 +156,7 @@ func encodeRecord(r *Record) []byte {
 		Client: r.Client, Time: r.Time, Copies: r.Copies, Copied: r.Copied, Unchecked: r.Unchecked,
 		Older: r.Older, Newest: r.Newest, Placed: r.Placed, Token: r.Token, Tried: r.Tried, Upload: r.Upload, Receipt: r.Receipt,
 		Held: []byte(r.Held), Park: uint32(r.Park), Reason: r.Reason, Restored: r.Restored, Renamed: r.Renamed, Doubted: r.Doubted,
-		Patched: r.Patched,
+		Patched: r.Patched, Multipart: r.Multipart,
 	}
 	if r.OpID != (OpID{}) {
 		m.OpId = r.OpID[:]
@@ -173,7 +174,7 @@ func decodeRecord(seq uint64, raw []byte) *Record {
 		Client: m.Client, Time: m.Time, Copies: m.Copies, Copied: m.Copied, Unchecked: m.Unchecked,
 		Older: m.Older, Newest: m.Newest, Placed: m.Placed, Token: m.Token, Tried: m.Tried, Upload: m.Upload, Receipt: m.Receipt,
 		Held: string(m.Held), Park: Park(m.Park), Reason: m.Reason, Restored: m.Restored, Renamed: m.Renamed, Doubted: m.Doubted,
-		Patched: m.Patched,
+		Patched: m.Patched, Multipart: m.Multipart,
 	}
 	copy(r.OpID[:], m.OpId)
 	return r

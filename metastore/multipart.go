@@ -12,7 +12,7 @@ import (
 // MaxPartNumber is the highest number of a part.
 const MaxPartNumber = 10_000
 
-// Multipart is an upload in parts that is under way. No path leads to it, and no UFS hears of it. [PutObject] completes it.
+// Multipart is an upload in parts that is under way. No path leads to it, and a UFS hears of it only by [BeginPart]. [PutObject] completes it.
 type Multipart struct {
 	Path             string
 	ID               int64 // like that of a file, and never used again
@@ -24,7 +24,7 @@ type Multipart struct {
 // UploadedPart is a part of a [Multipart] upload.
 type UploadedPart struct {
 	Number                int32 // from 1 to [MaxPartNumber]
-	ID, Length, BlockSize int64 // the id is one of [ReserveIDs]; workers have the bytes
+	ID, Length, BlockSize int64 // the id is one of [ReserveIDs]; workers have the bytes, or the UFS
 	Time                  int64
 	Description           []byte
 }
@@ -85,6 +85,9 @@ func (t *tree) chosenParts(op, path string, upload int64, ids []int64) (chosen [
 		if len(ids) == 0 || p.ID != ids[0] {
 			continue
 		}
+		if p.Length > 0 && t.source(p.ID) == nil && !t.storesPart(path, upload, p) {
+			return nil, errorf(op, path, syscall.ENODATA, "Part %d of %s is in an under file system that is no longer mounted there", p.Number, path)
+		}
 		if ids = ids[1:]; p.Length > 0 {
 			chosen = append(chosen, p)
 		}
@@ -100,14 +103,16 @@ func (t *tree) endMultipart(path string, upload int64, kept []int64) {
 	for _, p := range t.uploadedParts(upload) {
 		t.put(partKey(upload, p.Number), nil)
 		if _, found := slices.BinarySearch(kept, p.ID); !found {
-			t.freePart(p)
+			t.freePart(upload, p)
 		}
 	}
+	t.givePartsUp(upload)
 	t.put(multipartKey(path, upload), nil)
 }
 
-func (t *tree) freePart(p UploadedPart) {
-	if p.Length > 0 {
+func (t *tree) freePart(upload int64, p UploadedPart) {
+	t.givePartUp(t.log().partRecord(upload, p.ID))
+	if t.source(p.ID) != nil {
 		t.setSource(p.ID, nil)
 		t.reaped = append(t.reaped, p.ID)
 	}

@@ -122,6 +122,9 @@ func (c PutObject) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.uncached(parts) {
+		return nil, errorf(c.name(), f.path, syscall.EAGAIN, "%s cannot have its name before the under file system has joined its parts", f.path)
+	}
 	if c.Dir {
 		return &Result{Inode: *c.makeDir(t, f), Path: f.path}, nil
 	}

@@ -509,6 +509,7 @@ type Command struct {
 	//	*Command_AddAccessKey
 	//	*Command_RemoveAccessKey
 	//	*Command_PersistLinks
+	//	*Command_BeginPart
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -931,6 +932,15 @@ func (x *Command) GetPersistLinks() *PersistLinks {
 	return nil
 }
 
+func (x *Command) GetBeginPart() *BeginPart {
+	if x != nil {
+		if x, ok := x.Body.(*Command_BeginPart); ok {
+			return x.BeginPart
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1079,6 +1089,10 @@ type Command_PersistLinks struct {
 	PersistLinks *PersistLinks `protobuf:"bytes,45,opt,name=persist_links,json=persistLinks,oneof"`
 }
 
+type Command_BeginPart struct {
+	BeginPart *BeginPart `protobuf:"bytes,60,opt,name=begin_part,json=beginPart,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1150,6 +1164,8 @@ func (*Command_AddAccessKey) isCommand_Body() {}
 func (*Command_RemoveAccessKey) isCommand_Body() {}
 
 func (*Command_PersistLinks) isCommand_Body() {}
+
+func (*Command_BeginPart) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2910,6 +2926,7 @@ type LogRecord struct {
 	Renamed       bool                   `protobuf:"varint,34,opt,name=renamed" json:"renamed,omitempty"`
 	Doubted       bool                   `protobuf:"varint,35,opt,name=doubted" json:"doubted,omitempty"`
 	Patched       int64                  `protobuf:"varint,36,opt,name=patched" json:"patched,omitempty"`
+	Multipart     int64                  `protobuf:"varint,60,opt,name=multipart" json:"multipart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3192,6 +3209,13 @@ func (x *LogRecord) GetDoubted() bool {
 func (x *LogRecord) GetPatched() int64 {
 	if x != nil {
 		return x.Patched
+	}
+	return 0
+}
+
+func (x *LogRecord) GetMultipart() int64 {
+	if x != nil {
+		return x.Multipart
 	}
 	return 0
 }
@@ -3828,6 +3852,82 @@ func (x *StartMultipart) GetDescription() []byte {
 	return nil
 }
 
+type BeginPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Multipart     int64                  `protobuf:"varint,2,opt,name=multipart" json:"multipart,omitempty"`
+	File          int64                  `protobuf:"varint,3,opt,name=file" json:"file,omitempty"`
+	Token         string                 `protobuf:"bytes,4,opt,name=token" json:"token,omitempty"`
+	Upload        string                 `protobuf:"bytes,5,opt,name=upload" json:"upload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginPart) Reset() {
+	*x = BeginPart{}
+	mi := &file_metastore_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginPart) ProtoMessage() {}
+
+func (x *BeginPart) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginPart.ProtoReflect.Descriptor instead.
+func (*BeginPart) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *BeginPart) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BeginPart) GetMultipart() int64 {
+	if x != nil {
+		return x.Multipart
+	}
+	return 0
+}
+
+func (x *BeginPart) GetFile() int64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *BeginPart) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *BeginPart) GetUpload() string {
+	if x != nil {
+		return x.Upload
+	}
+	return ""
+}
+
 type AddPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
@@ -3839,7 +3939,7 @@ type AddPart struct {
 
 func (x *AddPart) Reset() {
 	*x = AddPart{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3951,7 @@ func (x *AddPart) String() string {
 func (*AddPart) ProtoMessage() {}
 
 func (x *AddPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +3964,7 @@ func (x *AddPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
 func (*AddPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddPart) GetPath() string {
@@ -3899,7 +3999,7 @@ type AbortMultipart struct {
 
 func (x *AbortMultipart) Reset() {
 	*x = AbortMultipart{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +4011,7 @@ func (x *AbortMultipart) String() string {
 func (*AbortMultipart) ProtoMessage() {}
 
 func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4024,7 @@ func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
 func (*AbortMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AbortMultipart) GetPath() string {
@@ -3961,7 +4061,7 @@ type MultipartRecord struct {
 
 func (x *MultipartRecord) Reset() {
 	*x = MultipartRecord{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4073,7 @@ func (x *MultipartRecord) String() string {
 func (*MultipartRecord) ProtoMessage() {}
 
 func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4086,7 @@ func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
 func (*MultipartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MultipartRecord) GetOwner() string {
@@ -4032,7 +4132,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4144,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4157,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PartRecord) GetNumber() int32 {
@@ -4111,7 +4211,7 @@ type AddAccessKey struct {
 
 func (x *AddAccessKey) Reset() {
 	*x = AddAccessKey{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4123,7 +4223,7 @@ func (x *AddAccessKey) String() string {
 func (*AddAccessKey) ProtoMessage() {}
 
 func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4136,7 +4236,7 @@ func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
 func (*AddAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddAccessKey) GetKey() *AccessKeyRecord {
@@ -4155,7 +4255,7 @@ type RemoveAccessKey struct {
 
 func (x *RemoveAccessKey) Reset() {
 	*x = RemoveAccessKey{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4167,7 +4267,7 @@ func (x *RemoveAccessKey) String() string {
 func (*RemoveAccessKey) ProtoMessage() {}
 
 func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4180,7 +4280,7 @@ func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
 func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveAccessKey) GetId() string {
@@ -4202,7 +4302,7 @@ type AccessKeyRecord struct {
 
 func (x *AccessKeyRecord) Reset() {
 	*x = AccessKeyRecord{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4314,7 @@ func (x *AccessKeyRecord) String() string {
 func (*AccessKeyRecord) ProtoMessage() {}
 
 func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4327,7 @@ func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
 func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AccessKeyRecord) GetId() string {
@@ -4267,7 +4367,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4379,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4392,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4311,7 +4411,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4323,7 +4423,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4336,7 +4436,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4358,7 +4458,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4470,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4483,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -4421,7 +4521,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4533,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4546,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -4503,7 +4603,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4615,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4628,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -4624,7 +4724,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4636,7 +4736,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4649,7 +4749,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -4711,7 +4811,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4723,7 +4823,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4736,7 +4836,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -4775,7 +4875,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4787,7 +4887,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4800,7 +4900,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -4915,7 +5015,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +5027,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5040,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5005,7 +5105,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5117,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5130,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Entry) GetName() string {
@@ -5130,7 +5230,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5242,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5255,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -5203,7 +5303,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5215,7 +5315,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5228,7 +5328,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Gone) GetName() string {
@@ -5253,7 +5353,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5365,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5378,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 type CreateSymlink struct {
@@ -5293,7 +5393,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5305,7 +5405,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5318,7 +5418,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -5362,7 +5462,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5374,7 +5474,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5387,7 +5487,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetACL) GetPath() string {
@@ -5437,7 +5537,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5449,7 +5549,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5462,7 +5562,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -5503,7 +5603,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5615,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5628,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Pair) GetName() string {
@@ -5590,7 +5690,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5702,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5715,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -5874,7 +5974,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5886,7 +5986,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5899,7 +5999,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -5937,7 +6037,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6049,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6062,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6069,7 +6169,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6081,7 +6181,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6094,7 +6194,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6143,7 +6243,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +6255,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +6268,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6253,7 +6353,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6265,7 +6365,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6278,7 +6378,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -6320,7 +6420,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6332,7 +6432,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6345,7 +6445,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -6430,7 +6530,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6542,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6555,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -6518,7 +6618,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6630,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6643,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -6704,7 +6804,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\x8b\x14\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xca\x14\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -6755,7 +6855,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x0fabort_multipart\x18* \x01(\v2!.goosefs.metastore.AbortMultipartH\x00R\x0eabortMultipart\x12G\n" +
 	"\x0eadd_access_key\x18+ \x01(\v2\x1f.goosefs.metastore.AddAccessKeyH\x00R\faddAccessKey\x12P\n" +
 	"\x11remove_access_key\x18, \x01(\v2\".goosefs.metastore.RemoveAccessKeyH\x00R\x0fremoveAccessKey\x12F\n" +
-	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinksB\x06\n" +
+	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinks\x12=\n" +
+	"\n" +
+	"begin_part\x18< \x01(\v2\x1c.goosefs.metastore.BeginPartH\x00R\tbeginPartB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -6904,7 +7006,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
 	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x03R\x06length\"\xfd\x06\n" +
+	"\x06length\x18\x06 \x01(\x03R\x06length\"\x9b\a\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -6944,7 +7046,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\brestored\x18! \x01(\bR\brestored\x12\x18\n" +
 	"\arenamed\x18\" \x01(\bR\arenamed\x12\x18\n" +
 	"\adoubted\x18# \x01(\bR\adoubted\x12\x18\n" +
-	"\apatched\x18$ \x01(\x03R\apatched\"\f\n" +
+	"\apatched\x18$ \x01(\x03R\apatched\x12\x1c\n" +
+	"\tmultipart\x18< \x01(\x03R\tmultipart\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\x84\x02\n" +
 	"\vPublishFile\x12\x12\n" +
@@ -7010,7 +7113,13 @@ const file_metastore_proto_rawDesc = "" +
 	"\x03dir\x18= \x01(\bR\x03dir\"F\n" +
 	"\x0eStartMultipart\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12 \n" +
-	"\vdescription\x18\x02 \x01(\fR\vdescription\"h\n" +
+	"\vdescription\x18\x02 \x01(\fR\vdescription\"\x7f\n" +
+	"\tBeginPart\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
+	"\tmultipart\x18\x02 \x01(\x03R\tmultipart\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\x03R\x04file\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\tR\x05token\x12\x16\n" +
+	"\x06upload\x18\x05 \x01(\tR\x06upload\"h\n" +
 	"\aAddPart\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06upload\x18\x02 \x01(\x03R\x06upload\x121\n" +
@@ -7359,7 +7468,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -7399,39 +7508,40 @@ var file_metastore_proto_goTypes = []any{
 	(*Link)(nil),            // 35: goosefs.metastore.Link
 	(*PutObject)(nil),       // 36: goosefs.metastore.PutObject
 	(*StartMultipart)(nil),  // 37: goosefs.metastore.StartMultipart
-	(*AddPart)(nil),         // 38: goosefs.metastore.AddPart
-	(*AbortMultipart)(nil),  // 39: goosefs.metastore.AbortMultipart
-	(*MultipartRecord)(nil), // 40: goosefs.metastore.MultipartRecord
-	(*PartRecord)(nil),      // 41: goosefs.metastore.PartRecord
-	(*AddAccessKey)(nil),    // 42: goosefs.metastore.AddAccessKey
-	(*RemoveAccessKey)(nil), // 43: goosefs.metastore.RemoveAccessKey
-	(*AccessKeyRecord)(nil), // 44: goosefs.metastore.AccessKeyRecord
-	(*Release)(nil),         // 45: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 46: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 47: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 48: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 49: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 50: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 51: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 52: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 53: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 54: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 55: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 56: goosefs.metastore.Gone
-	(*Reap)(nil),            // 57: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 58: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 59: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 60: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 61: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 62: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 63: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 64: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 65: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 66: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 67: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 68: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 69: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 70: goosefs.metastore.State
+	(*BeginPart)(nil),       // 38: goosefs.metastore.BeginPart
+	(*AddPart)(nil),         // 39: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 40: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 41: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 42: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 43: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 44: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 45: goosefs.metastore.AccessKeyRecord
+	(*Release)(nil),         // 46: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 47: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 48: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 49: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 50: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 51: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 52: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 53: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 54: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 55: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 56: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 57: goosefs.metastore.Gone
+	(*Reap)(nil),            // 58: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 59: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 60: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 61: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 62: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 63: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 64: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 65: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 66: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 67: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 68: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 69: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 70: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 71: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -7443,10 +7553,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	53, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	57, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	58, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	59, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	54, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	58, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	59, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	60, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -7454,76 +7564,77 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	52, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	53, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
 	34, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
 	35, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	45, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	46, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	46, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	47, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
 	36, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
 	37, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	38, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	39, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	42, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	43, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	39, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	40, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	43, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	44, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
 	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
-	4,  // 36: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 37: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	61, // 38: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	61, // 39: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 40: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 41: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	61, // 42: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 43: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	44, // 44: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	61, // 45: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 46: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	49, // 47: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	50, // 48: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 49: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28, // 50: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27, // 51: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	41, // 52: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	44, // 53: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	5,  // 54: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 55: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	51, // 56: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	61, // 57: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 58: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 59: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 60: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	54, // 61: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	56, // 62: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	55, // 63: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	61, // 64: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 65: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	60, // 66: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 67: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 68: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	61, // 69: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	60, // 70: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	60, // 71: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	61, // 72: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 73: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 74: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 75: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	65, // 76: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 77: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	49, // 78: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 79: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	50, // 80: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	68, // 81: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	69, // 82: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	62, // 83: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	64, // 84: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	38, // 36: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
+	4,  // 37: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 38: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	62, // 39: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	62, // 40: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 41: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 42: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	62, // 43: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 44: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	45, // 45: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	62, // 46: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 47: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	50, // 48: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	51, // 49: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 50: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28, // 51: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27, // 52: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	42, // 53: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	45, // 54: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	5,  // 55: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 56: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	52, // 57: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	62, // 58: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 59: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 60: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 61: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	55, // 62: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	57, // 63: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	56, // 64: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	62, // 65: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 66: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	61, // 67: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 68: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 69: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	62, // 70: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	61, // 71: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	61, // 72: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	62, // 73: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 74: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 75: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 76: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	66, // 77: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 78: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	50, // 79: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 80: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	51, // 81: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	69, // 82: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	70, // 83: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	63, // 84: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	65, // 85: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	86, // [86:86] is the sub-list for method output_type
+	86, // [86:86] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -7568,6 +7679,7 @@ func file_metastore_proto_init() {
 		(*Command_AddAccessKey)(nil),
 		(*Command_RemoveAccessKey)(nil),
 		(*Command_PersistLinks)(nil),
+		(*Command_BeginPart)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -7575,7 +7687,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

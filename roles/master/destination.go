@@ -30,6 +30,9 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 	if !known || !inside {
 		return nil, notWritten(place)
 	}
+	if part := s.partDestination(mount, rel); part != nil {
+		return part, nil
+	}
 	r, err := s.store.Resolve(child(mount.Path, rel))
 	if err != nil {
 		return nil, err

@@ -121,7 +121,7 @@ func (q *request) addPart(b *body) (*clusterpb.ObjectDescription, error) {
 		b.keep(a)
 	}
 	d := &clusterpb.ObjectDescription{}
-	return d, q.store(b, false, func(ctx context.Context, written *clusterpb.NewBytes) error {
+	return d, q.store(b, q.placePart(page.GetUpload().GetId(), number, b.length), func(ctx context.Context, written *clusterpb.NewBytes) error {
 		return q.fs.AddPart(ctx, &clusterpb.AddPartRequest{Path: q.path(), Upload: page.GetUpload().GetId(), Number: number, Bytes: written, Description: b.describe(d)})
 	})
 }

@@ -50,11 +50,14 @@ func (q *request) put(b *body, d *clusterpb.ObjectDescription) (modified time.Ti
 	case q.directory():
 		return time.Now(), q.putDirectory(b, req)
 	case b.length < 0 || b.length > client.MaxContent: // else the bytes come with the call, and cost nothing if it is refused
-		if err := q.fs.CheckObject(q.ctx, req); err != nil {
+		req.Bytes = &clusterpb.NewBytes{Size: max(b.length, 0)}
+		if err := q.fs.CheckObject(q.ctx, req); errnoOf(err) == syscall.EFBIG {
+			return q.putLarge(b, req)
+		} else if err != nil {
 			return modified, err
 		}
 	}
-	err = q.store(b, true, func(ctx context.Context, written *clusterpb.NewBytes) error {
+	err = q.store(b, nil, func(ctx context.Context, written *clusterpb.NewBytes) error {
 		req.Bytes, req.Description = written, b.describe(d)
 		info, err := q.fs.PutObject(ctx, req)
 		modified = info.Modified
@@ -114,9 +117,9 @@ func fill(from io.Reader, p []byte) (n int, err error) {
 	return n, err
 }
 
-// store reads a body to its end, and only then has commit tell the masters of it. With inline a few bytes go along with that call; others
-// are written to workers first.
-func (q *request) store(b *body, inline bool, commit func(context.Context, *clusterpb.NewBytes) error) (err error) {
+// store reads a body to its end, and only then has commit tell the masters of it. A part has a placer. Without one a few bytes go along
+// with that call; others are written to workers first.
+func (q *request) store(b *body, place placer, commit func(context.Context, *clusterpb.NewBytes) error) (err error) {
 	defer func() {
 		if err == nil {
 			q.proxy.counts.received.Add(b.read)
@@ -128,32 +131,44 @@ func (q *request) store(b *body, inline bool, commit func(context.Context, *clus
 	if ended != nil && ended != io.EOF {
 		return ended
 	}
-	err = q.storeReserved(b, buffer, n, ended, inline, commit)
+	err = q.storeReserved(b, buffer, n, ended, place, commit)
 	if errors.Is(err, history.ErrEnded) && b.read == int64(n) { // the id was reserved in an earlier history, and all that was read is at hand
-		err = q.storeReserved(b, buffer, n, ended, inline, commit)
+		err = q.storeReserved(b, buffer, n, ended, place, commit)
 	}
 	return err
 }
 
 // storeReserved is store under one reserved id. The buffer has the first n bytes of the body; ended is io.EOF if they are all.
-func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, inline bool, commit func(context.Context, *clusterpb.NewBytes) error) error {
+func (q *request) storeReserved(b *body, buffer []byte, n int, ended error, place placer, commit func(context.Context, *clusterpb.NewBytes) error) error {
 	file, err := q.fs.Reserve(q.ctx)
 	if err != nil {
 		return err
 	}
 	lasting := history.Pin(context.WithoutCancel(q.ctx), file.ClusterID) // the outcome decides whether the bytes are freed
-	if inline && ended == io.EOF && (n == 0 || q.fs.TakesContent(int64(n))) {
+	if place == nil && ended == io.EOF && (n == 0 || q.fs.TakesContent(int64(n))) {
 		if err := commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: int64(n), Content: buffer[:n]}); errnoOf(err) != syscall.E2BIG {
 			return err
 		}
 	}
 	file.Path = q.path()
-	w := q.fs.Fill(wire.WaitForRoom(q.ctx), file, client.AsyncThrough) // to the cache: the write type counts when the file gets its name
+	kind := client.AsyncThrough // to the cache: the write type counts when the file gets its name
+	if place != nil {
+		at, err := place(history.Pin(q.ctx, file.ClusterID), file.ID)
+		if err != nil {
+			return err
+		}
+		if at.GetUfsPath() != "" {
+			file.MountID, file.UFSPath, kind = at.GetMountId(), at.GetUfsPath(), client.Through
+		}
+	}
+	w := q.fs.Fill(wire.WaitForRoom(q.ctx), file, kind)
 	w.Expect(b.length)
 	err = copyRest(w, b, buffer, n, ended)
 	if file.Length = b.read; err != nil {
 		w.Cancel()
-		err = q.explainFull(err, max(b.length, b.read))
+		if kind != client.Through {
+			err = q.explainFull(err, max(b.length, b.read))
+		}
 	} else if err = commit(lasting, &clusterpb.NewBytes{Id: file.ID, Size: file.Length}); !refused(err) {
 		return err
 	}
@@ -172,8 +187,8 @@ func (q *request) explainFull(err error, length int64) error {
 	if workers, failed := q.fs.Workers(q.ctx); failed != nil || length < capacityOf(workers) {
 		return s3err.SlowDown.Errorf("%s. If this lasts, see goosefs fsadmin doctor writes.", cause)
 	}
-	return s3err.InsufficientStorage.Errorf("%s. An object must fit into the workers' caches with every write type: "+
-		"increase their quota, or write it to the source directly.", cause)
+	return s3err.InsufficientStorage.Errorf("%s. An object that no source gets must fit into the workers' caches: "+
+		"increase their quota, or choose a write type with a source.", cause)
 }
 
 func capacityOf(workers []client.Worker) (bytes int64) {

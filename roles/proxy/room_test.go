@@ -28,13 +28,14 @@ func TestFullCacheSlowsWritersDown(t *testing.T) {
 }
 
 func TestUnfinishedUploadFillsTheCache(t *testing.T) {
-	s, data := start(t, rolestest.Options{Quota: 4 * blockSize}), noise(1, 3*blockSize/2)
+	s, data := start(t, rolestest.Options{Quota: 4 * blockSize}, func(o *Options) { o.Writes = client.MustCache }), noise(1, 3*blockSize/2)
 	u := s.upload("dead").add(1, data).add(2, data) // no wait frees these
 	s.do("PUT /bkt/next", data).fails(s3err.SlowDown)
 	if uploads, err := s.fs.Uploads(t.Context()); err != nil || len(uploads) != 1 || uploads[0].Path != "/bkt/dead" || uploads[0].Bytes != 2*int64(len(data)) {
 		t.Errorf("the uploads are %v (%v)", uploads, err)
 	}
 	s.do("DELETE "+u.target, "").ok()
+	s.do("PUT /bkt/large", noise(2, 5*blockSize)).fails(s3err.InsufficientStorage)
 }
 
 func TestChosenWriteTypeNeedsASource(t *testing.T) {

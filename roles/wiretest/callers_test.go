@@ -97,7 +97,7 @@ func admitted() map[string]string {
 		{"Jobs", owners, "StartLoad StartCopy StartPersist"},
 		{"Locks", users, "KeepLocks"},
 		{"Locks", owners, "SetLock"},
-		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart AddPart ListParts AbortMultipart
+		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart PlacePart AddPart ListParts AbortMultipart
 			ListMultiparts`},
 		{"Descriptions", owners, "DescribeObject TagObject"},
 		{"Paths", users, "ListSettings"},

@@ -74,6 +74,9 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 		return err
 	}
 	send := func(to io.Writer) error {
+		if sink, uploads := to.(*uploadSink); uploads && len(order.GetParts()) > 0 {
+			return sink.appendParts(ctx, order.GetParts())
+		}
 		from := w.masters.OpenChecked(info)
 		defer from.Close()
 		if sink, uploads := to.(*uploadSink); uploads && info.Patched {
@@ -122,7 +125,7 @@ type uploadSink struct {
 }
 
 func fill(ctx context.Context, src *source) (*uploadSink, error) {
-	to, err := ufs.ChangerOf(src.UFS()).Fill(ctx, src.GetName(), src.GetUpload())
+	to, err := ufs.FillUpload(ctx, src.UFS(), src.GetName(), src.GetUpload())
 	if err != nil {
 		return nil, fillFailed(src, err)
 	}
@@ -150,6 +153,20 @@ func fillFailed(src *source, err error) error {
 func (f *uploadSink) Write(p []byte) (int, error) {
 	n, err := f.to.Write(p)
 	return n, f.took(int64(n), err)
+}
+
+// appendParts copies parts that wait in hidden files.
+func (f *uploadSink) appendParts(ctx context.Context, receipts []string) error {
+	for _, receipt := range receipts {
+		n, err := ufs.AppendPart(ctx, f.src.UFS(), f.to, receipt)
+		if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
+			return writeErrorf(f.src.GetPath(), syscall.ESTALE, "a part is gone or has changed: %v", err)
+		}
+		if err := f.took(n, err); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // took counts bytes of the upload, and words its error.

@@ -51,12 +51,15 @@ func (s *blockService) receiveUpload(ctx context.Context, stream writeStream, sr
 		f.abort()
 	}
 	if err != nil { // now, rather than when the file is removed; if this fails, the leader does it then
-		_ = ufs.ChangerOf(src.UFS()).Cancel(s.ctx, ufs.Draft{Name: src.GetName()}, src.GetUpload())
+		_ = ufs.CancelUpload(s.ctx, src.UFS(), ufs.Draft{Name: src.GetName()}, src.GetUpload())
 		return err
 	}
 	err = s.masters.Persisted(ctx, &clusterpb.PersistedRequest{FileId: src.GetFileId(), Upload: src.GetUpload(), Receipt: f.receipt, Length: f.length})
 	switch {
 	case errnoOf(err) == syscall.ESTALE:
+		if _, is := ufs.ParsePart(src.GetUpload()); is { // the leader may have canceled it before its file was there
+			_ = ufs.CancelUpload(s.ctx, src.UFS(), ufs.Draft{}, src.GetUpload()) // or a sweep does
+		}
 		return errReplaced(src)
 	case err != nil:
 		return writeErrorf(src.GetPath(), syscall.ETIMEDOUT, "cannot tell the masters that %s is written: %v", src.GetPath(), err)

@@ -29,6 +29,8 @@ type note struct {
 	Length int64    `json:"length"`
 	Parts  []string `json:"parts"`          // ETags
 	Sums   []string `json:"sums,omitempty"` // CRC32C of the parts, if the store checked them by that
+	// Numbers are those of the parts, if the writer has chosen them.
+	Numbers []int `json:"numbers,omitempty"`
 
 	Uneven bool `json:"uneven,omitempty"` // the parts would not do for a store that wants equal ones
 }
@@ -50,6 +52,9 @@ func (n note) parts() []minio.CompletePart {
 	parts := make([]minio.CompletePart, len(n.Parts))
 	for i, etag := range n.Parts {
 		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: etag}
+		if i < len(n.Numbers) {
+			parts[i].PartNumber = n.Numbers[i]
+		}
 		if i < len(n.Sums) {
 			parts[i].ChecksumCRC32C = n.Sums[i]
 		}

@@ -919,6 +919,7 @@ type WorkerReport struct {
 	Takes         bool                   `protobuf:"varint,30,opt,name=takes,proto3" json:"takes,omitempty"`                                   // it obeys WorkerOrders.take
 	Assembles     bool                   `protobuf:"varint,31,opt,name=assembles,proto3" json:"assembles,omitempty"`                           // it knows FileSource.patched, and obeys WorkerOrders.retain
 	Retained      []*RetainedBlocks      `protobuf:"bytes,32,rep,name=retained,proto3" json:"retained,omitempty"`
+	FillsParts    bool                   `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"` // it knows the handles of parts, and UploadOrder.parts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1112,6 +1113,13 @@ func (x *WorkerReport) GetRetained() []*RetainedBlocks {
 		return x.Retained
 	}
 	return nil
+}
+
+func (x *WorkerReport) GetFillsParts() bool {
+	if x != nil {
+		return x.FillsParts
+	}
+	return false
 }
 
 // Departure is how far a worker is that leaves: it takes nothing new, and hands on what nobody else has.
@@ -2186,6 +2194,7 @@ type UploadOrder struct {
 	Ticket        uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"` // names the order in the answer; 0: only cache the content of the source, and do not answer
 	Source        *FileSource            `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`  // without an upload, the bytes go to the leader with the answer
 	Info          []byte                 `protobuf:"bytes,3,opt,name=info,proto3" json:"info,omitempty"`      // an encoded FileInfo, which says where the blocks are
+	Parts         []string               `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`    // receipts of parts in the under file system: the bytes are theirs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2237,6 +2246,13 @@ func (x *UploadOrder) GetSource() *FileSource {
 func (x *UploadOrder) GetInfo() []byte {
 	if x != nil {
 		return x.Info
+	}
+	return nil
+}
+
+func (x *UploadOrder) GetParts() []string {
+	if x != nil {
+		return x.Parts
 	}
 	return nil
 }
@@ -6356,7 +6372,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\x87\x06\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xa8\x06\n" +
 	"\fWorkerReport\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -6382,7 +6398,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05epoch\x18\x14 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05takes\x18\x1e \x01(\bR\x05takes\x12\x1c\n" +
 	"\tassembles\x18\x1f \x01(\bR\tassembles\x12>\n" +
-	"\bretained\x18  \x03(\v2\".goosefs.cluster.v1.RetainedBlocksR\bretained\"Q\n" +
+	"\bretained\x18  \x03(\v2\".goosefs.cluster.v1.RetainedBlocksR\bretained\x12\x1f\n" +
+	"\vfills_parts\x18Z \x01(\bR\n" +
+	"fillsParts\"Q\n" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
@@ -6475,11 +6493,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tTakeOrder\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"q\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\x87\x01\n" +
 	"\vUploadOrder\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x126\n" +
 	"\x06source\x18\x02 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x12\n" +
-	"\x04info\x18\x03 \x01(\fR\x04info\"\xb6\x01\n" +
+	"\x04info\x18\x03 \x01(\fR\x04info\x12\x14\n" +
+	"\x05parts\x18\x04 \x03(\tR\x05parts\"\xb6\x01\n" +
 	"\tLoadOrder\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +

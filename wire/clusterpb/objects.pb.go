@@ -1034,6 +1034,135 @@ func (x *MultipartUpload) GetBytes() int64 {
 	return 0
 }
 
+type PlacePartRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Upload        int64                  `protobuf:"varint,2,opt,name=upload,proto3" json:"upload,omitempty"`
+	Number        int32                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"` // 0: it is the whole object, and will be added as part 1
+	Id            int64                  `protobuf:"varint,4,opt,name=id,proto3" json:"id,omitempty"`         // reserved
+	Length        int64                  `protobuf:"varint,5,opt,name=length,proto3" json:"length,omitempty"` // negative: not known
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacePartRequest) Reset() {
+	*x = PlacePartRequest{}
+	mi := &file_cluster_objects_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacePartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacePartRequest) ProtoMessage() {}
+
+func (x *PlacePartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacePartRequest.ProtoReflect.Descriptor instead.
+func (*PlacePartRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PlacePartRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *PlacePartRequest) GetUpload() int64 {
+	if x != nil {
+		return x.Upload
+	}
+	return 0
+}
+
+func (x *PlacePartRequest) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PlacePartRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PlacePartRequest) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+// PartPlace is what a worker is told, as for a file that is written through. If it is empty, the part is written to the cache.
+type PartPlace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MountId       int64                  `protobuf:"varint,1,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
+	UfsPath       string                 `protobuf:"bytes,2,opt,name=ufs_path,json=ufsPath,proto3" json:"ufs_path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartPlace) Reset() {
+	*x = PartPlace{}
+	mi := &file_cluster_objects_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartPlace) ProtoMessage() {}
+
+func (x *PartPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_objects_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartPlace.ProtoReflect.Descriptor instead.
+func (*PartPlace) Descriptor() ([]byte, []int) {
+	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PartPlace) GetMountId() int64 {
+	if x != nil {
+		return x.MountId
+	}
+	return 0
+}
+
+func (x *PartPlace) GetUfsPath() string {
+	if x != nil {
+		return x.UfsPath
+	}
+	return ""
+}
+
 type AddPartRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -1048,7 +1177,7 @@ type AddPartRequest struct {
 
 func (x *AddPartRequest) Reset() {
 	*x = AddPartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1189,7 @@ func (x *AddPartRequest) String() string {
 func (*AddPartRequest) ProtoMessage() {}
 
 func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[14]
+	mi := &file_cluster_objects_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1202,7 @@ func (x *AddPartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPartRequest.ProtoReflect.Descriptor instead.
 func (*AddPartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{14}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AddPartRequest) GetPath() string {
@@ -1130,7 +1259,7 @@ type ListPartsRequest struct {
 
 func (x *ListPartsRequest) Reset() {
 	*x = ListPartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1271,7 @@ func (x *ListPartsRequest) String() string {
 func (*ListPartsRequest) ProtoMessage() {}
 
 func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[15]
+	mi := &file_cluster_objects_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1284,7 @@ func (x *ListPartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{15}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPartsRequest) GetPath() string {
@@ -1197,7 +1326,7 @@ type PartPage struct {
 
 func (x *PartPage) Reset() {
 	*x = PartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1338,7 @@ func (x *PartPage) String() string {
 func (*PartPage) ProtoMessage() {}
 
 func (x *PartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[16]
+	mi := &file_cluster_objects_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1351,7 @@ func (x *PartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartPage.ProtoReflect.Descriptor instead.
 func (*PartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{16}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PartPage) GetUpload() *MultipartUpload {
@@ -1259,7 +1388,7 @@ type UploadedPart struct {
 
 func (x *UploadedPart) Reset() {
 	*x = UploadedPart{}
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1400,7 @@ func (x *UploadedPart) String() string {
 func (*UploadedPart) ProtoMessage() {}
 
 func (x *UploadedPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[17]
+	mi := &file_cluster_objects_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1413,7 @@ func (x *UploadedPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadedPart.ProtoReflect.Descriptor instead.
 func (*UploadedPart) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{17}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UploadedPart) GetNumber() int32 {
@@ -1333,7 +1462,7 @@ type AbortMultipartRequest struct {
 
 func (x *AbortMultipartRequest) Reset() {
 	*x = AbortMultipartRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1474,7 @@ func (x *AbortMultipartRequest) String() string {
 func (*AbortMultipartRequest) ProtoMessage() {}
 
 func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[18]
+	mi := &file_cluster_objects_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1487,7 @@ func (x *AbortMultipartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipartRequest.ProtoReflect.Descriptor instead.
 func (*AbortMultipartRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{18}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AbortMultipartRequest) GetPath() string {
@@ -1396,7 +1525,7 @@ type ListMultipartsRequest struct {
 
 func (x *ListMultipartsRequest) Reset() {
 	*x = ListMultipartsRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1537,7 @@ func (x *ListMultipartsRequest) String() string {
 func (*ListMultipartsRequest) ProtoMessage() {}
 
 func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[19]
+	mi := &file_cluster_objects_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1550,7 @@ func (x *ListMultipartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMultipartsRequest.ProtoReflect.Descriptor instead.
 func (*ListMultipartsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{19}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListMultipartsRequest) GetPath() string {
@@ -1476,7 +1605,7 @@ type MultipartPage struct {
 
 func (x *MultipartPage) Reset() {
 	*x = MultipartPage{}
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1617,7 @@ func (x *MultipartPage) String() string {
 func (*MultipartPage) ProtoMessage() {}
 
 func (x *MultipartPage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[20]
+	mi := &file_cluster_objects_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1630,7 @@ func (x *MultipartPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartPage.ProtoReflect.Descriptor instead.
 func (*MultipartPage) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{20}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MultipartPage) GetUploads() []*MultipartUpload {
@@ -1530,7 +1659,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1671,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[21]
+	mi := &file_cluster_objects_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1684,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{21}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AccessKey) GetId() string {
@@ -1596,7 +1725,7 @@ type IssueAccessKeyRequest struct {
 
 func (x *IssueAccessKeyRequest) Reset() {
 	*x = IssueAccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1737,7 @@ func (x *IssueAccessKeyRequest) String() string {
 func (*IssueAccessKeyRequest) ProtoMessage() {}
 
 func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[22]
+	mi := &file_cluster_objects_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1750,7 @@ func (x *IssueAccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueAccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*IssueAccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{22}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *IssueAccessKeyRequest) GetKey() *AccessKey {
@@ -1646,7 +1775,7 @@ type ListAccessKeysRequest struct {
 
 func (x *ListAccessKeysRequest) Reset() {
 	*x = ListAccessKeysRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[23]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1787,7 @@ func (x *ListAccessKeysRequest) String() string {
 func (*ListAccessKeysRequest) ProtoMessage() {}
 
 func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[23]
+	mi := &file_cluster_objects_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1800,7 @@ func (x *ListAccessKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAccessKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListAccessKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{23}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{25}
 }
 
 type AccessKeyList struct {
@@ -1683,7 +1812,7 @@ type AccessKeyList struct {
 
 func (x *AccessKeyList) Reset() {
 	*x = AccessKeyList{}
-	mi := &file_cluster_objects_proto_msgTypes[24]
+	mi := &file_cluster_objects_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1824,7 @@ func (x *AccessKeyList) String() string {
 func (*AccessKeyList) ProtoMessage() {}
 
 func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[24]
+	mi := &file_cluster_objects_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1837,7 @@ func (x *AccessKeyList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyList.ProtoReflect.Descriptor instead.
 func (*AccessKeyList) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{24}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AccessKeyList) GetKeys() []*AccessKey {
@@ -1728,7 +1857,7 @@ type AccessKeyRequest struct {
 
 func (x *AccessKeyRequest) Reset() {
 	*x = AccessKeyRequest{}
-	mi := &file_cluster_objects_proto_msgTypes[25]
+	mi := &file_cluster_objects_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1869,7 @@ func (x *AccessKeyRequest) String() string {
 func (*AccessKeyRequest) ProtoMessage() {}
 
 func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_objects_proto_msgTypes[25]
+	mi := &file_cluster_objects_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1882,7 @@ func (x *AccessKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRequest.ProtoReflect.Descriptor instead.
 func (*AccessKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_objects_proto_rawDescGZIP(), []int{25}
+	return file_cluster_objects_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AccessKeyRequest) GetId() string {
@@ -1864,7 +1993,16 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"started_ms\x18\x04 \x01(\x03R\tstartedMs\x12G\n" +
 	"\vdescription\x18\x05 \x01(\v2%.goosefs.cluster.v1.ObjectDescriptionR\vdescription\x12\x17\n" +
 	"\aidle_ms\x18\x06 \x01(\x03R\x06idleMs\x12\x14\n" +
-	"\x05bytes\x18\a \x01(\x03R\x05bytes\"\xef\x01\n" +
+	"\x05bytes\x18\a \x01(\x03R\x05bytes\"~\n" +
+	"\x10PlacePartRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06upload\x18\x02 \x01(\x03R\x06upload\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x05R\x06number\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06length\x18\x05 \x01(\x03R\x06length\"A\n" +
+	"\tPartPlace\x12\x19\n" +
+	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x19\n" +
+	"\bufs_path\x18\x02 \x01(\tR\aufsPath\"\xef\x01\n" +
 	"\x0eAddPartRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\fR\toperation\x12\x16\n" +
@@ -1916,14 +2054,15 @@ const file_cluster_objects_proto_rawDesc = "" +
 	"\x04keys\x18\x01 \x03(\v2\x1d.goosefs.cluster.v1.AccessKeyR\x04keys\"@\n" +
 	"\x10AccessKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\toperation\x18\x02 \x01(\fR\toperation2\x9b\a\n" +
+	"\toperation\x18\x02 \x01(\fR\toperation2\xed\a\n" +
 	"\aObjects\x12U\n" +
 	"\vCheckObject\x12$.goosefs.cluster.v1.PutObjectRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12g\n" +
 	"\tPutObject\x12$.goosefs.cluster.v1.PutObjectRequest\x1a4.com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse\x12[\n" +
 	"\rMarkDirectory\x12(.goosefs.cluster.v1.MarkDirectoryRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12Y\n" +
 	"\fDeleteObject\x12'.goosefs.cluster.v1.DeleteObjectRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12U\n" +
 	"\vListObjects\x12&.goosefs.cluster.v1.ListObjectsRequest\x1a\x1e.goosefs.cluster.v1.ObjectPage\x12`\n" +
-	"\x0eStartMultipart\x12).goosefs.cluster.v1.StartMultipartRequest\x1a#.goosefs.cluster.v1.MultipartUpload\x12O\n" +
+	"\x0eStartMultipart\x12).goosefs.cluster.v1.StartMultipartRequest\x1a#.goosefs.cluster.v1.MultipartUpload\x12P\n" +
+	"\tPlacePart\x12$.goosefs.cluster.v1.PlacePartRequest\x1a\x1d.goosefs.cluster.v1.PartPlace\x12O\n" +
 	"\aAddPart\x12\".goosefs.cluster.v1.AddPartRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12O\n" +
 	"\tListParts\x12$.goosefs.cluster.v1.ListPartsRequest\x1a\x1c.goosefs.cluster.v1.PartPage\x12]\n" +
 	"\x0eAbortMultipart\x12).goosefs.cluster.v1.AbortMultipartRequest\x1a .goosefs.cluster.v1.ObjectsReply\x12^\n" +
@@ -1950,7 +2089,7 @@ func file_cluster_objects_proto_rawDescGZIP() []byte {
 	return file_cluster_objects_proto_rawDescData
 }
 
-var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_cluster_objects_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_cluster_objects_proto_goTypes = []any{
 	(*ObjectsReply)(nil),          // 0: goosefs.cluster.v1.ObjectsReply
 	(*ObjectDescription)(nil),     // 1: goosefs.cluster.v1.ObjectDescription
@@ -1966,78 +2105,82 @@ var file_cluster_objects_proto_goTypes = []any{
 	(*ListedObject)(nil),          // 11: goosefs.cluster.v1.ListedObject
 	(*StartMultipartRequest)(nil), // 12: goosefs.cluster.v1.StartMultipartRequest
 	(*MultipartUpload)(nil),       // 13: goosefs.cluster.v1.MultipartUpload
-	(*AddPartRequest)(nil),        // 14: goosefs.cluster.v1.AddPartRequest
-	(*ListPartsRequest)(nil),      // 15: goosefs.cluster.v1.ListPartsRequest
-	(*PartPage)(nil),              // 16: goosefs.cluster.v1.PartPage
-	(*UploadedPart)(nil),          // 17: goosefs.cluster.v1.UploadedPart
-	(*AbortMultipartRequest)(nil), // 18: goosefs.cluster.v1.AbortMultipartRequest
-	(*ListMultipartsRequest)(nil), // 19: goosefs.cluster.v1.ListMultipartsRequest
-	(*MultipartPage)(nil),         // 20: goosefs.cluster.v1.MultipartPage
-	(*AccessKey)(nil),             // 21: goosefs.cluster.v1.AccessKey
-	(*IssueAccessKeyRequest)(nil), // 22: goosefs.cluster.v1.IssueAccessKeyRequest
-	(*ListAccessKeysRequest)(nil), // 23: goosefs.cluster.v1.ListAccessKeysRequest
-	(*AccessKeyList)(nil),         // 24: goosefs.cluster.v1.AccessKeyList
-	(*AccessKeyRequest)(nil),      // 25: goosefs.cluster.v1.AccessKeyRequest
-	nil,                           // 26: goosefs.cluster.v1.ObjectDescription.HeadersEntry
-	nil,                           // 27: goosefs.cluster.v1.ObjectDescription.TagsEntry
-	nil,                           // 28: goosefs.cluster.v1.TagObjectRequest.TagsEntry
-	(*NewBytes)(nil),              // 29: goosefs.cluster.v1.NewBytes
-	(*pb.GetStatusPResponse)(nil), // 30: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	(*PlacePartRequest)(nil),      // 14: goosefs.cluster.v1.PlacePartRequest
+	(*PartPlace)(nil),             // 15: goosefs.cluster.v1.PartPlace
+	(*AddPartRequest)(nil),        // 16: goosefs.cluster.v1.AddPartRequest
+	(*ListPartsRequest)(nil),      // 17: goosefs.cluster.v1.ListPartsRequest
+	(*PartPage)(nil),              // 18: goosefs.cluster.v1.PartPage
+	(*UploadedPart)(nil),          // 19: goosefs.cluster.v1.UploadedPart
+	(*AbortMultipartRequest)(nil), // 20: goosefs.cluster.v1.AbortMultipartRequest
+	(*ListMultipartsRequest)(nil), // 21: goosefs.cluster.v1.ListMultipartsRequest
+	(*MultipartPage)(nil),         // 22: goosefs.cluster.v1.MultipartPage
+	(*AccessKey)(nil),             // 23: goosefs.cluster.v1.AccessKey
+	(*IssueAccessKeyRequest)(nil), // 24: goosefs.cluster.v1.IssueAccessKeyRequest
+	(*ListAccessKeysRequest)(nil), // 25: goosefs.cluster.v1.ListAccessKeysRequest
+	(*AccessKeyList)(nil),         // 26: goosefs.cluster.v1.AccessKeyList
+	(*AccessKeyRequest)(nil),      // 27: goosefs.cluster.v1.AccessKeyRequest
+	nil,                           // 28: goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	nil,                           // 29: goosefs.cluster.v1.ObjectDescription.TagsEntry
+	nil,                           // 30: goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	(*NewBytes)(nil),              // 31: goosefs.cluster.v1.NewBytes
+	(*pb.GetStatusPResponse)(nil), // 32: com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
 }
 var file_cluster_objects_proto_depIdxs = []int32{
-	26, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
+	28, // 0: goosefs.cluster.v1.ObjectDescription.headers:type_name -> goosefs.cluster.v1.ObjectDescription.HeadersEntry
 	2,  // 1: goosefs.cluster.v1.ObjectDescription.part_runs:type_name -> goosefs.cluster.v1.PartRun
-	27, // 2: goosefs.cluster.v1.ObjectDescription.tags:type_name -> goosefs.cluster.v1.ObjectDescription.TagsEntry
-	29, // 3: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	29, // 2: goosefs.cluster.v1.ObjectDescription.tags:type_name -> goosefs.cluster.v1.ObjectDescription.TagsEntry
+	31, // 3: goosefs.cluster.v1.PutObjectRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
 	1,  // 4: goosefs.cluster.v1.PutObjectRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
 	1,  // 5: goosefs.cluster.v1.MarkDirectoryRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
 	1,  // 6: goosefs.cluster.v1.DescribedObject.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	28, // 7: goosefs.cluster.v1.TagObjectRequest.tags:type_name -> goosefs.cluster.v1.TagObjectRequest.TagsEntry
+	30, // 7: goosefs.cluster.v1.TagObjectRequest.tags:type_name -> goosefs.cluster.v1.TagObjectRequest.TagsEntry
 	11, // 8: goosefs.cluster.v1.ObjectPage.objects:type_name -> goosefs.cluster.v1.ListedObject
 	1,  // 9: goosefs.cluster.v1.StartMultipartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
 	1,  // 10: goosefs.cluster.v1.MultipartUpload.description:type_name -> goosefs.cluster.v1.ObjectDescription
-	29, // 11: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	31, // 11: goosefs.cluster.v1.AddPartRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
 	1,  // 12: goosefs.cluster.v1.AddPartRequest.description:type_name -> goosefs.cluster.v1.ObjectDescription
 	13, // 13: goosefs.cluster.v1.PartPage.upload:type_name -> goosefs.cluster.v1.MultipartUpload
-	17, // 14: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
+	19, // 14: goosefs.cluster.v1.PartPage.parts:type_name -> goosefs.cluster.v1.UploadedPart
 	1,  // 15: goosefs.cluster.v1.UploadedPart.description:type_name -> goosefs.cluster.v1.ObjectDescription
 	13, // 16: goosefs.cluster.v1.MultipartPage.uploads:type_name -> goosefs.cluster.v1.MultipartUpload
-	21, // 17: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
-	21, // 18: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
+	23, // 17: goosefs.cluster.v1.IssueAccessKeyRequest.key:type_name -> goosefs.cluster.v1.AccessKey
+	23, // 18: goosefs.cluster.v1.AccessKeyList.keys:type_name -> goosefs.cluster.v1.AccessKey
 	3,  // 19: goosefs.cluster.v1.Objects.CheckObject:input_type -> goosefs.cluster.v1.PutObjectRequest
 	3,  // 20: goosefs.cluster.v1.Objects.PutObject:input_type -> goosefs.cluster.v1.PutObjectRequest
 	4,  // 21: goosefs.cluster.v1.Objects.MarkDirectory:input_type -> goosefs.cluster.v1.MarkDirectoryRequest
 	8,  // 22: goosefs.cluster.v1.Objects.DeleteObject:input_type -> goosefs.cluster.v1.DeleteObjectRequest
 	9,  // 23: goosefs.cluster.v1.Objects.ListObjects:input_type -> goosefs.cluster.v1.ListObjectsRequest
 	12, // 24: goosefs.cluster.v1.Objects.StartMultipart:input_type -> goosefs.cluster.v1.StartMultipartRequest
-	14, // 25: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
-	15, // 26: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
-	18, // 27: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
-	19, // 28: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
-	5,  // 29: goosefs.cluster.v1.Descriptions.DescribeObject:input_type -> goosefs.cluster.v1.DescribeObjectRequest
-	7,  // 30: goosefs.cluster.v1.Descriptions.TagObject:input_type -> goosefs.cluster.v1.TagObjectRequest
-	22, // 31: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
-	23, // 32: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
-	25, // 33: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	25, // 34: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
-	0,  // 35: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	30, // 36: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
-	0,  // 37: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
-	0,  // 38: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	10, // 39: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
-	13, // 40: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
-	0,  // 41: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
-	16, // 42: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
-	0,  // 43: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
-	20, // 44: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
-	6,  // 45: goosefs.cluster.v1.Descriptions.DescribeObject:output_type -> goosefs.cluster.v1.DescribedObject
-	0,  // 46: goosefs.cluster.v1.Descriptions.TagObject:output_type -> goosefs.cluster.v1.ObjectsReply
-	0,  // 47: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	24, // 48: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
-	0,  // 49: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
-	21, // 50: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
-	35, // [35:51] is the sub-list for method output_type
-	19, // [19:35] is the sub-list for method input_type
+	14, // 25: goosefs.cluster.v1.Objects.PlacePart:input_type -> goosefs.cluster.v1.PlacePartRequest
+	16, // 26: goosefs.cluster.v1.Objects.AddPart:input_type -> goosefs.cluster.v1.AddPartRequest
+	17, // 27: goosefs.cluster.v1.Objects.ListParts:input_type -> goosefs.cluster.v1.ListPartsRequest
+	20, // 28: goosefs.cluster.v1.Objects.AbortMultipart:input_type -> goosefs.cluster.v1.AbortMultipartRequest
+	21, // 29: goosefs.cluster.v1.Objects.ListMultiparts:input_type -> goosefs.cluster.v1.ListMultipartsRequest
+	5,  // 30: goosefs.cluster.v1.Descriptions.DescribeObject:input_type -> goosefs.cluster.v1.DescribeObjectRequest
+	7,  // 31: goosefs.cluster.v1.Descriptions.TagObject:input_type -> goosefs.cluster.v1.TagObjectRequest
+	24, // 32: goosefs.cluster.v1.AccessKeys.IssueAccessKey:input_type -> goosefs.cluster.v1.IssueAccessKeyRequest
+	25, // 33: goosefs.cluster.v1.AccessKeys.ListAccessKeys:input_type -> goosefs.cluster.v1.ListAccessKeysRequest
+	27, // 34: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	27, // 35: goosefs.cluster.v1.AccessKeys.FindAccessKey:input_type -> goosefs.cluster.v1.AccessKeyRequest
+	0,  // 36: goosefs.cluster.v1.Objects.CheckObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	32, // 37: goosefs.cluster.v1.Objects.PutObject:output_type -> com.qcloud.cos.goosefs.grpc.file.GetStatusPResponse
+	0,  // 38: goosefs.cluster.v1.Objects.MarkDirectory:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 39: goosefs.cluster.v1.Objects.DeleteObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	10, // 40: goosefs.cluster.v1.Objects.ListObjects:output_type -> goosefs.cluster.v1.ObjectPage
+	13, // 41: goosefs.cluster.v1.Objects.StartMultipart:output_type -> goosefs.cluster.v1.MultipartUpload
+	15, // 42: goosefs.cluster.v1.Objects.PlacePart:output_type -> goosefs.cluster.v1.PartPlace
+	0,  // 43: goosefs.cluster.v1.Objects.AddPart:output_type -> goosefs.cluster.v1.ObjectsReply
+	18, // 44: goosefs.cluster.v1.Objects.ListParts:output_type -> goosefs.cluster.v1.PartPage
+	0,  // 45: goosefs.cluster.v1.Objects.AbortMultipart:output_type -> goosefs.cluster.v1.ObjectsReply
+	22, // 46: goosefs.cluster.v1.Objects.ListMultiparts:output_type -> goosefs.cluster.v1.MultipartPage
+	6,  // 47: goosefs.cluster.v1.Descriptions.DescribeObject:output_type -> goosefs.cluster.v1.DescribedObject
+	0,  // 48: goosefs.cluster.v1.Descriptions.TagObject:output_type -> goosefs.cluster.v1.ObjectsReply
+	0,  // 49: goosefs.cluster.v1.AccessKeys.IssueAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	26, // 50: goosefs.cluster.v1.AccessKeys.ListAccessKeys:output_type -> goosefs.cluster.v1.AccessKeyList
+	0,  // 51: goosefs.cluster.v1.AccessKeys.RevokeAccessKey:output_type -> goosefs.cluster.v1.ObjectsReply
+	23, // 52: goosefs.cluster.v1.AccessKeys.FindAccessKey:output_type -> goosefs.cluster.v1.AccessKey
+	36, // [36:53] is the sub-list for method output_type
+	19, // [19:36] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -2055,7 +2198,7 @@ func file_cluster_objects_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_objects_proto_rawDesc), len(file_cluster_objects_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -28,6 +28,7 @@ const (
 	Objects_DeleteObject_FullMethodName   = "/goosefs.cluster.v1.Objects/DeleteObject"
 	Objects_ListObjects_FullMethodName    = "/goosefs.cluster.v1.Objects/ListObjects"
 	Objects_StartMultipart_FullMethodName = "/goosefs.cluster.v1.Objects/StartMultipart"
+	Objects_PlacePart_FullMethodName      = "/goosefs.cluster.v1.Objects/PlacePart"
 	Objects_AddPart_FullMethodName        = "/goosefs.cluster.v1.Objects/AddPart"
 	Objects_ListParts_FullMethodName      = "/goosefs.cluster.v1.Objects/ListParts"
 	Objects_AbortMultipart_FullMethodName = "/goosefs.cluster.v1.Objects/AbortMultipart"
@@ -40,7 +41,8 @@ const (
 //
 // Objects shows files as S3 has them. A condition that does not hold is EALREADY, an upload that does not exist EIDRM.
 type ObjectsClient interface {
-	// CheckObject fails if PutObject would, as far as that is known before the bytes are written.
+	// CheckObject fails if PutObject would, as far as that is known before the bytes are written. EFBIG says that bytes.size is too
+	// much for the cache: make an upload of one part.
 	CheckObject(ctx context.Context, in *PutObjectRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
 	// PutObject gives a path a new file, in one step, and makes its parents below the top directory.
 	PutObject(ctx context.Context, in *PutObjectRequest, opts ...grpc.CallOption) (*pb.GetStatusPResponse, error)
@@ -51,6 +53,8 @@ type ObjectsClient interface {
 	// ListObjects lists a page of a tree in the order of the keys. EEXIST says that a bucket has keys there which no path can name.
 	ListObjects(ctx context.Context, in *ListObjectsRequest, opts ...grpc.CallOption) (*ObjectPage, error)
 	StartMultipart(ctx context.Context, in *StartMultipartRequest, opts ...grpc.CallOption) (*MultipartUpload, error)
+	// PlacePart says where the bytes of a part go. If the under file system takes one, PutObject waits for that under any write type.
+	PlacePart(ctx context.Context, in *PlacePartRequest, opts ...grpc.CallOption) (*PartPlace, error)
 	AddPart(ctx context.Context, in *AddPartRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
 	ListParts(ctx context.Context, in *ListPartsRequest, opts ...grpc.CallOption) (*PartPage, error)
 	AbortMultipart(ctx context.Context, in *AbortMultipartRequest, opts ...grpc.CallOption) (*ObjectsReply, error)
@@ -126,6 +130,16 @@ func (c *objectsClient) StartMultipart(ctx context.Context, in *StartMultipartRe
 	return out, nil
 }
 
+func (c *objectsClient) PlacePart(ctx context.Context, in *PlacePartRequest, opts ...grpc.CallOption) (*PartPlace, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PartPlace)
+	err := c.cc.Invoke(ctx, Objects_PlacePart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *objectsClient) AddPart(ctx context.Context, in *AddPartRequest, opts ...grpc.CallOption) (*ObjectsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ObjectsReply)
@@ -172,7 +186,8 @@ func (c *objectsClient) ListMultiparts(ctx context.Context, in *ListMultipartsRe
 //
 // Objects shows files as S3 has them. A condition that does not hold is EALREADY, an upload that does not exist EIDRM.
 type ObjectsServer interface {
-	// CheckObject fails if PutObject would, as far as that is known before the bytes are written.
+	// CheckObject fails if PutObject would, as far as that is known before the bytes are written. EFBIG says that bytes.size is too
+	// much for the cache: make an upload of one part.
 	CheckObject(context.Context, *PutObjectRequest) (*ObjectsReply, error)
 	// PutObject gives a path a new file, in one step, and makes its parents below the top directory.
 	PutObject(context.Context, *PutObjectRequest) (*pb.GetStatusPResponse, error)
@@ -183,6 +198,8 @@ type ObjectsServer interface {
 	// ListObjects lists a page of a tree in the order of the keys. EEXIST says that a bucket has keys there which no path can name.
 	ListObjects(context.Context, *ListObjectsRequest) (*ObjectPage, error)
 	StartMultipart(context.Context, *StartMultipartRequest) (*MultipartUpload, error)
+	// PlacePart says where the bytes of a part go. If the under file system takes one, PutObject waits for that under any write type.
+	PlacePart(context.Context, *PlacePartRequest) (*PartPlace, error)
 	AddPart(context.Context, *AddPartRequest) (*ObjectsReply, error)
 	ListParts(context.Context, *ListPartsRequest) (*PartPage, error)
 	AbortMultipart(context.Context, *AbortMultipartRequest) (*ObjectsReply, error)
@@ -215,6 +232,9 @@ func (UnimplementedObjectsServer) ListObjects(context.Context, *ListObjectsReque
 }
 func (UnimplementedObjectsServer) StartMultipart(context.Context, *StartMultipartRequest) (*MultipartUpload, error) {
 	return nil, status.Error(codes.Unimplemented, "method StartMultipart not implemented")
+}
+func (UnimplementedObjectsServer) PlacePart(context.Context, *PlacePartRequest) (*PartPlace, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlacePart not implemented")
 }
 func (UnimplementedObjectsServer) AddPart(context.Context, *AddPartRequest) (*ObjectsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddPart not implemented")
@@ -357,6 +377,24 @@ func _Objects_StartMultipart_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Objects_PlacePart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlacePartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ObjectsServer).PlacePart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Objects_PlacePart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ObjectsServer).PlacePart(ctx, req.(*PlacePartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Objects_AddPart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AddPartRequest)
 	if err := dec(in); err != nil {
@@ -459,6 +497,10 @@ var Objects_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StartMultipart",
 			Handler:    _Objects_StartMultipart_Handler,
+		},
+		{
+			MethodName: "PlacePart",
+			Handler:    _Objects_PlacePart_Handler,
 		},
 		{
 			MethodName: "AddPart",

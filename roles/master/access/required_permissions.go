@@ -36,6 +36,8 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		return one("publish", r.GetPath(), toWrite)
 	case *clusterpb.PutObjectRequest, *clusterpb.StartMultipartRequest, *clusterpb.AddPartRequest, *clusterpb.ListPartsRequest, *clusterpb.AbortMultipartRequest:
 		return one("put", r.(interface{ GetPath() string }).GetPath(), toWrite)
+	case *clusterpb.PlacePartRequest:
+		return one("put", r.GetPath(), toWrite)
 	case *clusterpb.MarkDirectoryRequest: // a missing one is checked when it is made
 		return one("put", r.GetPath(), toFill)
 	case *clusterpb.DescribeObjectRequest:

@@ -53,6 +53,7 @@ type worker struct {
 	loads        bool    // it obeys orders to load
 	copies       bool    // and to copy
 	takes        bool    // and to take blocks from other workers
+	fillsParts   bool    // it sends the parts of an upload to an under file system
 	assembles    bool    // it puts patched versions together, and obeys a RetainOrder
 	retained     []*clusterpb.RetainedBlocks
 	departure    *clusterpb.Departure // it leaves; nil: it stays
@@ -121,6 +122,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		r.mu.ring = nil
 	}
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
+	w.fillsParts = in.GetFillsParts()
 	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false

@@ -29,9 +29,12 @@ func multiparts(store *metastore.Store, prefix string, after metastore.Multipart
 	}
 }
 
+// bytesOf is how much of the cache an upload holds.
 func bytesOf(store *metastore.Store, u metastore.Multipart) (bytes int64) {
 	for _, p := range store.UploadedParts(u.ID, 0, metastore.MaxPartNumber) {
-		bytes += p.Length
+		if store.Cached(p.ID) {
+			bytes += p.Length
+		}
 	}
 	return bytes
 }
@@ -46,14 +49,8 @@ type idleUpload struct {
 // chooseAborted returns the uploads that are idle for longer than limit. While more than half of the cache cannot be evicted, it adds the
 // others that hold bytes, the longest idle first.
 func chooseAborted(stalled []idleUpload, limit time.Duration, workers []*clusterpb.WorkerStatus) (aborted []idleUpload) {
-	var excess int64
-	for _, w := range workers {
-		for _, t := range w.GetTiers() {
-			if w.GetLive() {
-				excess += t.GetUsed() - t.GetEvictable() - t.GetQuota()/2
-			}
-		}
-	}
+	room := roomOf(workers)
+	excess := room.kept - room.capacity/2
 	for _, u := range slices.SortedFunc(slices.Values(stalled), func(a, b idleUpload) int { return cmp.Compare(b.idle, a.idle) }) {
 		if u.idle > limit || excess > 0 && u.bytes > 0 {
 			aborted, excess = append(aborted, u), excess-u.bytes

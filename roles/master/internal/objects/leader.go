@@ -71,6 +71,8 @@ type Paths interface {
 	Describe(n *metastore.Inode, path string) *pb.FileInfo
 	// Bucket makes a request that only reads to the source of a mount, and reports whether that is a bucket. If not, or if read is nil, it makes none.
 	Bucket(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.HeaderKeeper) error) (is bool, err error)
+	// PlaceOfPart is what a client names to a worker to write the part with an id to the source of a mount.
+	PlaceOfPart(m metastore.Mount, id int64) string
 	// Omitted says which entries of a directory its source has that are not shown; "" if there are none.
 	Omitted(dir *metastore.Inode) string
 	// HasSettings reports whether something is set for the path itself.
@@ -106,6 +108,8 @@ type Rules interface {
 // Rights are the caller's permissions.
 type Rights interface {
 	Allow(ctx context.Context, req any) error
+	// AllowRead also refuses an id that is reserved for another user.
+	AllowRead(ctx context.Context, id int64) error
 	IsSuperuser(ctx context.Context) bool
 }
 
@@ -113,5 +117,6 @@ type Rights interface {
 type Workers interface {
 	CheckLength(path string, file, blockSize, length int64) error
 	FirstLostBlock(n *metastore.Inode, now time.Time) (index int64, found bool)
+	FillParts() bool
 	Status(now time.Time) []*clusterpb.WorkerStatus
 }

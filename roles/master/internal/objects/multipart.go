@@ -52,6 +52,14 @@ func (s *Service) ownUpload(ctx context.Context, p string, id int64) (metastore.
 	return u, err
 }
 
+// ownID checks that an id is reserved, and for the caller.
+func (s *Service) ownID(ctx context.Context, p string, id int64) error {
+	if !s.Store.Reserved(id) {
+		return refusal("upload", p, syscall.EAGAIN, "The id of a part of %s is not reserved: upload the part again", p)
+	}
+	return s.Rights.AllowRead(ctx, id)
+}
+
 // changeUpload applies a command about an upload of the caller's. check comes first, unless the command is repeated.
 func (s *Service) changeUpload(ctx context.Context, h metastore.Header, p string, id int64, c writeback.Command, check func() error) (*clusterpb.ObjectsReply, error) {
 	err := s.Leader.Confirm(ctx)
@@ -77,6 +85,12 @@ func (s *Service) AddPart(ctx context.Context, req *clusterpb.AddPartRequest) (*
 	}
 	c := metastore.AddPart{Header: withOperation(s.Leader.Header(), req.GetOperation()), Path: path.Clean(req.GetPath()), Upload: req.GetUpload(), Part: part}
 	return s.changeUpload(ctx, c.Header, c.Path, c.Upload, c, func() error {
+		if err := s.ownID(ctx, c.Path, part.ID); err != nil {
+			return err
+		}
+		if s.Store.PartRecord(c.Upload, part.ID) != nil { // the command compares the length
+			return s.Rules.CheckQuota(ctx, c.Path, part.Length)
+		}
 		return cmp.Or(s.Workers.CheckLength(c.Path, part.ID, part.BlockSize, part.Length), s.Rules.CheckQuota(ctx, c.Path, part.Length))
 	})
 }
@@ -97,10 +111,13 @@ func (s *Service) checkParts(c metastore.PutObject) (length int64, err error) {
 		if _, is := slices.BinarySearch(chosen, p.ID); !is {
 			continue
 		}
+		length += p.Length
+		if r := s.Store.PartRecord(c.Upload, p.ID); r != nil && r.Receipt != "" {
+			continue
+		}
 		if _, lost := s.Workers.FirstLostBlock(&metastore.Inode{ID: p.ID, Length: p.Length, BlockSize: p.BlockSize, Completed: true, Persistence: metastore.ToBePersisted}, s.Now()); lost {
 			return 0, refusal("put", c.Path, syscall.ENODATA, "The worker that had part %d of %s is lost: upload the part again", p.Number, c.Path)
 		}
-		length += p.Length
 	}
 	return length, nil
 }

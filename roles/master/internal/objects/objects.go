@@ -20,6 +20,7 @@ type Service struct {
 	clusterpb.UnimplementedObjectsServer
 	clusterpb.UnimplementedDescriptionsServer
 	Options
+	admitted admissions
 }
 
 // maxDescription is how many bytes the description of an object, an upload or a part may have.

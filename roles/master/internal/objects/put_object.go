@@ -3,6 +3,7 @@ package objects
 import (
 	"context"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -25,7 +26,7 @@ func (s *Service) CheckObject(ctx context.Context, req *clusterpb.PutObjectReque
 	if _, err := s.admitPut(ctx, req, &c); err != nil {
 		return nil, err
 	}
-	return &clusterpb.ObjectsReply{}, nil
+	return &clusterpb.ObjectsReply{}, s.checkFits(ctx, c.Path, c.Length)
 }
 
 // PutObject gives a path a new file. If the file is to be in the under file system when it is closed, it returns when it is.
@@ -114,16 +115,25 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 	var done func()
 	c.Retention, done = s.Rules.Protect(ctx, c.Path)
 	defer done()
-	result, err := s.Leader.Change(ctx, writeback.Change{
-		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Length > 0 || c.Upload != 0, Touched: touched,
-		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
-	})
-	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ESTALE { // another writer came first
-		return nil, errCondition("put", c.Path)
-	} else if err != nil {
-		return nil, err
+	joins := slices.ContainsFunc(c.Parts, func(id int64) bool { return s.Store.PartRecord(c.Upload, id) != nil && !s.Store.Cached(id) })
+	c.Persist = c.Persist || joins
+	for {
+		result, err := s.Leader.Change(ctx, writeback.Change{
+			Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Wait: joins, Adds: !joins && (c.Length > 0 || c.Upload != 0), Touched: touched,
+			Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
+		})
+		switch errno := errnoOf(err); {
+		case err == nil && result.Held != 0: // it has been applied since, and the repetition gets its result
+		case err == nil:
+			return &result.Inode, nil
+		case errno != syscall.EEXIST && errno != syscall.ESTALE:
+			return nil, err
+		case replacesAny(req, c) && joins:
+			return nil, refusal("put", c.Path, syscall.EBUSY, "Another program has just written %s in the under file system: try again", c.Path)
+		default: // another writer came first
+			return nil, errCondition("put", c.Path)
+		}
 	}
-	return &result.Inode, nil
 }
 
 // replacesAny says whether a put is to replace whatever version the under file system has.

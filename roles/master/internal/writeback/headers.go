@@ -18,7 +18,11 @@ func (t *try) headers(k *task) *ufs.Headers {
 	if err != nil || n.Description() == nil {
 		return nil // if it is gone, a later record replaces or removes it
 	}
-	d := wire.DecodeDescription(n.Description())
+	return headersOf(n.Description())
+}
+
+func headersOf(description []byte) *ufs.Headers {
+	d := wire.DecodeDescription(description)
 	if !d.GetPut() {
 		return nil
 	}

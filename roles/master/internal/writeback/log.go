@@ -32,6 +32,7 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 )
 
 // Command is a command of the metastore.
@@ -97,7 +98,8 @@ type Log struct {
 	steps   chan *steps
 	senders senders
 
-	writeChecks sync.Map // of a *writeCheck by the id of its mount
+	sharedUploads singleflight.Group // by multipart upload: its parts wait for one upload of the bucket to begin
+	writeChecks   sync.Map           // of a *writeCheck by the id of its mount
 
 	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the metastore.
 

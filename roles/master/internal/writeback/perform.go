@@ -91,7 +91,7 @@ const refusalsToLeave = 20
 // tidy cancels the upload of a record that changes nothing. A Look ends when the store answers again.
 func (t *try) tidy(s store, k *task) error {
 	if k.Kind == metastore.Upload {
-		switch err := s.Cancel(t.ctx, draftOf(k.Record), k.upload); {
+		switch err := ufs.CancelUpload(t.ctx, s.plain, draftOf(k.Record), k.upload); {
 		case err == nil:
 		case judge(k.Record, err) == passing || k.failures < refusalsToLeave:
 			return err

@@ -35,6 +35,9 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 	if info, err := t.earlier(s, k, d); ufs.Errno(err) != syscall.ENOENT {
 		return info, err
 	}
+	if k.Multipart != 0 {
+		return t.join(s, k, d)
+	}
 	if k.Receipt != "" {
 		if info, err := t.complete(s, k, d, k.Receipt); ufs.Errno(err) != syscall.ENOENT {
 			return info, err

@@ -44,7 +44,7 @@ func laneOf(r *metastore.Record) lane {
 		return dirLane
 	case r.Kind == metastore.Remove:
 		return fileLane
-	case r.Bytes() > mostRelayed, r.Kind == metastore.RemoveTree, r.Copies:
+	case r.Bytes() > mostRelayed, r.Kind == metastore.Put && r.Multipart != 0, r.Kind == metastore.RemoveTree, r.Copies:
 		return largeLane
 	}
 	return smallLane
@@ -344,7 +344,7 @@ func (l *Log) secureLocked(r *metastore.Record, e *entry) bool {
 func (l *Log) wanted(r *metastore.Record) bool {
 	if r.Kind == metastore.Upload {
 		n, _, err := l.Store.Get(r.File)
-		return err != nil || n.Completed
+		return r.Multipart == 0 && (err != nil || n.Completed)
 	}
 	return r.Park == metastore.NotParked || !r.Destructive()
 }

@@ -71,7 +71,7 @@ func (t *try) send(k *task, worker int64, current bool) (*clusterpb.PersistedReq
 		if err != nil {
 			return nil, err
 		}
-		upload.Ticket, upload.Source.Upload = ticket, k.upload
+		upload.Ticket, upload.Source.Upload, upload.Parts = ticket, k.upload, k.parts
 		orders = &clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{upload}}
 	}
 	if !t.Workers.OrderOn(worker, orders) {

@@ -36,6 +36,7 @@ type task struct {
 	first    bool // the store has not been asked about it before
 
 	upload  string    // that is to be canceled if the task fails
+	parts   []string  // receipts of the hidden files that it consists of
 	asked   bool      // the store was asked to change
 	skipped bool      // it was not its turn after all
 	askedAt time.Time // for the last time

@@ -14,9 +14,9 @@
 // A session is only a claim. The proof comes with the connection: a certificate, or the owner of the other socket if that is on
 // this host (origin.go). identify.go decides from both who makes a call, and whether the caller is limited.
 //
-// # Visitors
+// # Calls for a user
 //
-// A master calls in the place of a visitor of its console, with the visitor's rights (visitor.go).
+// The S3 proxy calls for the owners of access keys, and a master for the visitors of its console, with those users' rights (act_for.go).
 //
 // # Without a session
 //

@@ -131,8 +131,8 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 	said, known := g.mu.sessions[channel]
 	g.mu.RUnlock()
 	id, err := g.options.identify(from, said) // for each call: a session gives another connection its claim, and no proof
-	if users := metadata.ValueFromIncomingContext(ctx, forKey); err == nil && len(users) > 0 {
-		id, err = g.options.delegate(id, users[0], g.uidOf)
+	if err == nil {
+		id, err = g.actor(ctx, id)
 	}
 	switch {
 	case err != nil && slices.Contains(g.options.Public, method):
@@ -143,9 +143,6 @@ func (g *Gate) admit(ctx context.Context, method string) (context.Context, error
 		}
 		return ctx, err
 	case known, g.options.Scheme == NOSASL, g.open[method], g.lost[method] && channel != "":
-		if id, err = g.options.visitorOf(ctx, id); err != nil {
-			return ctx, err
-		}
 		if id.User == "" {
 			return ctx, nil
 		}

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 )
@@ -34,4 +35,15 @@ func (o Options) identify(from origin, said claim) (Identity, error) {
 		return Identity{}, refuse("%v", err)
 	}
 	return supers.Settle(id), nil
+}
+
+// Anonymous is who would make a call over this TCP connection without a session or a certificate.
+func (o Options) Anonymous(local, remote *net.TCPAddr) (Identity, error) {
+	from, err := origin{from: bare(remote).Addr()}, error(nil)
+	if !o.NoKernel {
+		if from, err = tcpOrigin(bare(local), bare(remote)); err != nil {
+			return Identity{}, err
+		}
+	}
+	return o.identify(from, claim{})
 }

@@ -34,7 +34,7 @@ func Self() Login { return Login{Scheme: SIMPLE, User: ProcessUser()} }
 // opening ends the stream with UNAVAILABLE: nothing was done, and the same call is in order when it is made again.
 func (l Login) Dial(network wire.Network, addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if l.For != "" {
-		options = append(callsFor(l.For), options...)
+		options = append(principal{Identity: Identity{User: l.For}}.dialOptions(), options...)
 	}
 	if l.Scheme == NOSASL {
 		return wire.Dial(network, addr, options...)

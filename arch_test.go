@@ -23,6 +23,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback"},
 	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers"},
+	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/sessions":  {"metastore", "wire"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares"},
 	"roles/worker":                    {"roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room"},

@@ -117,7 +117,10 @@ func sourceProperties(r standalone.Request, dir string, size int64) (common, clu
 		"goosefs.fuse.drafts.folder=" + filepath.Join(dir, "drafts"),
 	}
 	interval := "-1"
-	if r.Refresh != standalone.Never { // the kernel believes the mount for one half, and the master its own knowledge for the other
+	switch {
+	case master.RefreshesInBackground(r.Refresh): // and notifies the mount of what has changed
+		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds())
+	case r.Refresh != standalone.Never: // the kernel believes the mount for one half, and the master its own knowledge for the other
 		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds()/2)
 		common = append(common, "goosefs.fuse.attribute.timeout="+interval, "goosefs.fuse.entry.timeout="+interval)
 	}

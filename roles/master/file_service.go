@@ -193,7 +193,7 @@ func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) maxAg
 		if m.settings.policyAt(p, m.store.MountAt(p).Policy).Read.Consistent() {
 			return 0
 		}
-		return m.metadata.atStart.limit(maxAge(m.options.SyncInterval), m.now())
+		return maxAge(m.options.SyncInterval)
 	}
 	ms := o.GetSyncIntervalMs()
 	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {

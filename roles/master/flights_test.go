@@ -115,3 +115,6 @@ func (m *Master) AskingForTree(at string) int {
 	}
 	return 0
 }
+
+// LastApplied is the index of the last entry of the journal.
+func (m *Master) LastApplied() uint64 { return m.store.LastApplied() }

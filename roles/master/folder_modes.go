@@ -26,6 +26,17 @@ func modeBitsOf(i ufs.Info) uint32 {
 // narrowed is the mode of a directory, less what its folder denies to the group and to others.
 func narrowed(own, folder uint32) uint32 { return own&^(0o077&^folder) | folder&syscall.S_ISVTX }
 
+// followedMode returns the mode that a directory gets by its entry in a source, and the mode that it would have without that.
+func followedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, own uint32) {
+	if own = n.Mode; scheme.Folder(m.UFS) == "" || n.ACL != nil {
+		return own, own
+	}
+	if kept, err := strconv.ParseUint(string(n.Xattr[ownModeXattr]), 8, 32); err == nil {
+		own |= uint32(kept) & 0o077
+	}
+	return narrowed(own, modeBitsOf(now)), own
+}
+
 // followMode closes a known directory as far as its local folder was closed, and opens it again with that. It never gives more than the
 // directory had: somebody may have closed it in the namespace alone.
 func (l *metadataSync) followMode(ctx context.Context, look *writeback.Look, dir metastore.Resolution, now ufs.Info) error {
@@ -35,14 +46,10 @@ func (l *metadataSync) followMode(ctx context.Context, look *writeback.Look, dir
 	at := child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	n := r.Inode
-	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || n.ACL != nil || notInUFS(*n) {
+	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || notInUFS(*n) {
 		return err
 	}
-	own := n.Mode
-	if kept, err := strconv.ParseUint(string(n.Xattr[ownModeXattr]), 8, 32); err == nil {
-		own |= uint32(kept) & 0o077
-	}
-	mode := narrowed(own, modeBitsOf(now))
+	mode, own := followedMode(dir.Mount, n, now)
 	if mode == n.Mode {
 		return nil
 	}

@@ -35,8 +35,13 @@ func (s *fileService) resolveLocally(p string, o *pb.GetStatusPOptions) (r metas
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	ok = r.Mount.ID != 0 && decideStat(r, s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions), s.now()) == upToDate
-	return r, ok, nil
+	max := s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions)
+	return r, s.mayAnswer(r, max) && s.metadata.needOf(r, max) == upToDate, nil
+}
+
+// mayAnswer reports whether this master may answer for a path that is known well enough.
+func (s *fileService) mayAnswer(r metastore.Resolution, max maxAge) bool {
+	return r.Mount.ID != 0 && (!max.refreshed() || s.currentTerm() != nil)
 }
 
 func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequest) (*pb.GetStatusPResponse, error) {
@@ -88,7 +93,7 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 	switch {
 	case err != nil:
 		return err
-	case r.Mount.ID == 0 || !listingFresh(r, max, s.now()):
+	case !s.mayAnswer(r, max) || !s.metadata.listingFresh(r, max):
 		return wire.NotLeader(s.leaderAddress())
 	case r.Inode == nil:
 		return r.Absent("list")
@@ -99,7 +104,7 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 	switch {
 	case err != nil:
 		return err
-	case l.Mount.ID == 0 || !listingFresh(l.Resolution, max, s.now()):
+	case !s.mayAnswer(l.Resolution, max) || !s.metadata.listingFresh(l.Resolution, max):
 		return wire.NotLeader(s.leaderAddress())
 	}
 	return s.sendList(&l, stream.Send)

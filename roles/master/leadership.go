@@ -9,6 +9,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
@@ -37,6 +38,7 @@ type term struct {
 
 	writeback *writeback.Log
 	keeper    *sessions.Keeper
+	refresher *refresh.Refresher
 }
 
 // leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -106,6 +108,7 @@ func (m *Master) beginTerm(number uint64) *term {
 	began := time.Now()
 	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })
 	t.keeper = m.newKeeper()
+	t.refresher = m.newRefresher()
 	t.writeback = m.newWriteback(t.ctx, t.keeper)
 	m.leadership.mu.Lock()
 	defer m.leadership.mu.Unlock()
@@ -171,6 +174,7 @@ func (m *Master) runLeader(t *term) {
 	})
 	m.wg.Go(m.checkLocalFolders)
 	m.wg.Go(t.writeback.Run)
+	m.wg.Go(func() { t.refresher.Run(t.ctx) })
 	m.wg.Go(func() { t.keeper.Table.Run(t.ctx) })
 	m.wg.Go(func() { t.keeper.Run(t.ctx) })
 	m.wg.Go(func() { m.jobs.Run(t.ctx) })

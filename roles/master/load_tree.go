@@ -100,7 +100,7 @@ func (l *metadataSync) countKnown(r metastore.Resolution, max maxAge) (k knownTr
 		k.inodes++
 		below := r
 		below.Inode = n
-		if decideList(below, max, now) {
+		if decideList(l.atStart.outdate(below), max, now) {
 			k.stale++
 		}
 	}

@@ -366,6 +366,7 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 	}
 	m.tell(t, knowerOf(ctx, c, result), changedBy(c, result, paths), result.Files)
 	if awaited(c) {
+		m.metadata.useChanged(changedBy(c, result, paths))
 		t.awaitMounts(ctx)
 	}
 	m.registry.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions

@@ -22,7 +22,8 @@ const listPage = 1000
 const syncTries = 8
 
 // metadataSync brings what an under file system holds into the namespace: lazily, when a path is first asked for, and again
-// when what is known is older than the caller allows. However many ask for one path, it is looked up once.
+// when what is known is older than the caller allows. However many ask for one path, it is looked up once. What is in use does not get that
+// old: see refresh.go.
 type metadataSync struct {
 	*Master
 	flights *flights
@@ -38,7 +39,7 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 		if err != nil {
 			return r, err
 		}
-		what := decideStat(r, max, l.now())
+		what := l.needOf(r, max)
 		if what == upToDate && max > 0 && l.atStart.unchecked(r) {
 			what = syncInode
 		}
@@ -76,11 +77,11 @@ func (l *metadataSync) lastKnown(p string, err error, enough func(metastore.Reso
 
 // listingFresh says whether a listing of r can be answered without a look into the under file system. Only the listing itself
 // need be fresh: it brings its entries along.
-func listingFresh(r metastore.Resolution, max maxAge, now time.Time) bool {
+func (l *metadataSync) listingFresh(r metastore.Resolution, max maxAge) bool {
 	if r.Inode == nil {
-		return decideStat(r, max, now) == upToDate
+		return l.needOf(r, max) == upToDate
 	}
-	return !decideList(r, max, now)
+	return !l.mustList(r, max)
 }
 
 // listing lists p, known no older than max, as the namespace is at one instant.
@@ -91,7 +92,7 @@ func (l *metadataSync) listing(ctx context.Context, p string, max maxAge) (metas
 			return metastore.Listing{}, err
 		}
 		list, err := l.store.Listing(p)
-		if err != nil || listingValid(before, list.Resolution, max, l.now()) {
+		if err != nil || l.listingValid(before, list.Resolution, max) {
 			return list, err
 		}
 	}
@@ -114,22 +115,22 @@ func (l *metadataSync) refresh(ctx context.Context, p string, max maxAge) (befor
 
 // listingValid says whether now, after a look at what was r before, r can be listed. Meanwhile it may have become another one,
 // or one of which something was forgotten.
-func listingValid(before, r metastore.Resolution, max maxAge, now time.Time) bool {
+func (l *metadataSync) listingValid(before, r metastore.Resolution, max maxAge) bool {
 	switch {
-	case listingFresh(r, max, now):
+	case l.listingFresh(r, max):
 		return true
 	case before.Inode == nil || r.Inode == nil:
 		return before.Inode == nil && r.Inode == nil
 	}
-	return before.Inode.ID == r.Inode.ID && !decideList(r, min(max, anyAge), now)
+	return before.Inode.ID == r.Inode.ID && !l.mustList(r, min(max, anyAge))
 }
 
 // list makes sure that the children of the directory r are known, no older than max. It returns what r is afterwards.
 func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max maxAge) (metastore.Resolution, error) {
-	if !decideList(r, max, l.now()) {
+	if !l.mustList(r, max) {
 		return r, nil
 	}
-	enough := func(r metastore.Resolution) bool { return max > 0 && listingFresh(r, anyAge, l.now()) }
+	enough := func(r metastore.Resolution) bool { return max > 0 && l.listingFresh(r, anyAge) }
 	err := waitOutOutage(ctx, func() bool { return !enough(r) }, func() error {
 		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
 	})
@@ -139,7 +140,10 @@ func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max max
 	if err != nil {
 		return r, err
 	}
-	return l.store.Resolve(r.Path)
+	if r, err = l.store.Resolve(r.Path); err == nil {
+		l.mustList(r, max) // it is in use from now on
+	}
+	return r, err
 }
 
 // share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as

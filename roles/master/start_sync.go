@@ -14,12 +14,19 @@ type startSync struct {
 	checked sync.Map  // of the ids of directories
 }
 
-// limit lowers an age so that nothing from before the start is fresh.
-func (k *startSync) limit(age maxAge, now time.Time) maxAge {
-	if k.since.IsZero() || age <= 0 {
-		return age
+// outdate returns r as if nothing had been compared before the start.
+func (k *startSync) outdate(r metastore.Resolution) metastore.Resolution {
+	old := func(n *metastore.Inode) bool {
+		return !k.since.IsZero() && n != nil && n.SyncTime > 0 && n.SyncTime < k.since.UnixMilli()
 	}
-	return min(age, maxAge(max(now.Sub(k.since), time.Millisecond)))
+	if old(r.Inode) {
+		r.Inode = new(*r.Inode)
+		r.Inode.SyncTime = 0
+	}
+	if old(&r.Deepest) {
+		r.Deepest.SyncTime = 0
+	}
+	return r
 }
 
 // unchecked reports whether r is a stored directory that nobody has seen in its source since the start.

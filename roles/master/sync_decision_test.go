@@ -132,7 +132,8 @@ func TestAnswers(t *testing.T) {
 	} {
 		before := metastore.Resolution{Mount: metastore.Mount{ID: 1}, Inode: c.before, Deepest: *dir(7, true)}
 		r := metastore.Resolution{Mount: metastore.Mount{ID: 1}, Inode: c.n, Deepest: *dir(7, true)}
-		if got := listingValid(before, r, c.max, now); got != c.want {
+		l := &metadataSync{Master: &Master{now: func() time.Time { return now }}}
+		if got := l.listingValid(before, r, c.max); got != c.want {
 			t.Errorf("%s: %v, want %v", c.what, got, c.want)
 		}
 	}

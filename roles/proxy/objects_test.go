@@ -280,7 +280,7 @@ func TestRefusals(t *testing.T) {
 	}
 	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object/>", maxTags)+"</Delete>").fails(s3err.MalformedXML)
 	s.do("POST /bkt?delete", "<Delete>"+strings.Repeat("<Object><Key>d/k</Key></Object>", maxDeleted+1)+"</Delete>").fails(s3err.MalformedXML)
-	full := s.do("PUT /bkt/d/k", noise(4, 2*blockSize+bufferSize))
+	full := s.another(func(o *Options) { o.Writes = client.MustCache }).do("PUT /bkt/d/k", noise(4, 2*blockSize+bufferSize))
 	if full.fails(s3err.InsufficientStorage); strings.Contains(full.body, "THROUGH") || !strings.Contains(full.body, "must fit") {
 		t.Errorf("the advice is %s", full.body)
 	}

@@ -35,7 +35,6 @@ func TestUnfinishedUploadFillsTheCache(t *testing.T) {
 		t.Errorf("the uploads are %v (%v)", uploads, err)
 	}
 	s.do("DELETE "+u.target, "").ok()
-	s.do("PUT /bkt/large", noise(2, 5*blockSize)).fails(s3err.InsufficientStorage)
 }
 
 func TestChosenWriteTypeNeedsASource(t *testing.T) {

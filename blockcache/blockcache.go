@@ -59,6 +59,9 @@ type Options struct {
 	ScrubRate     int64         // bytes a second that the scrubber reads; 0: there is none
 	ScrubInterval time.Duration // between the beginnings of its passes; default 10 minutes
 
+	// HangAfter is how long a disk may leave a probe unanswered, see [Stall]. 0: disks are not watched.
+	HangAfter time.Duration
+
 	open opener // how files are opened; nil is the operating system
 }
 

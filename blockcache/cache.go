@@ -35,6 +35,7 @@ type Cache struct {
 	hot        *fileQueue   // files that may belong in a faster tier; nil: files do not move
 	demotions  atomic.Int64 // bytes that the evictor may still move down in this second
 	placed     placements
+	hangs      hangs
 	touches    atomic.Uint64
 	writers    atomic.Uint64 // ever
 	scratch    sync.Pool     // of *scratch

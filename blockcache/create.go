@@ -425,7 +425,7 @@ func (c *Cache) LetGo(id int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
 	e := c.lookup(id)
-	if e == nil || c.closed {
+	if e == nil || c.closed || e.postpone(func() { c.LetGo(id) }) {
 		return
 	}
 	e.mu.Lock()

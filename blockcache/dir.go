@@ -36,6 +36,7 @@ type dir struct {
 	cleared  atomic.Bool // a folder of it vanished
 
 	packer packer
+	watch  diskWatch
 
 	adaptive *adaptive    // mu.policy, if it is that one; guarded by mu
 	hot      *fileQueue   // gets the files that are used often; nil: there is no faster tier for them
@@ -206,7 +207,7 @@ func (d *dir) retire(b *block) {
 func (d *dir) state() dirState {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.failed != nil {
+	if d.mu.failed != nil || d.avoided() {
 		return dirState{}
 	}
 	s := dirState{limit: d.mu.limit, used: d.mu.used, owed: d.mu.owed, near: d.mu.near.bytes}
@@ -239,7 +240,7 @@ func (d *dir) cold(need int64) []candidate {
 
 // surplus is cold for a round of the evictor. Of the spared blocks, which may be millions, it lists only those above the high watermark.
 func (d *dir) surplus(need int64) []candidate {
-	if need <= 0 {
+	if need <= 0 || d.avoided() {
 		return nil
 	}
 	d.mu.Lock()

@@ -58,7 +58,7 @@
 // Each second, and before anything new is stored, the cache looks whether a directory still has its lock, its identity and
 // its blocks. If another program removed them, they are made again, and what is gone is dropped (emptied.go). If another
 // file system is at the path, the directory is out of service. Open refuses a directory whose disk is not mounted
-// (mounted.go).
+// (mounted.go). A disk that hangs or is slow is out of service until it recovers (stall.go, probe.go).
 //
 // # Data that clients write
 //

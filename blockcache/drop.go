@@ -1,12 +1,12 @@
 package blockcache
 
 // Drop frees what is cached of a file and returns how many bytes that was. Calls
-// under way on it finish; handles stay good and find nothing cached.
+// under way on it finish; handles stay good and find nothing cached. A file on a hung disk goes when that recovers.
 func (c *Cache) Drop(id int64) (bytes int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
 	e := c.lookup(id)
-	if e == nil || c.closed {
+	if e == nil || c.closed || e.postpone(func() { c.dropEntry(e) }) {
 		return 0
 	}
 	return c.drop(e)
@@ -18,7 +18,7 @@ func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
 	e := c.lookup(id)
-	if e == nil || c.closed {
+	if e == nil || c.closed || e.postpone(func() { c.DropBlock(id, index) }) {
 		return 0
 	}
 	e.mu.Lock()
@@ -33,6 +33,15 @@ func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 		return 0
 	}
 	return bytes
+}
+
+// dropEntry is Drop of an entry, whatever its id stands for by now.
+func (c *Cache) dropEntry(e *entry) {
+	c.running.RLock()
+	defer c.running.RUnlock()
+	if !c.closed {
+		c.drop(e)
+	}
 }
 
 func (c *Cache) drop(e *entry) int64 {

@@ -53,6 +53,9 @@ func (c *Cache) checkDirs() {
 		c.verifyChanged(b)
 	}
 	for _, d := range c.dirs {
+		if d.isHung() {
+			continue
+		}
 		c.releaseOrphans(d)
 		if d.checkPack() {
 			d.cleared.Store(true)

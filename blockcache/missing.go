@@ -22,7 +22,7 @@ func (f *File) Missing(off, n int64) []Range {
 	f.entry.mu.Lock()
 	defer f.entry.mu.Unlock()
 	b := f.entry.mu.body
-	if b == nil {
+	if b == nil || b.bypassed() {
 		add(first, end-first)
 		return ranges
 	}

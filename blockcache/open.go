@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 )
 
 // Open locks the directories, reads back what is cached in them, and starts the
@@ -102,6 +103,11 @@ func (c *Cache) start(o Options) error {
 	}
 	if o.ScrubRate > 0 {
 		c.evictor.Go(func() { c.scrub(ctx, o.ScrubRate, o.ScrubInterval) })
+	}
+	if o.HangAfter > 0 {
+		for _, d := range c.dirs {
+			c.evictor.Go(func() { c.watchDisk(ctx, d, max(time.Millisecond, o.HangAfter/ticksToHang)) })
+		}
 	}
 	c.wake()
 	return nil

@@ -110,6 +110,9 @@ func (b *body) inOpenPack() bool {
 // file of its own first. ErrTooMany says that there is no room for that.
 func (c *Cache) ownBody(e *entry) (*body, error) {
 	b := e.body()
+	if b != nil && b.bypassed() {
+		return nil, ErrMiss
+	}
 	if b != nil && b.packed != nil {
 		if err := c.unpack(e); err != nil {
 			return nil, err

@@ -114,7 +114,7 @@ func (e *entry) pin(off int64, n int, records []uint64) (span, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	b := e.mu.body
-	if b == nil {
+	if b == nil || b.bypassed() {
 		return span{}, false
 	}
 	trusted := true

@@ -115,6 +115,12 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			FromCache: w.GetCounters().GetBytesFromCache(), FromUFS: w.GetCounters().GetBytesFromUfs(),
 			Evicted: w.GetCounters().GetBlocksEvicted(), Damaged: w.GetCounters().GetChunksDamaged(),
 			Since: millis(max(w.GetStartTimeMs(), w.GetCounters().GetSinceMs())),
+
+			Silent: w.GetSilent(), Unfit: w.GetHealth().GetUnfit(), Written: w.GetCounters().GetBytesWritten(),
+			Failed: w.GetCounters().GetStreamsFailed(), Reads: w.GetCounters().GetReads(), ReadTime: time.Duration(w.GetCounters().GetReadNanos()),
+		}
+		for _, d := range w.GetHealth().GetDisks() {
+			worker.Disks = append(worker.Disks, DiskFault{d.GetPath(), d.GetState(), d.GetDetail()})
 		}
 		for _, t := range w.GetTiers() {
 			worker.Tiers = append(worker.Tiers, Tier{Alias: t.GetAlias(), Quota: t.GetQuota(), Used: t.GetUsed(), Evictable: t.GetEvictable(), Failed: t.GetFailed(), High: t.GetHigh(), Low: t.GetLow()})

@@ -41,6 +41,8 @@ type Config struct {
 
 	ReadRetryFor   time.Duration // how long a read waits for any worker; 20 s by default
 	StreamTimeout  time.Duration // how long a worker may be silent before another is asked; 30 s by default
+	HedgeAfter     time.Duration // how long before a read is sent to another one as well; 2 s by default, negative for never
+	SlowFactor     int           // a worker that is so many times slower than others is asked last; 0: workers are not compared
 	WorkersFor     time.Duration // how old the list of workers may be; 30 s by default
 	ReadAhead      int64         // bytes fetched ahead of a sequential reader; 16 MiB by default, negative for none
 	ReadAheadTotal int64         // the same of all open files together; no limit by default
@@ -69,6 +71,7 @@ const (
 	defaultSuspectAfter  = 2 * time.Second
 	defaultReadRetryFor  = 20 * time.Second
 	defaultStreamTimeout = 30 * time.Second
+	defaultHedgeAfter    = 2 * time.Second
 	defaultWorkersFor    = 30 * time.Second
 	defaultReadAhead     = 16 << 20
 	defaultUmask         = 0o022
@@ -97,6 +100,7 @@ func (c Config) WithDefaults() Config {
 	c.SuspectAfter = cmp.Or(c.SuspectAfter, defaultSuspectAfter)
 	c.ReadRetryFor = cmp.Or(c.ReadRetryFor, defaultReadRetryFor)
 	c.StreamTimeout = cmp.Or(c.StreamTimeout, defaultStreamTimeout)
+	c.HedgeAfter = cmp.Or(c.HedgeAfter, defaultHedgeAfter)
 	c.WorkersFor = cmp.Or(c.WorkersFor, defaultWorkersFor)
 	c.ReadAhead = cmp.Or(c.ReadAhead, defaultReadAhead)
 	c.DurableCopies = max(c.DurableCopies, 1)

@@ -43,6 +43,9 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 				continue
 			}
 			asked[at.Socket] = true
+			if x.fs.workers.failedLately(at) {
+				continue
+			}
 			f, err := x.fs.sockets.requestFile(ctx, x.fs, at.Socket, x.info)
 			if err == nil {
 				return f, nil
@@ -51,7 +54,7 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 		}
 		break // a worker that holds the whole file holds its first block
 	}
-	if found && !asked[keeper.Socket] {
+	if found && !asked[keeper.Socket] && !x.fs.workers.failedLately(keeper) {
 		f, err := x.fs.sockets.requestFile(ctx, x.fs, keeper.Socket, x.info)
 		if err == nil {
 			return f, nil

@@ -15,7 +15,8 @@
 // A [File] is one version of a file. read.go serves a read from, in this order: the disk of a worker on this host
 // (short_circuit.go), the pages that were fetched ahead (window.go decides which, page_range.go fetches them), and a
 // stream from a worker (fetch.go). Several threads that read one file have a window each. When a worker fails, the next
-// one continues at the same byte, and the failed worker is asked last for a while (workers.go). When the source no longer
+// one continues at the same byte, and the failed worker is asked last until it has recovered (suspects.go). A late read is
+// sent to a second worker (hedge.go), and one that reaches none to the leader (read_through.go). When the source no longer
 // has this version, reads fail with ESTALE, and the masters check the source again.
 //
 // Two streams fetch ahead of a sequential reader, over two connections to each worker. Measured against a bare gRPC

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -33,7 +34,7 @@ func (x *File) fetch(ctx context.Context, to receiver, off int64, how pattern) e
 	block := x.block(off)
 	end := off - block.Offset + int64(to.missing())
 	return x.callWorker(ctx, "read", block, func(ctx context.Context, conn *grpc.ClientConn) error {
-		return x.fetchFrom(ctx, conn, block.ID, end-int64(to.missing()), to, how)
+		return x.fetchHedged(ctx, conn, block, end, to, how)
 	})
 }
 
@@ -42,14 +43,24 @@ func (x *File) fetch(ctx context.Context, to receiver, off int64, how pattern) e
 const lostFor = 2 * time.Second
 
 // callWorker calls one worker after the other, those first that should have the block, until one has done what was asked.
+// A read that reaches no worker goes to the leader.
 func (x *File) callWorker(ctx context.Context, op string, block Block, call func(context.Context, *grpc.ClientConn) error) error {
 	f := x.fs
 	ctx = history.Pin(ctx, x.info.ClusterID)
 	end := time.Now().Add(f.cfg.ReadRetryFor)
-	lost := time.Now().Add(lostFor)
+	lost, alone := time.Now().Add(lostFor), time.Now().Add(min(readThroughAfter, f.cfg.ReadRetryFor/2))
+	if op == "read" && f.workers.through.recent() && f.workers.noneLeft(ctx, block) {
+		if served, err := x.callMasterInstead(ctx, call); served {
+			return err
+		}
+	}
 	for pause := f.cfg.RetryPause; ; pause = min(2*pause, f.cfg.RetryPauseMax) {
 		var last, answer error // why the last worker was not reached; what one answered
-		for at := range f.workers.candidates(ctx, block.Locations) {
+		var failure error      // of the source, as a worker says that stood in for a suspect
+		for at := range f.workers.candidatesFor(ctx, block.Locations, block.ID) {
+			if failure != nil && !slices.ContainsFunc(block.Locations, at.is) {
+				continue
+			}
 			conn, err := f.workers.conn(at)
 			if err == nil {
 				err = limits.Wait(ctx, f.cfg.Log, func() error { return call(ctx, conn) }) // another worker would go to the source
@@ -71,11 +82,22 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, call func
 				continue
 			}
 			answer = x.nameFile(op, wire.FromStatus(op, x.info.Path, err))
-			if final(answer) {
+			if !final(answer) {
+				continue
+			}
+			if slices.ContainsFunc(block.Locations, at.is) || !slices.ContainsFunc(block.Locations, f.workers.failedLately) {
 				return answer
+			}
+			failure = answer // the suspect may have the bytes
+		}
+		if op == "read" && answer == nil && time.Now().After(alone) {
+			if served, err := x.callMasterInstead(ctx, call); served {
+				return err
 			}
 		}
 		switch {
+		case failure != nil:
+			return failure
 		case answer != nil && errors.Is(answer, syscall.ENODATA):
 			if time.Now().After(lost) {
 				return &unreachableError{text: answer.Error(), at: &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EIO}}

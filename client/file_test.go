@@ -199,7 +199,7 @@ func TestSlowWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPlay(t, 1, 2)
 		p.lead(0)
-		data, x := p.file(p.client(func(c *Config) { c.StreamTimeout = 10 * time.Second }), 1<<20)
+		data, x := p.file(p.client(func(c *Config) { c.StreamTimeout, c.HedgeAfter = 10*time.Second, -1 }), 1<<20)
 		p.workers[0].set(func(w *prompter) {
 			w.mu.do = func(_ *pb.ReadRequest, s readStream) error {
 				for range 5 {
@@ -448,7 +448,7 @@ func TestCandidates(t *testing.T) {
 	if got := order(named); got != "w1 w0 w2" {
 		t.Errorf("one that is not: %s", got)
 	}
-	if got := order(named[1:2]); got != "w0 w1 w2" {
+	if got := order(named[1:2]); got != "w0 w2 w1" { // the others by their rank
 		t.Errorf("one whose owner alone is named: %s", got)
 	}
 	f.workers.markFailed(named[1])

@@ -27,7 +27,8 @@ func (w *Writer) CanLend() bool {
 	if w.source == nil || w.length%w.info.BlockSize != 0 || w.kind.through() || w.leastCopies()+w.spareCopies() > 1 || w.lent.failed.Load() {
 		return false
 	}
-	return len(w.fs.workers.here(w.ctx)) > 0
+	keeper, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID)
+	return found && !w.fs.workers.failedLately(keeper)
 }
 
 // Lend writes the next n bytes, which are a whole block or the end of the file. file has them at their offsets, until the writer has ended.

@@ -19,8 +19,13 @@ func (x *File) lender(ctx context.Context, block Block) (address, socket string,
 		return "", "", false
 	}
 	here := w.here(ctx)
-	address, socket = w.socketOf(chooseLender(w.nearest(block.Locations), here, x.info.ID))
-	return address, socket, len(here) > 0
+	named := w.nearest(block.Locations)
+	lender := chooseLender(named, here, x.info.ID)
+	if w.failedLately(lender) {
+		return "", "", false
+	}
+	address, socket = w.socketOf(lender)
+	return address, socket, len(here) > 0 && (lender.is(named[0]) || !w.failedLately(named[0])) // it stands in for a suspect
 }
 
 // readNearCopy reads by a stream from the worker on this host that has the bytes and lends no descriptor, as of a file that takes more than

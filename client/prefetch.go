@@ -49,6 +49,9 @@ func (f *FS) connOfWorker(ctx context.Context, op string, worker int64) (*grpc.C
 		f.workers.expireList()
 		return nil, &fs.PathError{Op: op, Path: fmt.Sprint("files on worker ", worker), Err: syscall.EHOSTDOWN}
 	}
+	if f.workers.failedLately(live[i]) {
+		return nil, &fs.PathError{Op: op, Path: fmt.Sprint("files on worker ", worker), Err: syscall.EHOSTDOWN}
+	}
 	return f.workers.conn(live[i])
 }
 

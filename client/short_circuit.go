@@ -72,7 +72,10 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 		req := &clusterpb.HandoutRequest{
 			ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0,
 		}
-		switch how, packID := l.request(ctx, x, socket, req); how {
+		began := time.Now()
+		how, packID := l.request(ctx, x, socket, req)
+		x.fs.workers.suspects.noteRead(block.Locations[0].address(), time.Since(began))
+		switch how {
 		case inPack:
 			tries--
 			l.told.Store(true)
@@ -136,6 +139,9 @@ func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req 
 	}
 	l.mu.Unlock()
 	reply, file, err := x.fs.sockets.request(ctx, x.fs, socket, shortCircuitTimeout, req)
+	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+		x.fs.workers.suspects.add(at)
+	}
 	if err == nil && file != nil {
 		err = checkSize(file, x.info)
 	}

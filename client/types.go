@@ -123,6 +123,24 @@ type Worker struct {
 	Leaves, Left bool
 	OnlyHere     int64
 	Stuck        string
+
+	Silent bool        // it is connected, but its reports are overdue
+	Unfit  bool        // no folder of its tiers is in service
+	Disks  []DiskFault // its folders that are out of service; older workers tell only [Tier.Failed]
+
+	Written       int64         // bytes from clients
+	Failed, Reads int64         // reads and writes of blocks that failed; reads of blocks
+	ReadTime      time.Duration // that those reads took together
+}
+
+// Avoided reports whether a worker that lives is asked only if no other one can serve.
+func (w Worker) Avoided() bool { return w.Silent || w.Unfit }
+
+// DiskFault is a worker's folder that is out of service.
+type DiskFault struct {
+	Path   string
+	State  string // slow, hung or failed
+	Detail string
 }
 
 // Tier is one kind of storage of a worker.

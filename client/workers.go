@@ -19,26 +19,29 @@ import (
 const connsPerWorker = 2 // connections to one worker
 
 const (
-	failedFor    = 5 * time.Second        // how long a worker that could not be reached is asked last
 	listLimit    = 5 * time.Second        // how long a read waits for a new list of workers
 	emptyListFor = 200 * time.Millisecond // how long a list without any worker is believed
 )
 
-// workers keeps connections to each worker, the list of those that live, and a grudge against those that failed.
+// workers keeps connections to each worker, the list of those that live, and the suspects among them.
 type workers struct {
 	cfg     Config
 	fs      *FS
 	listing singleflight.Group
 	buffers mem.BufferPool // of what is received
 
+	suspects suspects
+	through  readThrough
+
 	mu struct {
 		sync.Mutex
-		pools  map[string]*connPool // by host:port
-		failed map[string]time.Time // not asked before, if others can be
+		pools map[string]*connPool // by host:port
+		unfit map[string]bool      // by host:port: those that the masters avoid, see [Worker.Avoided]
 		// sockets are where workers lend descriptors to their own host, by address. It need not be this one.
 		sockets map[string]string
 		live    []Location
 		listed  time.Time // zero: live is not to be trusted
+		failing bool      // the masters did not answer when they were last asked
 		closed  bool
 
 		here      []Location       // those of live that are on this host and hand out descriptors
@@ -51,7 +54,7 @@ type workers struct {
 func newWorkers(cfg Config, f *FS) *workers {
 	w := &workers{cfg: cfg, fs: f, buffers: new(wire.Buffers)}
 	w.mu.pools = make(map[string]*connPool)
-	w.mu.failed = make(map[string]time.Time)
+	w.suspects.workers = w
 	w.mu.sockets = make(map[string]string)
 	return w
 }
@@ -73,8 +76,9 @@ type connPool struct {
 	turn  int
 }
 
-func (w *workers) conn(l Location) (*grpc.ClientConn, error) {
-	addr := l.address()
+func (w *workers) conn(l Location) (*grpc.ClientConn, error) { return w.connTo(l.address()) }
+
+func (w *workers) connTo(addr string) (*grpc.ClientConn, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.closed {
@@ -100,10 +104,8 @@ func (l Location) address() string { return wire.HostPort(l.Host, l.Port) }
 
 // markFailed remembers that the worker at l could not be reached.
 func (w *workers) markFailed(l Location) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.mu.failed[l.address()] = time.Now().Add(failedFor)
-	w.mu.listed = time.Time{}
+	w.suspects.add(l.address())
+	w.expireList()
 }
 
 // expireList has the masters asked again for the list of workers.
@@ -113,21 +115,27 @@ func (w *workers) expireList() {
 	w.mu.listed = time.Time{}
 }
 
-// failedLately says that the worker at l could not be reached lately.
+// failedLately reports whether the worker at l is to be asked last: it is a suspect, or the masters avoid it.
 func (w *workers) failedLately(l Location) bool {
+	address := l.address()
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	until, failed := w.mu.failed[l.address()]
-	if failed && time.Now().After(until) {
-		delete(w.mu.failed, l.address())
-		failed = false
+	unfit, fresh := w.mu.unfit[address], w.freshLocked()
+	w.mu.Unlock()
+	if unfit && !fresh {
+		w.refreshSoon()
 	}
-	return failed
+	return unfit || w.suspects.has(address)
 }
 
 // candidates yields the workers to ask for a block, each once: those that the masters named for it, the one on this
 // host first if it holds the block; then, if it comes to that, all others that live; last, those that failed lately.
 func (w *workers) candidates(ctx context.Context, named []Location) iter.Seq[Location] {
+	return w.candidatesFor(ctx, named, 0)
+}
+
+// candidatesFor is candidates with the other workers in the order of a key. So all clients choose the same one in the place of a worker
+// that has failed, and its blocks are spread over all.
+func (w *workers) candidatesFor(ctx context.Context, named []Location, key int64) iter.Seq[Location] {
 	return func(yield func(Location) bool) {
 		asked := make(map[string]bool)
 		var later []Location
@@ -147,7 +155,7 @@ func (w *workers) candidates(ctx context.Context, named []Location) iter.Seq[Loc
 				return
 			}
 		}
-		for _, l := range w.list(ctx) {
+		for _, l := range byRank(w.list(ctx), key) {
 			if !next(l) {
 				return
 			}
@@ -194,9 +202,13 @@ func (w *workers) socketOf(l Location) (address, socket string) {
 // workers come back within a moment of masters that started. If those do not answer, what was known last has to do.
 func (w *workers) list(ctx context.Context) []Location {
 	w.mu.Lock()
-	live, fresh := w.mu.live, w.freshLocked()
+	live, fresh, failing := w.mu.live, w.freshLocked(), w.mu.failing
 	w.mu.Unlock()
 	if fresh {
+		return live
+	}
+	if failing && len(live) > 0 {
+		w.refreshSoon()
 		return live
 	}
 	ctx, cancel := context.WithTimeout(ctx, listLimit)
@@ -229,15 +241,20 @@ func (w *workers) refresh(ctx context.Context) []Location {
 	found, err := w.fs.Workers(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.mu.failing = err != nil
 	if err != nil {
 		return w.mu.live
 	}
+	w.mu.unfit = make(map[string]bool)
 	w.mu.live, w.mu.here, w.mu.listed = nil, nil, time.Now()
 	w.mu.elsewhere, w.mu.nodes = make(map[int64]bool), make(map[int64]string)
 	for _, worker := range found {
 		if worker.Live {
 			at := Location{WorkerID: worker.ID, Host: worker.Host, Port: worker.Port}
 			w.mu.live, w.mu.nodes[worker.ID] = append(w.mu.live, at), worker.Node
+			if worker.Avoided() {
+				w.mu.unfit[at.address()] = true
+			}
 			switch at.Socket = worker.Socket; {
 			case worker.Node == "" || w.cfg.Node == "":
 			case worker.Node != w.cfg.Node:

@@ -138,7 +138,7 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 	for _, at := range others {
 		hosts[at.Host] = true
 	}
-	for end := time.Now().Add(copiesFor); ; {
+	for began, patience := time.Now(), copiesFor; ; {
 		var last error
 		known := f.workers.list(w.ctx)
 		for at := range f.workers.candidates(w.ctx, byRank(known, key)) {
@@ -165,10 +165,13 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 			default:
 				f.workers.markFailed(at)
 				last = err
+				if wire.IsDiskHung(err) && !w.kind.through() { // it may come back, and no other worker may be there
+					patience = f.cfg.RetryFor
+				}
 			}
 		}
 		f.workers.expireList() // one may just have been started
-		if len(to) == 0 && last == nil && len(known) > 0 || time.Now().After(end) || w.ctx.Err() != nil {
+		if len(to) == 0 && last == nil && len(known) > 0 || time.Since(began) > patience || w.ctx.Err() != nil {
 			to.cancel()
 			return nil, w.tooFew(len(to), n, last)
 		}

@@ -25,6 +25,8 @@ func workerProcess() []Property {
 			Meaning: "Not in GooseFS. How long a worker that is told to stop waits until other workers or the under file system have the written data that only it has. 0: it does not wait."},
 		{Name: "goosefs.worker.stop.stuck.timeout", Type: Duration, Default: "5s", Scope: Worker,
 			Meaning: "Not in GooseFS. How long a stopping worker waits while no other worker takes its data and pending changes are parked or fail. It waits as long for masters that do not answer, but a minute at most."},
+		{Name: "goosefs.worker.disk.timeout", Type: Duration, Sign: ZeroToo, Default: "20s", Scope: Worker,
+			Meaning: "Not in GooseFS. A worker probes each of its disks ten times in this time. A disk that leaves a probe unanswered for this long, or is 20 times slower than usual for about as long, is out of service until it recovers. 0: disks are not probed."},
 		{Name: "goosefs.worker.scrub.rate", Type: Size, Sign: ZeroToo, Default: "4MB", Scope: Worker,
 			Meaning: "Not in GooseFS. The bytes per second that a worker reads from its disks to compare cached data with its checksums. 0: no scrubbing."},
 		{Name: "goosefs.worker.scrub.interval", Type: Duration, Default: "10min", Scope: Worker,

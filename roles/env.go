@@ -132,6 +132,8 @@ func clientConfig(c *conf.Conf, log *slog.Logger) (client.Config, error) {
 		RetryPauseMax:    c.Duration("goosefs.user.rpc.retry.max.sleep"),
 		ReadRetryFor:     max(1, c.Duration("goosefs.user.block.read.retry.max.duration")),
 		StreamTimeout:    c.Duration("goosefs.user.streaming.data.timeout"),
+		HedgeAfter:       orNone(c.Duration("goosefs.user.streaming.hedge.delay")),
+		SlowFactor:       c.Int("goosefs.user.worker.slow.factor"),
 		WorkersFor:       c.Duration("goosefs.user.worker.list.refresh.interval"),
 		ReadAhead:        orNone(c.Bytes("goosefs.user.streaming.readahead.bytes.max")),
 		NoShortCircuit:   !c.Bool("goosefs.user.short.circuit.enabled"),

@@ -29,7 +29,12 @@ func (s *workerManagerService) GetWorkerInfoList(ctx context.Context, _ *pb.GetW
 	}
 	workers := s.registry.Status(s.now())
 	stays := func(w *clusterpb.WorkerStatus) bool { return w.GetLive() && w.GetDeparture() == nil }
-	if !slices.ContainsFunc(workers, stays) {
+	fit := func(w *clusterpb.WorkerStatus) bool {
+		return w.GetLive() && w.GetDeparture() == nil && !w.GetSilent() && !w.GetHealth().GetUnfit()
+	}
+	if slices.ContainsFunc(workers, fit) {
+		stays = fit
+	} else if !slices.ContainsFunc(workers, stays) {
 		stays = (*clusterpb.WorkerStatus).GetLive
 	}
 	reply := &pb.GetWorkerInfoListPResponse{LastUpdatedTimestamp: proto.Int64(s.now().UnixMilli())}

@@ -104,6 +104,9 @@ func admitted() map[string]string {
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},
 		{"Prefetch", users, "PrefetchFiles NoteUses"},
+		{"Probe", users, "Ping"},
+		{"Health", users, "CheckHealth"},
+		{"Health", workers, "ReportProxy"},
 		{"Process", users, "Describe HotFiles"},
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},
@@ -125,7 +128,7 @@ func serversOf(service protoreflect.Name) []int {
 	switch service {
 	case "Raft":
 		return []int{1}
-	case "BlockWorker", "Peers", "Prefetch":
+	case "BlockWorker", "Peers", "Prefetch", "Probe":
 		return []int{2}
 	case "Process", "SaslAuthenticationService":
 		return []int{0, 2}

@@ -18,6 +18,10 @@ type counts struct {
 	fromUFS        atomic.Int64 // bytes
 	shortCircuits  atomic.Int64 // descriptors, ever
 	socketRequests atomic.Int64 // ever
+	written        atomic.Int64 // bytes of blocks
+	failed         atomic.Int64 // reads and writes
+	reads          atomic.Int64
+	readTime       atomic.Int64 // nanoseconds
 
 	mu struct {
 		sync.Mutex
@@ -30,6 +34,10 @@ func (c *counts) clear() {
 	defer c.mu.Unlock()
 	c.fromCache.Store(0)
 	c.fromUFS.Store(0)
+	c.written.Store(0)
+	c.failed.Store(0)
+	c.reads.Store(0)
+	c.readTime.Store(0)
 	c.meters.Clear()
 	stats := c.cache.Stats()
 	c.mu.evicted, c.mu.damaged = stats.EvictedBlocks, stats.Damaged
@@ -43,6 +51,7 @@ func (c *counts) report() *clusterpb.Counters {
 	return &clusterpb.Counters{
 		SinceMs: since.UnixMilli(), Requests: usage.Requests(requests),
 		BytesFromCache: c.fromCache.Load(), BytesFromUfs: c.fromUFS.Load(),
+		BytesWritten: c.written.Load(), StreamsFailed: c.failed.Load(), Reads: c.reads.Load(), ReadNanos: c.readTime.Load(),
 		BlocksEvicted: stats.EvictedBlocks - c.mu.evicted, ChunksDamaged: stats.Damaged - c.mu.damaged,
 	}
 }

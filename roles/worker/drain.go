@@ -99,5 +99,14 @@ func (w *Worker) countStreams(srv any, stream grpc.ServerStream, info *grpc.Stre
 		return status.Error(codes.Unavailable, "the worker is stopping")
 	}
 	defer active.end()
-	return handler(srv, stream)
+	began := time.Now()
+	err := handler(srv, stream)
+	if active == &w.activeReads {
+		w.counts.reads.Add(1)
+		w.counts.readTime.Add(int64(time.Since(began)))
+	}
+	if err != nil && stream.Context().Err() == nil {
+		w.counts.failed.Add(1)
+	}
+	return err
 }

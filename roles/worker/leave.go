@@ -36,7 +36,11 @@ type leaving struct {
 func (l *leaving) departure() *clusterpb.Departure {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return proto.CloneOf(l.mu.how)
+	how := proto.CloneOf(l.mu.how)
+	if how != nil {
+		how.Dismissed = l.mu.dismissed
+	}
+	return how
 }
 
 // leave obeys an order to leave.

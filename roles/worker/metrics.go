@@ -38,6 +38,7 @@ func (w *Worker) Metrics(p *metrics.Page) {
 	p.Counter("goosefs_cache_scrub_damaged_chunks_total", "Chunks that the scrubber found damaged on a disk.", float64(stats.Rotten))
 	w.tierMetrics(p)
 	w.spoolMetrics(p)
+	w.diskMetrics(p)
 }
 
 func (w *Worker) tierMetrics(p *metrics.Page) {
@@ -69,10 +70,10 @@ func (w *Worker) registrations() (n int) {
 	return n
 }
 
-// Ready says why this worker does not do its job: no master knows what it holds.
+// Ready says why this worker does not do its job: no master knows what it holds, or its disks are out of service.
 func (w *Worker) Ready(context.Context) error {
 	if slices.ContainsFunc(w.reports.masters(), (*masterAcks).isConnected) {
-		return nil
+		return w.checkDisks()
 	}
 	return fmt.Errorf("this worker is not registered: none of the masters %s has taken in its report", strings.Join(w.options.Masters, ", "))
 }

@@ -238,7 +238,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
 		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
-		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, FillsParts: true, Retained: w.retained.report(),
+		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, FillsParts: true, Retained: w.retained.report(), Health: w.health(),
 	}
 	report.Counters.Shares = w.shares.report()
 	for _, t := range w.cache.Usage() {
@@ -270,25 +270,11 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			default:
 			}
 		}
-		if files := orders.GetFreeFiles(); len(files) > 0 {
-			if orders.GetSpareRetained() {
-				files = slices.DeleteFunc(files, r.worker.retained.has)
-			}
-			r.worker.retained.forget(files...)
-			r.worker.fills.forget(files)
-			for _, id := range files {
-				r.worker.dropFile(id)
-			}
-			r.worker.sources.forget(files)
+		files := orders.GetFreeFiles()
+		if orders.GetSpareRetained() {
+			files = slices.DeleteFunc(files, r.worker.retained.has)
 		}
-		for _, block := range orders.GetFreeBlocks() {
-			r.worker.dropBlock(block)
-		}
-		for _, id := range orders.GetLetGo() {
-			for _, block := range r.worker.writtenBlocks.of(id) {
-				r.worker.cache.LetGo(block)
-			}
-		}
+		r.worker.release(files, orders.GetFreeBlocks(), orders.GetLetGo())
 		if mounts := orders.GetForgetMounts(); len(mounts) > 0 {
 			r.worker.sources.forgetMounts(mounts)
 		}

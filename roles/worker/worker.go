@@ -129,6 +129,7 @@ func (w *Worker) start() (err error) {
 	pb.RegisterBlockWorkerServer(services, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(services, &peerService{peers: newPeers(w.ID()), worker: w})
 	clusterpb.RegisterPrefetchServer(services, &prefetchService{worker: w})
+	clusterpb.RegisterProbeServer(services, probeService{})
 	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"sync/atomic"
 	"syscall"
 
 	"goosefs/blockcache"
@@ -42,6 +43,9 @@ func (s *blockService) WriteBlock(stream writeStream) error {
 	if req.GetCommand() == nil {
 		return notCommand()
 	}
+	if req.GetCommand().GetType() == pb.RequestType_GOOSEFS_BLOCK && s.cache.WritesHang() {
+		return wire.DiskHung() // before the header, so that the client has sent no bytes
+	}
 	if err := stream.SendHeader(metadata.MD{}); err != nil {
 		return err
 	}
@@ -74,8 +78,9 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 	return &fs.PathError{Op: "write", Path: c.GetType().String(), Err: syscall.ENOTSUP}
 }
 
-// writeBlock has fill write and commit a block of about this length. If another stream is writing the same block, this one replaces it.
-func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(context.Context, sink) error) error {
+// writeToCache is [Worker.writeBlock] without the watch of the disk. It stores its writer in opened. If another stream is writing the
+// same block, this one replaces it.
+func (w *Worker) writeToCache(ctx context.Context, block, about int64, opened *atomic.Pointer[blockcache.Writer], fill func(context.Context, sink) error) error {
 	file := wire.FileID(block)
 	if block <= 0 || block == file {
 		return &fs.PathError{Op: "write", Path: fmt.Sprint("block ", block), Err: syscall.EINVAL}
@@ -104,6 +109,7 @@ func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(c
 	if err != nil {
 		return blockFailed(src, block, err)
 	}
+	opened.Store(to)
 	b := &blockSink{Writer: to, worker: w, src: src, block: block, turn: turn}
 	defer b.abort()
 	err = fill(turn, b)
@@ -134,6 +140,7 @@ func (b *blockSink) Write(p []byte) (int, error) {
 	if err != nil {
 		err = blockFailed(b.src, b.block, err)
 	}
+	b.worker.counts.written.Add(int64(n))
 	return n, err
 }
 

@@ -23,6 +23,8 @@ type Breaker struct {
 		sync.Mutex
 		failures int       // in a row
 		since    time.Time // the first of them
+		last     error     // the last of them
+		lastAt   time.Time
 		object   string    // path of the last that may be one object's fault
 		cause    error     // why the source is left alone; nil: it is not
 		next     time.Time // when it may be probed
@@ -86,6 +88,16 @@ func (b *Breaker) Resting() bool {
 	return b.mu.cause != nil
 }
 
+// Failing returns the last failure if the last calls have all failed, as many as open the breaker, and the last of them within a time.
+func (b *Breaker) Failing(within time.Duration) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.mu.failures < b.Failures || time.Since(b.mu.lastAt) > within {
+		return nil
+	}
+	return b.mu.last
+}
+
 // Note takes in what came of a call.
 func (b *Breaker) Note(err error) {
 	b.mu.Lock()
@@ -114,6 +126,7 @@ func (b *Breaker) Note(err error) {
 		b.mu.since = now
 	}
 	b.mu.failures++
+	b.mu.last, b.mu.lastAt = err, now
 	if b.mu.cause != nil || b.mu.failures >= b.Failures && now.Sub(b.mu.since) >= b.Lasting {
 		b.mu.cause, b.mu.next = err, now.Add(b.Pause)
 		b.mu.refuted++

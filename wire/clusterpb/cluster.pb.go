@@ -69,7 +69,7 @@ func (x PackRequest_Part) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PackRequest_Part.Descriptor instead.
 func (PackRequest_Part) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41, 0}
 }
 
 type RecoverRequest_Mode int32
@@ -118,7 +118,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -167,7 +167,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -219,7 +219,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -920,6 +920,7 @@ type WorkerReport struct {
 	Assembles     bool                   `protobuf:"varint,31,opt,name=assembles,proto3" json:"assembles,omitempty"`                           // it knows FileSource.patched, and obeys WorkerOrders.retain
 	Retained      []*RetainedBlocks      `protobuf:"bytes,32,rep,name=retained,proto3" json:"retained,omitempty"`
 	FillsParts    bool                   `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"` // it knows the handles of parts, and UploadOrder.parts
+	Health        *WorkerHealth          `protobuf:"bytes,91,opt,name=health,proto3" json:"health,omitempty"`                            // unset: the worker is too old to tell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1122,19 +1123,96 @@ func (x *WorkerReport) GetFillsParts() bool {
 	return false
 }
 
+func (x *WorkerReport) GetHealth() *WorkerHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+// WorkerHealth is what a worker finds wrong with its disks and its sources.
+type WorkerHealth struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Disks            []*WorkerHealth_Disk   `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
+	Sources          []*WorkerHealth_Source `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose last reads have all failed
+	Unfit            bool                   `protobuf:"varint,3,opt,name=unfit,proto3" json:"unfit,omitempty"`    // no folder of its tiers is in service: other workers are to be preferred
+	ReportIntervalMs int64                  `protobuf:"varint,4,opt,name=report_interval_ms,json=reportIntervalMs,proto3" json:"report_interval_ms,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *WorkerHealth) Reset() {
+	*x = WorkerHealth{}
+	mi := &file_cluster_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerHealth) ProtoMessage() {}
+
+func (x *WorkerHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerHealth.ProtoReflect.Descriptor instead.
+func (*WorkerHealth) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *WorkerHealth) GetDisks() []*WorkerHealth_Disk {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
+func (x *WorkerHealth) GetSources() []*WorkerHealth_Source {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *WorkerHealth) GetUnfit() bool {
+	if x != nil {
+		return x.Unfit
+	}
+	return false
+}
+
+func (x *WorkerHealth) GetReportIntervalMs() int64 {
+	if x != nil {
+		return x.ReportIntervalMs
+	}
+	return 0
+}
+
 // Departure is how far a worker is that leaves: it takes nothing new, and hands on what nobody else has.
 type Departure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Blocks        int64                  `protobuf:"varint,1,opt,name=blocks,proto3" json:"blocks,omitempty"`  // that only it has, and has yet to hand on
-	Problem       string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"` // why it does not go on
-	Done          bool                   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`      // it may be stopped
+	Blocks        int64                  `protobuf:"varint,1,opt,name=blocks,proto3" json:"blocks,omitempty"`        // that only it has, and has yet to hand on
+	Problem       string                 `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`       // why it does not go on
+	Done          bool                   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`            // it may be stopped
+	Dismissed     bool                   `protobuf:"varint,90,opt,name=dismissed,proto3" json:"dismissed,omitempty"` // an administrator told it to leave, so it does not come back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Departure) Reset() {
 	*x = Departure{}
-	mi := &file_cluster_cluster_proto_msgTypes[10]
+	mi := &file_cluster_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1224,7 @@ func (x *Departure) String() string {
 func (*Departure) ProtoMessage() {}
 
 func (x *Departure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[10]
+	mi := &file_cluster_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1237,7 @@ func (x *Departure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Departure.ProtoReflect.Descriptor instead.
 func (*Departure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Departure) GetBlocks() int64 {
@@ -1183,6 +1261,13 @@ func (x *Departure) GetDone() bool {
 	return false
 }
 
+func (x *Departure) GetDismissed() bool {
+	if x != nil {
+		return x.Dismissed
+	}
+	return false
+}
+
 type TierUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Alias         string                 `protobuf:"bytes,1,opt,name=alias,proto3" json:"alias,omitempty"`          // MEM, SSD, HDD
@@ -1199,7 +1284,7 @@ type TierUsage struct {
 
 func (x *TierUsage) Reset() {
 	*x = TierUsage{}
-	mi := &file_cluster_cluster_proto_msgTypes[11]
+	mi := &file_cluster_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1296,7 @@ func (x *TierUsage) String() string {
 func (*TierUsage) ProtoMessage() {}
 
 func (x *TierUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[11]
+	mi := &file_cluster_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1309,7 @@ func (x *TierUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TierUsage.ProtoReflect.Descriptor instead.
 func (*TierUsage) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TierUsage) GetAlias() string {
@@ -1296,7 +1381,7 @@ type BlockChange struct {
 
 func (x *BlockChange) Reset() {
 	*x = BlockChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[12]
+	mi := &file_cluster_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1393,7 @@ func (x *BlockChange) String() string {
 func (*BlockChange) ProtoMessage() {}
 
 func (x *BlockChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[12]
+	mi := &file_cluster_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1406,7 @@ func (x *BlockChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockChange.ProtoReflect.Descriptor instead.
 func (*BlockChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BlockChange) GetBlockId() int64 {
@@ -1368,13 +1453,17 @@ type Counters struct {
 	Requests       []*SourceRequests      `protobuf:"bytes,5,rep,name=requests,proto3" json:"requests,omitempty"`
 	SinceMs        int64                  `protobuf:"varint,6,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // when the worker began to count requests
 	Shares         []*ShareUsage          `protobuf:"bytes,80,rep,name=shares,proto3" json:"shares,omitempty"`
+	BytesWritten   int64                  `protobuf:"varint,90,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`    // by clients
+	StreamsFailed  int64                  `protobuf:"varint,91,opt,name=streams_failed,json=streamsFailed,proto3" json:"streams_failed,omitempty"` // reads and writes of blocks that ended with an error
+	Reads          int64                  `protobuf:"varint,92,opt,name=reads,proto3" json:"reads,omitempty"`                                      // of blocks
+	ReadNanos      int64                  `protobuf:"varint,93,opt,name=read_nanos,json=readNanos,proto3" json:"read_nanos,omitempty"`             // that they took together
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_cluster_cluster_proto_msgTypes[13]
+	mi := &file_cluster_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1475,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[13]
+	mi := &file_cluster_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1488,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Counters) GetBytesFromCache() int64 {
@@ -1451,6 +1540,34 @@ func (x *Counters) GetShares() []*ShareUsage {
 	return nil
 }
 
+func (x *Counters) GetBytesWritten() int64 {
+	if x != nil {
+		return x.BytesWritten
+	}
+	return 0
+}
+
+func (x *Counters) GetStreamsFailed() int64 {
+	if x != nil {
+		return x.StreamsFailed
+	}
+	return 0
+}
+
+func (x *Counters) GetReads() int64 {
+	if x != nil {
+		return x.Reads
+	}
+	return 0
+}
+
+func (x *Counters) GetReadNanos() int64 {
+	if x != nil {
+		return x.ReadNanos
+	}
+	return 0
+}
+
 // CacheShare is what the files below a path get of each cache directory.
 type CacheShare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1465,7 +1582,7 @@ type CacheShare struct {
 
 func (x *CacheShare) Reset() {
 	*x = CacheShare{}
-	mi := &file_cluster_cluster_proto_msgTypes[14]
+	mi := &file_cluster_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1594,7 @@ func (x *CacheShare) String() string {
 func (*CacheShare) ProtoMessage() {}
 
 func (x *CacheShare) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[14]
+	mi := &file_cluster_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1607,7 @@ func (x *CacheShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheShare.ProtoReflect.Descriptor instead.
 func (*CacheShare) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CacheShare) GetPath() string {
@@ -1537,7 +1654,7 @@ type CacheShares struct {
 
 func (x *CacheShares) Reset() {
 	*x = CacheShares{}
-	mi := &file_cluster_cluster_proto_msgTypes[15]
+	mi := &file_cluster_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1666,7 @@ func (x *CacheShares) String() string {
 func (*CacheShares) ProtoMessage() {}
 
 func (x *CacheShares) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[15]
+	mi := &file_cluster_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1679,7 @@ func (x *CacheShares) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheShares.ProtoReflect.Descriptor instead.
 func (*CacheShares) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CacheShares) GetShares() []*CacheShare {
@@ -1585,7 +1702,7 @@ type ShareUsage struct {
 
 func (x *ShareUsage) Reset() {
 	*x = ShareUsage{}
-	mi := &file_cluster_cluster_proto_msgTypes[16]
+	mi := &file_cluster_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1714,7 @@ func (x *ShareUsage) String() string {
 func (*ShareUsage) ProtoMessage() {}
 
 func (x *ShareUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[16]
+	mi := &file_cluster_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1727,7 @@ func (x *ShareUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareUsage.ProtoReflect.Descriptor instead.
 func (*ShareUsage) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShareUsage) GetShare() *CacheShare {
@@ -1667,7 +1784,7 @@ type SourceRequests struct {
 
 func (x *SourceRequests) Reset() {
 	*x = SourceRequests{}
-	mi := &file_cluster_cluster_proto_msgTypes[17]
+	mi := &file_cluster_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1796,7 @@ func (x *SourceRequests) String() string {
 func (*SourceRequests) ProtoMessage() {}
 
 func (x *SourceRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[17]
+	mi := &file_cluster_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1809,7 @@ func (x *SourceRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequests.ProtoReflect.Descriptor instead.
 func (*SourceRequests) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SourceRequests) GetMountId() int64 {
@@ -1793,7 +1910,7 @@ type WorkerOrders struct {
 
 func (x *WorkerOrders) Reset() {
 	*x = WorkerOrders{}
-	mi := &file_cluster_cluster_proto_msgTypes[18]
+	mi := &file_cluster_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1922,7 @@ func (x *WorkerOrders) String() string {
 func (*WorkerOrders) ProtoMessage() {}
 
 func (x *WorkerOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[18]
+	mi := &file_cluster_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1935,7 @@ func (x *WorkerOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerOrders.ProtoReflect.Descriptor instead.
 func (*WorkerOrders) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WorkerOrders) GetSendAll() bool {
@@ -1971,7 +2088,7 @@ type CapabilityKey struct {
 
 func (x *CapabilityKey) Reset() {
 	*x = CapabilityKey{}
-	mi := &file_cluster_cluster_proto_msgTypes[19]
+	mi := &file_cluster_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2100,7 @@ func (x *CapabilityKey) String() string {
 func (*CapabilityKey) ProtoMessage() {}
 
 func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[19]
+	mi := &file_cluster_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2113,7 @@ func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CapabilityKey.ProtoReflect.Descriptor instead.
 func (*CapabilityKey) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CapabilityKey) GetId() int64 {
@@ -2024,7 +2141,7 @@ type RetainOrder struct {
 
 func (x *RetainOrder) Reset() {
 	*x = RetainOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[20]
+	mi := &file_cluster_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2153,7 @@ func (x *RetainOrder) String() string {
 func (*RetainOrder) ProtoMessage() {}
 
 func (x *RetainOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[20]
+	mi := &file_cluster_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2166,7 @@ func (x *RetainOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainOrder.ProtoReflect.Descriptor instead.
 func (*RetainOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetainOrder) GetFileId() int64 {
@@ -2078,7 +2195,7 @@ type RetainedBlocks struct {
 
 func (x *RetainedBlocks) Reset() {
 	*x = RetainedBlocks{}
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2207,7 @@ func (x *RetainedBlocks) String() string {
 func (*RetainedBlocks) ProtoMessage() {}
 
 func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2220,7 @@ func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedBlocks.ProtoReflect.Descriptor instead.
 func (*RetainedBlocks) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RetainedBlocks) GetFileId() int64 {
@@ -2139,7 +2256,7 @@ type TakeOrder struct {
 
 func (x *TakeOrder) Reset() {
 	*x = TakeOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2268,7 @@ func (x *TakeOrder) String() string {
 func (*TakeOrder) ProtoMessage() {}
 
 func (x *TakeOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2281,7 @@ func (x *TakeOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOrder.ProtoReflect.Descriptor instead.
 func (*TakeOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TakeOrder) GetBlockId() int64 {
@@ -2201,7 +2318,7 @@ type UploadOrder struct {
 
 func (x *UploadOrder) Reset() {
 	*x = UploadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2330,7 @@ func (x *UploadOrder) String() string {
 func (*UploadOrder) ProtoMessage() {}
 
 func (x *UploadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2343,7 @@ func (x *UploadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadOrder.ProtoReflect.Descriptor instead.
 func (*UploadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UploadOrder) GetTicket() uint64 {
@@ -2270,7 +2387,7 @@ type LoadOrder struct {
 
 func (x *LoadOrder) Reset() {
 	*x = LoadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2399,7 @@ func (x *LoadOrder) String() string {
 func (*LoadOrder) ProtoMessage() {}
 
 func (x *LoadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2412,7 @@ func (x *LoadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOrder.ProtoReflect.Descriptor instead.
 func (*LoadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LoadOrder) GetJob() int64 {
@@ -2346,7 +2463,7 @@ type LoadPiece struct {
 
 func (x *LoadPiece) Reset() {
 	*x = LoadPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2475,7 @@ func (x *LoadPiece) String() string {
 func (*LoadPiece) ProtoMessage() {}
 
 func (x *LoadPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2488,7 @@ func (x *LoadPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadPiece.ProtoReflect.Descriptor instead.
 func (*LoadPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LoadPiece) GetSource() *FileSource {
@@ -2427,7 +2544,7 @@ type CopyTarget struct {
 
 func (x *CopyTarget) Reset() {
 	*x = CopyTarget{}
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2556,7 @@ func (x *CopyTarget) String() string {
 func (*CopyTarget) ProtoMessage() {}
 
 func (x *CopyTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2569,7 @@ func (x *CopyTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTarget.ProtoReflect.Descriptor instead.
 func (*CopyTarget) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CopyTarget) GetFileId() int64 {
@@ -2529,7 +2646,7 @@ type LoadedRequest struct {
 
 func (x *LoadedRequest) Reset() {
 	*x = LoadedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2658,7 @@ func (x *LoadedRequest) String() string {
 func (*LoadedRequest) ProtoMessage() {}
 
 func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2671,7 @@ func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedRequest.ProtoReflect.Descriptor instead.
 func (*LoadedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LoadedRequest) GetJob() int64 {
@@ -2591,7 +2708,7 @@ type LoadedPiece struct {
 
 func (x *LoadedPiece) Reset() {
 	*x = LoadedPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2720,7 @@ func (x *LoadedPiece) String() string {
 func (*LoadedPiece) ProtoMessage() {}
 
 func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2733,7 @@ func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedPiece.ProtoReflect.Descriptor instead.
 func (*LoadedPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LoadedPiece) GetIndex() int32 {
@@ -2663,7 +2780,7 @@ type LoadedReply struct {
 
 func (x *LoadedReply) Reset() {
 	*x = LoadedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2792,7 @@ func (x *LoadedReply) String() string {
 func (*LoadedReply) ProtoMessage() {}
 
 func (x *LoadedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2805,7 @@ func (x *LoadedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedReply.ProtoReflect.Descriptor instead.
 func (*LoadedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LoadedReply) GetStop() bool {
@@ -2707,7 +2824,7 @@ type SourceRequest struct {
 
 func (x *SourceRequest) Reset() {
 	*x = SourceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2836,7 @@ func (x *SourceRequest) String() string {
 func (*SourceRequest) ProtoMessage() {}
 
 func (x *SourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2849,7 @@ func (x *SourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequest.ProtoReflect.Descriptor instead.
 func (*SourceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SourceRequest) GetFileId() int64 {
@@ -2768,7 +2885,7 @@ type FileSource struct {
 
 func (x *FileSource) Reset() {
 	*x = FileSource{}
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2780,7 +2897,7 @@ func (x *FileSource) String() string {
 func (*FileSource) ProtoMessage() {}
 
 func (x *FileSource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2910,7 @@ func (x *FileSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSource.ProtoReflect.Descriptor instead.
 func (*FileSource) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FileSource) GetFileId() int64 {
@@ -2929,7 +3046,7 @@ type BlockOwner struct {
 
 func (x *BlockOwner) Reset() {
 	*x = BlockOwner{}
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3058,7 @@ func (x *BlockOwner) String() string {
 func (*BlockOwner) ProtoMessage() {}
 
 func (x *BlockOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3071,7 @@ func (x *BlockOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockOwner.ProtoReflect.Descriptor instead.
 func (*BlockOwner) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BlockOwner) GetEnd() int64 {
@@ -3003,7 +3120,7 @@ type DestinationRequest struct {
 
 func (x *DestinationRequest) Reset() {
 	*x = DestinationRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3132,7 @@ func (x *DestinationRequest) String() string {
 func (*DestinationRequest) ProtoMessage() {}
 
 func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3145,7 @@ func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationRequest.ProtoReflect.Descriptor instead.
 func (*DestinationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DestinationRequest) GetMountId() int64 {
@@ -3072,7 +3189,7 @@ type PersistedRequest struct {
 
 func (x *PersistedRequest) Reset() {
 	*x = PersistedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3201,7 @@ func (x *PersistedRequest) String() string {
 func (*PersistedRequest) ProtoMessage() {}
 
 func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3214,7 @@ func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedRequest.ProtoReflect.Descriptor instead.
 func (*PersistedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PersistedRequest) GetFileId() int64 {
@@ -3178,7 +3295,7 @@ type PersistedReply struct {
 
 func (x *PersistedReply) Reset() {
 	*x = PersistedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3307,7 @@ func (x *PersistedReply) String() string {
 func (*PersistedReply) ProtoMessage() {}
 
 func (x *PersistedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3320,7 @@ func (x *PersistedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedReply.ProtoReflect.Descriptor instead.
 func (*PersistedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type WhereaboutsRequest struct {
@@ -3215,7 +3332,7 @@ type WhereaboutsRequest struct {
 
 func (x *WhereaboutsRequest) Reset() {
 	*x = WhereaboutsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3344,7 @@ func (x *WhereaboutsRequest) String() string {
 func (*WhereaboutsRequest) ProtoMessage() {}
 
 func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3357,7 @@ func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhereaboutsRequest.ProtoReflect.Descriptor instead.
 func (*WhereaboutsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WhereaboutsRequest) GetBlockId() int64 {
@@ -3260,7 +3377,7 @@ type BlockWhereabouts struct {
 
 func (x *BlockWhereabouts) Reset() {
 	*x = BlockWhereabouts{}
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3389,7 @@ func (x *BlockWhereabouts) String() string {
 func (*BlockWhereabouts) ProtoMessage() {}
 
 func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3402,7 @@ func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockWhereabouts.ProtoReflect.Descriptor instead.
 func (*BlockWhereabouts) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BlockWhereabouts) GetHolders() []*BlockHolder {
@@ -3318,7 +3435,7 @@ type BlockHolder struct {
 
 func (x *BlockHolder) Reset() {
 	*x = BlockHolder{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3447,7 @@ func (x *BlockHolder) String() string {
 func (*BlockHolder) ProtoMessage() {}
 
 func (x *BlockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3460,7 @@ func (x *BlockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockHolder.ProtoReflect.Descriptor instead.
 func (*BlockHolder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BlockHolder) GetWorkerId() int64 {
@@ -3425,7 +3542,7 @@ type HandoutRequest struct {
 
 func (x *HandoutRequest) Reset() {
 	*x = HandoutRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3554,7 @@ func (x *HandoutRequest) String() string {
 func (*HandoutRequest) ProtoMessage() {}
 
 func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3567,7 @@ func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutRequest.ProtoReflect.Descriptor instead.
 func (*HandoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *HandoutRequest) GetClusterId() string {
@@ -3549,7 +3666,7 @@ type PackRequest struct {
 
 func (x *PackRequest) Reset() {
 	*x = PackRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3678,7 @@ func (x *PackRequest) String() string {
 func (*PackRequest) ProtoMessage() {}
 
 func (x *PackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3691,7 @@ func (x *PackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
 func (*PackRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PackRequest) GetId() uint64 {
@@ -3613,7 +3730,7 @@ type StoreBlock struct {
 
 func (x *StoreBlock) Reset() {
 	*x = StoreBlock{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +3742,7 @@ func (x *StoreBlock) String() string {
 func (*StoreBlock) ProtoMessage() {}
 
 func (x *StoreBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +3755,7 @@ func (x *StoreBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
 func (*StoreBlock) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StoreBlock) GetBlockId() int64 {
@@ -3695,7 +3812,7 @@ type HandoutReply struct {
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3824,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3837,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -3810,7 +3927,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3939,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3952,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -3861,7 +3978,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3990,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4003,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -3904,7 +4021,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +4033,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +4046,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type SourcesReport struct {
@@ -3943,7 +4060,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4072,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4085,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -4007,7 +4124,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4136,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4149,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -4086,7 +4203,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4215,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4228,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -4133,7 +4250,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4262,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4275,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -4197,7 +4314,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4326,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4339,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 type ClusterStatus struct {
@@ -4253,7 +4370,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4382,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4395,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -4435,7 +4552,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4447,7 +4564,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4460,7 +4577,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Master) GetAddress() string {
@@ -4513,7 +4630,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4642,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4655,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 type WorkerList struct {
@@ -4550,7 +4667,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4679,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4692,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -4599,13 +4716,15 @@ type WorkerStatus struct {
 	Node          string                 `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`           // the host that it is on, as it reports
 	Socket        string                 `protobuf:"bytes,11,opt,name=socket,proto3" json:"socket,omitempty"`       // path on that host where it hands descriptors out
 	Departure     *Departure             `protobuf:"bytes,12,opt,name=departure,proto3" json:"departure,omitempty"` // it leaves the cluster; unset: it stays
+	Health        *WorkerHealth          `protobuf:"bytes,90,opt,name=health,proto3" json:"health,omitempty"`
+	Silent        bool                   `protobuf:"varint,91,opt,name=silent,proto3" json:"silent,omitempty"` // it is connected, but its reports are overdue
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4617,7 +4736,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4630,7 +4749,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -4717,6 +4836,20 @@ func (x *WorkerStatus) GetDeparture() *Departure {
 	return nil
 }
 
+func (x *WorkerStatus) GetHealth() *WorkerHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *WorkerStatus) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
 type InvalidationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4725,7 +4858,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4737,7 +4870,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4750,7 +4883,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 type Invalidation struct {
@@ -4764,7 +4897,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4776,7 +4909,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4789,7 +4922,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -4817,7 +4950,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4829,7 +4962,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4842,7 +4975,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -4933,7 +5066,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5078,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5091,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -5044,7 +5177,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5189,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5202,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -5116,7 +5249,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5128,7 +5261,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5141,7 +5274,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -5159,7 +5292,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5304,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5317,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 type JobList struct {
@@ -5196,7 +5329,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5341,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5354,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -5240,7 +5373,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5252,7 +5385,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5398,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -5303,7 +5436,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5448,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5461,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Job) GetId() int64 {
@@ -5481,7 +5614,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5626,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5639,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5535,7 +5668,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5680,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5560,7 +5693,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -5600,7 +5733,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5745,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5758,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -5649,7 +5782,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5661,7 +5794,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5674,7 +5807,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -5722,7 +5855,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5867,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5880,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -5766,13 +5899,14 @@ func (x *DecommissionRequest) GetStay() bool {
 
 type DecommissionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Forgotten     bool                   `protobuf:"varint,1,opt,name=forgotten,proto3" json:"forgotten,omitempty"` // it was a lost worker or proxy, and this master lists it no more
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +5918,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +5931,14 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *DecommissionReply) GetForgotten() bool {
+	if x != nil {
+		return x.Forgotten
+	}
+	return false
 }
 
 type QuorumChange struct {
@@ -5810,7 +5951,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5822,7 +5963,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5835,7 +5976,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -5861,7 +6002,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +6014,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +6027,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -5904,7 +6045,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5916,7 +6057,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5929,7 +6070,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 type CheckpointDone struct {
@@ -5942,7 +6083,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6095,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6108,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -5993,7 +6134,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6005,7 +6146,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6018,7 +6159,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -6039,7 +6180,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6051,7 +6192,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6064,7 +6205,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -6097,7 +6238,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6250,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6263,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6142,7 +6283,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6295,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6308,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6196,7 +6337,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6208,7 +6349,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6221,7 +6362,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LostFile) GetPath() string {
@@ -6252,6 +6393,126 @@ func (x *LostFile) GetHolder() *BlockHolder {
 	return nil
 }
 
+type WorkerHealth_Disk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // slow, hung or failed
+	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	Spool         bool                   `protobuf:"varint,4,opt,name=spool,proto3" json:"spool,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerHealth_Disk) Reset() {
+	*x = WorkerHealth_Disk{}
+	mi := &file_cluster_cluster_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerHealth_Disk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerHealth_Disk) ProtoMessage() {}
+
+func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerHealth_Disk.ProtoReflect.Descriptor instead.
+func (*WorkerHealth_Disk) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *WorkerHealth_Disk) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *WorkerHealth_Disk) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *WorkerHealth_Disk) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *WorkerHealth_Disk) GetSpool() bool {
+	if x != nil {
+		return x.Spool
+	}
+	return false
+}
+
+type WorkerHealth_Source struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MountId       int64                  `protobuf:"varint,1,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
+	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"` // of the last read; it names no object
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkerHealth_Source) Reset() {
+	*x = WorkerHealth_Source{}
+	mi := &file_cluster_cluster_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerHealth_Source) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerHealth_Source) ProtoMessage() {}
+
+func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerHealth_Source.ProtoReflect.Descriptor instead.
+func (*WorkerHealth_Source) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{10, 1}
+}
+
+func (x *WorkerHealth_Source) GetMountId() int64 {
+	if x != nil {
+		return x.MountId
+	}
+	return 0
+}
+
+func (x *WorkerHealth_Source) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 type RecoveryPlan_Member struct {
 	state          protoimpl.MessageState      `protogen:"open.v1"`
 	JournalAddress string                      `protobuf:"bytes,1,opt,name=journal_address,json=journalAddress,proto3" json:"journal_address,omitempty"`
@@ -6263,7 +6524,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6275,7 +6536,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6288,7 +6549,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -6372,7 +6633,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\xa8\x06\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xe2\x06\n" +
 	"\fWorkerReport\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -6400,11 +6661,26 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tassembles\x18\x1f \x01(\bR\tassembles\x12>\n" +
 	"\bretained\x18  \x03(\v2\".goosefs.cluster.v1.RetainedBlocksR\bretained\x12\x1f\n" +
 	"\vfills_parts\x18Z \x01(\bR\n" +
-	"fillsParts\"Q\n" +
+	"fillsParts\x128\n" +
+	"\x06health\x18[ \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\"\xf1\x02\n" +
+	"\fWorkerHealth\x12;\n" +
+	"\x05disks\x18\x01 \x03(\v2%.goosefs.cluster.v1.WorkerHealth.DiskR\x05disks\x12A\n" +
+	"\asources\x18\x02 \x03(\v2'.goosefs.cluster.v1.WorkerHealth.SourceR\asources\x12\x14\n" +
+	"\x05unfit\x18\x03 \x01(\bR\x05unfit\x12,\n" +
+	"\x12report_interval_ms\x18\x04 \x01(\x03R\x10reportIntervalMs\x1a^\n" +
+	"\x04Disk\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x14\n" +
+	"\x05spool\x18\x04 \x01(\bR\x05spool\x1a=\n" +
+	"\x06Source\x12\x19\n" +
+	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x18\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\"o\n" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"\xc9\x01\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\x12\x1c\n" +
+	"\tdismissed\x18Z \x01(\bR\tdismissed\"\xc9\x01\n" +
 	"\tTierUsage\x12\x14\n" +
 	"\x05alias\x18\x01 \x01(\tR\x05alias\x12\x14\n" +
 	"\x05quota\x18\x02 \x01(\x03R\x05quota\x12\x12\n" +
@@ -6420,7 +6696,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
 	"\x04kept\x18\x03 \x01(\bR\x04kept\x12\x12\n" +
 	"\x04near\x18\x04 \x01(\bR\x04near\x12\x12\n" +
-	"\x04tier\x18P \x01(\x05R\x04tier\"\xbb\x02\n" +
+	"\x04tier\x18P \x01(\x05R\x04tier\"\xbc\x03\n" +
 	"\bCounters\x12(\n" +
 	"\x10bytes_from_cache\x18\x01 \x01(\x03R\x0ebytesFromCache\x12$\n" +
 	"\x0ebytes_from_ufs\x18\x02 \x01(\x03R\fbytesFromUfs\x12%\n" +
@@ -6428,7 +6704,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x0echunks_damaged\x18\x04 \x01(\x03R\rchunksDamaged\x12>\n" +
 	"\brequests\x18\x05 \x03(\v2\".goosefs.cluster.v1.SourceRequestsR\brequests\x12\x19\n" +
 	"\bsince_ms\x18\x06 \x01(\x03R\asinceMs\x126\n" +
-	"\x06shares\x18P \x03(\v2\x1e.goosefs.cluster.v1.ShareUsageR\x06shares\"z\n" +
+	"\x06shares\x18P \x03(\v2\x1e.goosefs.cluster.v1.ShareUsageR\x06shares\x12#\n" +
+	"\rbytes_written\x18Z \x01(\x03R\fbytesWritten\x12%\n" +
+	"\x0estreams_failed\x18[ \x01(\x03R\rstreamsFailed\x12\x14\n" +
+	"\x05reads\x18\\ \x01(\x03R\x05reads\x12\x1d\n" +
+	"\n" +
+	"read_nanos\x18] \x01(\x03R\treadNanos\"z\n" +
 	"\n" +
 	"CacheShare\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
@@ -6705,7 +6986,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x12ListWorkersRequest\"H\n" +
 	"\n" +
 	"WorkerList\x12:\n" +
-	"\aworkers\x18\x01 \x03(\v2 .goosefs.cluster.v1.WorkerStatusR\aworkers\"\xaa\x03\n" +
+	"\aworkers\x18\x01 \x03(\v2 .goosefs.cluster.v1.WorkerStatusR\aworkers\"\xfc\x03\n" +
 	"\fWorkerStatus\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -6719,7 +7000,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04node\x18\n" +
 	" \x01(\tR\x04node\x12\x16\n" +
 	"\x06socket\x18\v \x01(\tR\x06socket\x12;\n" +
-	"\tdeparture\x18\f \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\"\x16\n" +
+	"\tdeparture\x18\f \x01(\v2\x1d.goosefs.cluster.v1.DepartureR\tdeparture\x128\n" +
+	"\x06health\x18Z \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\x12\x16\n" +
+	"\x06silent\x18[ \x01(\bR\x06silent\"\x16\n" +
 	"\x14InvalidationsRequest\"$\n" +
 	"\fInvalidation\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\"\xca\x02\n" +
@@ -6821,8 +7104,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04KEPT\x10\x02\"A\n" +
 	"\x13DecommissionRequest\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04stay\x18\x02 \x01(\bR\x04stay\"\x13\n" +
-	"\x11DecommissionReply\"\x9d\x01\n" +
+	"\x04stay\x18\x02 \x01(\bR\x04stay\"1\n" +
+	"\x11DecommissionReply\x12\x1c\n" +
+	"\tforgotten\x18\x01 \x01(\bR\tforgotten\"\x9d\x01\n" +
 	"\fQuorumChange\x12?\n" +
 	"\x06action\x18\x01 \x01(\x0e2'.goosefs.cluster.v1.QuorumChange.ActionR\x06action\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\"2\n" +
@@ -6902,7 +7186,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_cluster_cluster_proto_goTypes = []any{
 	(PackRequest_Part)(0),            // 0: goosefs.cluster.v1.PackRequest.Part
 	(RecoverRequest_Mode)(0),         // 1: goosefs.cluster.v1.RecoverRequest.Mode
@@ -6918,79 +7202,82 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*RaftAck)(nil),                  // 11: goosefs.cluster.v1.RaftAck
 	(*SnapshotChunk)(nil),            // 12: goosefs.cluster.v1.SnapshotChunk
 	(*WorkerReport)(nil),             // 13: goosefs.cluster.v1.WorkerReport
-	(*Departure)(nil),                // 14: goosefs.cluster.v1.Departure
-	(*TierUsage)(nil),                // 15: goosefs.cluster.v1.TierUsage
-	(*BlockChange)(nil),              // 16: goosefs.cluster.v1.BlockChange
-	(*Counters)(nil),                 // 17: goosefs.cluster.v1.Counters
-	(*CacheShare)(nil),               // 18: goosefs.cluster.v1.CacheShare
-	(*CacheShares)(nil),              // 19: goosefs.cluster.v1.CacheShares
-	(*ShareUsage)(nil),               // 20: goosefs.cluster.v1.ShareUsage
-	(*SourceRequests)(nil),           // 21: goosefs.cluster.v1.SourceRequests
-	(*WorkerOrders)(nil),             // 22: goosefs.cluster.v1.WorkerOrders
-	(*CapabilityKey)(nil),            // 23: goosefs.cluster.v1.CapabilityKey
-	(*RetainOrder)(nil),              // 24: goosefs.cluster.v1.RetainOrder
-	(*RetainedBlocks)(nil),           // 25: goosefs.cluster.v1.RetainedBlocks
-	(*TakeOrder)(nil),                // 26: goosefs.cluster.v1.TakeOrder
-	(*UploadOrder)(nil),              // 27: goosefs.cluster.v1.UploadOrder
-	(*LoadOrder)(nil),                // 28: goosefs.cluster.v1.LoadOrder
-	(*LoadPiece)(nil),                // 29: goosefs.cluster.v1.LoadPiece
-	(*CopyTarget)(nil),               // 30: goosefs.cluster.v1.CopyTarget
-	(*LoadedRequest)(nil),            // 31: goosefs.cluster.v1.LoadedRequest
-	(*LoadedPiece)(nil),              // 32: goosefs.cluster.v1.LoadedPiece
-	(*LoadedReply)(nil),              // 33: goosefs.cluster.v1.LoadedReply
-	(*SourceRequest)(nil),            // 34: goosefs.cluster.v1.SourceRequest
-	(*FileSource)(nil),               // 35: goosefs.cluster.v1.FileSource
-	(*BlockOwner)(nil),               // 36: goosefs.cluster.v1.BlockOwner
-	(*DestinationRequest)(nil),       // 37: goosefs.cluster.v1.DestinationRequest
-	(*PersistedRequest)(nil),         // 38: goosefs.cluster.v1.PersistedRequest
-	(*PersistedReply)(nil),           // 39: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 40: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 41: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 42: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 43: goosefs.cluster.v1.HandoutRequest
-	(*PackRequest)(nil),              // 44: goosefs.cluster.v1.PackRequest
-	(*StoreBlock)(nil),               // 45: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 46: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 47: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 48: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 49: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 50: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 51: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 52: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 53: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 54: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 55: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 56: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 57: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 58: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 59: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 60: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 61: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 62: goosefs.cluster.v1.StartLoadRequest
-	(*StartCopyRequest)(nil),         // 63: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 64: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 65: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 66: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 67: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 68: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 69: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 70: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 71: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 72: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 73: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 74: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 75: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 76: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 77: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 78: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 79: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 80: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 81: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 82: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 83: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 84: goosefs.cluster.v1.LostFile
-	nil,                              // 85: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 86: goosefs.cluster.v1.RecoveryPlan.Member
+	(*WorkerHealth)(nil),             // 14: goosefs.cluster.v1.WorkerHealth
+	(*Departure)(nil),                // 15: goosefs.cluster.v1.Departure
+	(*TierUsage)(nil),                // 16: goosefs.cluster.v1.TierUsage
+	(*BlockChange)(nil),              // 17: goosefs.cluster.v1.BlockChange
+	(*Counters)(nil),                 // 18: goosefs.cluster.v1.Counters
+	(*CacheShare)(nil),               // 19: goosefs.cluster.v1.CacheShare
+	(*CacheShares)(nil),              // 20: goosefs.cluster.v1.CacheShares
+	(*ShareUsage)(nil),               // 21: goosefs.cluster.v1.ShareUsage
+	(*SourceRequests)(nil),           // 22: goosefs.cluster.v1.SourceRequests
+	(*WorkerOrders)(nil),             // 23: goosefs.cluster.v1.WorkerOrders
+	(*CapabilityKey)(nil),            // 24: goosefs.cluster.v1.CapabilityKey
+	(*RetainOrder)(nil),              // 25: goosefs.cluster.v1.RetainOrder
+	(*RetainedBlocks)(nil),           // 26: goosefs.cluster.v1.RetainedBlocks
+	(*TakeOrder)(nil),                // 27: goosefs.cluster.v1.TakeOrder
+	(*UploadOrder)(nil),              // 28: goosefs.cluster.v1.UploadOrder
+	(*LoadOrder)(nil),                // 29: goosefs.cluster.v1.LoadOrder
+	(*LoadPiece)(nil),                // 30: goosefs.cluster.v1.LoadPiece
+	(*CopyTarget)(nil),               // 31: goosefs.cluster.v1.CopyTarget
+	(*LoadedRequest)(nil),            // 32: goosefs.cluster.v1.LoadedRequest
+	(*LoadedPiece)(nil),              // 33: goosefs.cluster.v1.LoadedPiece
+	(*LoadedReply)(nil),              // 34: goosefs.cluster.v1.LoadedReply
+	(*SourceRequest)(nil),            // 35: goosefs.cluster.v1.SourceRequest
+	(*FileSource)(nil),               // 36: goosefs.cluster.v1.FileSource
+	(*BlockOwner)(nil),               // 37: goosefs.cluster.v1.BlockOwner
+	(*DestinationRequest)(nil),       // 38: goosefs.cluster.v1.DestinationRequest
+	(*PersistedRequest)(nil),         // 39: goosefs.cluster.v1.PersistedRequest
+	(*PersistedReply)(nil),           // 40: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 41: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 42: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 43: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 44: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 45: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 46: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 47: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 48: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 49: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 50: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 51: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 52: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 53: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 54: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 55: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 56: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 57: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 58: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 59: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 60: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 61: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 62: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 63: goosefs.cluster.v1.StartLoadRequest
+	(*StartCopyRequest)(nil),         // 64: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 65: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 66: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 67: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 68: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 69: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 70: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 71: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 72: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 73: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 74: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 75: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 76: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 77: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 78: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 79: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 80: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 81: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 82: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),         // 83: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 84: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 85: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 86: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 87: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 88: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 89: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	8,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -7001,109 +7288,113 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	7,  // 5: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
 	4,  // 6: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
 	4,  // 7: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
-	15, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	16, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
-	17, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
-	14, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	25, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
-	21, // 13: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	20, // 14: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
-	18, // 15: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
-	18, // 16: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
-	28, // 17: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	27, // 18: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	26, // 19: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	24, // 20: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	23, // 21: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
-	19, // 22: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
-	35, // 23: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	35, // 24: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	29, // 25: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	35, // 26: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	30, // 27: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	32, // 28: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	85, // 29: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	36, // 30: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	42, // 31: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	45, // 32: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	44, // 33: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	0,  // 34: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	21, // 35: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	51, // 36: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	56, // 37: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	59, // 38: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	15, // 39: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	17, // 40: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	14, // 41: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	69, // 42: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	70, // 43: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	71, // 44: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	1,  // 45: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	86, // 46: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	3,  // 47: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	84, // 48: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	42, // 49: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	2,  // 50: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	7,  // 51: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	10, // 52: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	12, // 53: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	5,  // 54: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	13, // 55: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	34, // 56: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	37, // 57: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	38, // 58: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	31, // 59: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	40, // 60: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	54, // 61: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	57, // 62: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	60, // 63: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	49, // 64: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	52, // 65: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	47, // 66: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	62, // 67: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	63, // 68: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	64, // 69: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	65, // 70: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	66, // 71: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	68, // 72: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	76, // 73: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	78, // 74: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	80, // 75: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	82, // 76: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	74, // 77: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	72, // 78: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	11, // 79: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	11, // 80: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	5,  // 81: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	22, // 82: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	35, // 83: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	35, // 84: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	39, // 85: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	33, // 86: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	41, // 87: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	55, // 88: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	58, // 89: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	61, // 90: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	50, // 91: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	53, // 92: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	48, // 93: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	69, // 94: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	69, // 95: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	69, // 96: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	69, // 97: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	67, // 98: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	69, // 99: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	77, // 100: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	79, // 101: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	81, // 102: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	83, // 103: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	75, // 104: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	73, // 105: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	79, // [79:106] is the sub-list for method output_type
-	52, // [52:79] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	16, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	17, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
+	18, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
+	15, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
+	26, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	14, // 13: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	86, // 14: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	87, // 15: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	22, // 16: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	21, // 17: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
+	19, // 18: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
+	19, // 19: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
+	29, // 20: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	28, // 21: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	27, // 22: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	25, // 23: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	24, // 24: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
+	20, // 25: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
+	36, // 26: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	36, // 27: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	30, // 28: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	36, // 29: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	31, // 30: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	33, // 31: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	88, // 32: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	37, // 33: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	43, // 34: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	46, // 35: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	45, // 36: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	0,  // 37: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	22, // 38: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	52, // 39: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	57, // 40: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	60, // 41: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	16, // 42: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	18, // 43: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	15, // 44: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	14, // 45: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	70, // 46: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	71, // 47: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	72, // 48: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	1,  // 49: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	89, // 50: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	3,  // 51: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	85, // 52: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	43, // 53: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	2,  // 54: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	7,  // 55: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	10, // 56: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	12, // 57: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	5,  // 58: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	13, // 59: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	35, // 60: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	38, // 61: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	39, // 62: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	32, // 63: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	41, // 64: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	55, // 65: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	58, // 66: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	61, // 67: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	50, // 68: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	53, // 69: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	48, // 70: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	63, // 71: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	64, // 72: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	65, // 73: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	66, // 74: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	67, // 75: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	69, // 76: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	77, // 77: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	79, // 78: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	81, // 79: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	83, // 80: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	75, // 81: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	73, // 82: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	11, // 83: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	11, // 84: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	5,  // 85: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	23, // 86: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	36, // 87: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	36, // 88: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	40, // 89: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	34, // 90: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	42, // 91: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	56, // 92: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	59, // 93: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	62, // 94: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	51, // 95: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	54, // 96: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	49, // 97: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	70, // 98: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	70, // 99: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	70, // 100: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	70, // 101: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	68, // 102: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	70, // 103: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	78, // 104: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	80, // 105: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	82, // 106: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	84, // 107: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	76, // 108: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	74, // 109: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	83, // [83:110] is the sub-list for method output_type
+	56, // [56:83] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -7111,17 +7402,17 @@ func file_cluster_cluster_proto_init() {
 	if File_cluster_cluster_proto != nil {
 		return
 	}
-	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[43].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[58].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[12].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[44].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[59].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   83,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

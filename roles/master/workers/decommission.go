@@ -9,7 +9,7 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// stayingLocked are the live workers that get new data: all of them if each is about to leave.
+// stayingLocked are the live workers that get new data: those that neither leave nor are avoided, if there are any.
 func (r *Registry) stayingLocked() (staying []*worker) {
 	var live []*worker
 	for _, w := range r.mu.workers {
@@ -19,9 +19,9 @@ func (r *Registry) stayingLocked() (staying []*worker) {
 	}
 	staying = slices.DeleteFunc(slices.Clone(live), func(w *worker) bool { return w.departure != nil })
 	if len(staying) == 0 {
-		return live
+		return withoutAvoided(live)
 	}
-	return staying
+	return withoutAvoided(staying)
 }
 
 // Decommission tells the worker at an address, host:port, to leave, or to stay after all. Its host will do if it is alone there.

@@ -57,6 +57,10 @@ type worker struct {
 	assembles    bool    // it puts patched versions together, and obeys a RetainOrder
 	retained     []*clusterpb.RetainedBlocks
 	departure    *clusterpb.Departure // it leaves; nil: it stays
+	health       *clusterpb.WorkerHealth
+	silent       bool           // it has a session, and its reports are overdue
+	dismissed    bool           // it is lost, and an administrator has said that it is gone
+	kept         map[int64]bool // blocks that it has reported as not persisted
 }
 
 // Session is one report stream. Orders wait in it until the stream sends them. The registry's lock guards what is not a
@@ -106,13 +110,17 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	}
 	w := r.mu.workers[in.GetWorkerId()]
 	if w == nil {
-		w = &worker{id: in.GetWorkerId(), blocks: make(map[int64]int64)}
+		w = &worker{id: in.GetWorkerId(), blocks: make(map[int64]int64), kept: make(map[int64]bool)}
 		r.mu.workers[w.id] = w
 	}
 	if w.session != s || w.host != in.GetHost() || w.port != int(in.GetRpcPort()) || w.node != in.GetNode() || (w.departure == nil) != (in.GetDeparture() == nil) {
 		r.mu.ring = nil
 	}
+	if w.avoided() != in.GetHealth().GetUnfit() {
+		r.mu.ring = nil
+	}
 	w.session, w.lastSeen = s, now
+	w.health, w.silent, w.dismissed = in.GetHealth(), false, false
 	s.acked = max(s.acked, in.GetObeyed())
 	w.host, w.port, w.started = in.GetHost(), int(in.GetRpcPort()), in.GetStartTimeMs()
 	w.node, w.readsContent, w.uploads = in.GetNode(), in.GetReadsContent(), in.GetUploads()
@@ -139,6 +147,9 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		if c.GetKept() {
 			keeps[wire.FileID(c.GetBlockId())] = true
 			r.noteKeptLocked(w, c.GetBlockId())
+		}
+		if c.GetKept() && c.GetBytes() > 0 {
+			w.kept[c.GetBlockId()] = true
 		}
 	}
 	r.notifyLocked()
@@ -184,6 +195,7 @@ func (r *Registry) setLocationLocked(w *worker, block int64, held holder) {
 		holders = append(holders, held)
 	} else {
 		delete(w.blocks, block)
+		delete(w.kept, block)
 	}
 	switch {
 	case len(holders) > 0:
@@ -216,11 +228,14 @@ func (r *Registry) CloseSession(s *Session) {
 	}
 }
 
-// DropLost declares workers lost that have not reported for too long.
+// DropLost declares workers lost that have not reported for too long, and before that silent.
 func (r *Registry) DropLost(now time.Time) (lost []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.mu.workers {
+		if !w.silent && w.overdue(now) {
+			w.silent, r.mu.ring = true, nil
+		}
 		if w.session != nil && now.Sub(w.lastSeen) > r.timeout {
 			w.session = nil
 			r.mu.ring = nil
@@ -243,7 +258,7 @@ type Location struct {
 }
 
 // Locate gives for each block of a file the live workers to ask, in order: those that hold most of it, then the owner
-// of its stripe, last those with a near copy. It also says how many bytes of the file are cached, besides near copies.
+// of its stripe, then holders that are avoided, last those with a near copy. It also says how many bytes of the file are cached, besides near copies.
 // stripe and blockSize are bytes.
 func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Location, cached int64) {
 	if length <= 0 || blockSize <= 0 {
@@ -255,7 +270,7 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 	var owner []*worker // of the stripe that block i is in
 	for i := int64(0); i*blockSize < length; i++ {
 		block := wire.BlockID(file, i)
-		var at, near []Location
+		var at, avoided, near []Location
 		var most int64
 		holders := slices.Clone(r.mu.locations[file][block])
 		slices.SortStableFunc(holders, func(a, b holder) int { return cmp.Compare(b.bytes, a.bytes) })
@@ -265,6 +280,9 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 			case w.session == nil:
 			case h.near:
 				near = append(near, w.location(w.medium(h.tier), true))
+			case w.avoided():
+				most = max(most, h.bytes)
+				avoided = append(avoided, w.location(w.medium(h.tier), false))
 			default:
 				most = max(most, h.bytes)
 				at = append(at, w.location(w.medium(h.tier), false))
@@ -275,11 +293,11 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 			owner = r.ownersLocked(block, length, 1)
 		}
 		for _, w := range owner {
-			if !slices.ContainsFunc(at, w.is) {
+			if !slices.ContainsFunc(at, w.is) && (!w.avoided() || len(avoided) == 0) {
 				at = append(at, w.location("", false))
 			}
 		}
-		blocks = append(blocks, append(at, near...))
+		blocks = append(blocks, append(append(at, avoided...), near...))
 	}
 	return blocks, cached
 }
@@ -404,16 +422,20 @@ func (r *Registry) LastReport() (last time.Time) {
 	return last
 }
 
-// Status lists all workers, by host.
+// Status lists the workers that live or are expected back, by host.
 func (r *Registry) Status(now time.Time) []*clusterpb.WorkerStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var list []*clusterpb.WorkerStatus
 	for _, w := range r.mu.workers {
+		if r.retiredLocked(w) {
+			continue
+		}
 		list = append(list, &clusterpb.WorkerStatus{
 			WorkerId: w.id, Host: w.host, RpcPort: int32(w.port), Live: w.session != nil,
 			LastContactMs: now.Sub(w.lastSeen).Milliseconds(), StartTimeMs: w.started,
 			Tiers: w.tiers, Counters: w.counters, Blocks: int64(len(w.blocks)), Node: w.node, Socket: w.socket, Departure: w.departure,
+			Health: w.health, Silent: w.silent && w.session != nil,
 		})
 	}
 	slices.SortFunc(list, func(a, b *clusterpb.WorkerStatus) int {

@@ -1,0 +1,132 @@
+package blockcache
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// probeResult is what one probe of a disk found.
+type probeResult struct {
+	took   time.Duration // to write a page and read a chunk
+	rate   int64         // bytes a second that the device has moved for anybody since the last probe; 0: not known
+	broken error         // the disk gives errors
+}
+
+// diskProbe writes and reads a file without a name, past the page cache. Real calls cannot show a stall early: the page cache
+// answers them.
+type diskProbe struct {
+	path  string
+	file  *os.File // nil: not made yet
+	stats string   // the kernel's file with the counters of the device
+	buf   []byte   // aligned, as O_DIRECT needs it
+
+	errors int // EIO in a row
+	moved  int64
+	at     time.Time
+}
+
+// probeErrors is how many probes in a row may fail with EIO before the directory counts as failed.
+const probeErrors = 3
+
+// probeDisk sends a result for each token, until due is closed.
+func probeDisk(path string, due <-chan struct{}, results chan<- probeResult) {
+	p := diskProbe{path: path}
+	defer p.close()
+	for range due {
+		results <- p.run()
+	}
+}
+
+// run reports a probe that cannot be made, as on a full disk, as one that took no time.
+func (p *diskProbe) run() (r probeResult) {
+	var err error
+	if p.file == nil {
+		err = p.open()
+	}
+	if err == nil {
+		r.took, err = p.measure()
+	}
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) {
+		p.errors++
+	} else {
+		p.errors = 0
+	}
+	if p.errors >= probeErrors {
+		r.broken = err
+	}
+	if err != nil {
+		p.close()
+	}
+	r.rate = p.rate()
+	return r
+}
+
+func (p *diskProbe) open() (err error) {
+	p.buf, err = unix.Mmap(-1, 0, ChunkSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	if err != nil {
+		return err
+	}
+	p.file, err = os.OpenFile(p.path, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	if errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.EISDIR) {
+		p.file, err = os.CreateTemp(p.path, "probe")
+		if err == nil {
+			err = os.Remove(p.file.Name())
+		}
+	}
+	if err != nil {
+		return err
+	}
+	_, _ = unix.FcntlInt(p.file.Fd(), unix.F_SETFL, unix.O_DIRECT) // without it the sync still shows a hang
+	if device, err := deviceOf(p.path); err == nil {
+		p.stats = fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device))
+	}
+	_, err = p.file.WriteAt(p.buf, 0)
+	return err
+}
+
+// measure leaves the sync out of the duration: that waits for the writes of others, too.
+func (p *diskProbe) measure() (took time.Duration, err error) {
+	began := time.Now()
+	if _, err := p.file.WriteAt(p.buf[:pageSize], 0); err != nil {
+		return 0, err
+	}
+	if _, err := p.file.ReadAt(p.buf, 0); err != nil {
+		return 0, err
+	}
+	took = time.Since(began)
+	return took, os.NewSyscallError("fdatasync", unix.Fdatasync(int(p.file.Fd())))
+}
+
+func (p *diskProbe) rate() (bytesPerSecond int64) {
+	const sector, sectorsRead, sectorsWritten = 512, 2, 6
+	text, _ := os.ReadFile(p.stats) // not every file system has a device
+	fields := strings.Fields(string(text))
+	if len(fields) <= sectorsWritten {
+		return 0
+	}
+	read, _ := strconv.ParseInt(fields[sectorsRead], 10, 64)
+	written, _ := strconv.ParseInt(fields[sectorsWritten], 10, 64)
+	moved, now := (read+written)*sector, time.Now()
+	if seconds := now.Sub(p.at).Seconds(); !p.at.IsZero() && seconds > 0 {
+		bytesPerSecond = int64(float64(moved-p.moved) / seconds)
+	}
+	p.moved, p.at = moved, now
+	return bytesPerSecond
+}
+
+func (p *diskProbe) close() {
+	if p.file != nil {
+		_ = p.file.Close()
+	}
+	if p.buf != nil {
+		_ = unix.Munmap(p.buf)
+	}
+	p.file, p.buf = nil, nil
+}

@@ -1,0 +1,158 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"io/fs"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
+
+	"google.golang.org/grpc"
+)
+
+// laggard is a worker that delays each call.
+type laggard struct {
+	clusterpb.UnimplementedProbeServer
+	*prompter
+	delay atomic.Int64
+}
+
+func (l *laggard) Ping(ctx context.Context, _ *clusterpb.PingRequest) (*clusterpb.PingReply, error) {
+	sleep(ctx, time.Duration(l.delay.Load()))
+	return &clusterpb.PingReply{}, nil
+}
+
+func (l *laggard) ReadBlock(stream readStream) error {
+	sleep(stream.Context(), time.Duration(l.delay.Load()))
+	return l.prompter.ReadBlock(stream)
+}
+
+// laggards is a leader and three workers that take a millisecond for a call.
+func laggards(t *testing.T) (p *play, all []*laggard) {
+	p = newPlay(t, 1, 0)
+	p.lead(0)
+	for _, name := range []string{"w0", "w1", "w2"} {
+		l := &laggard{prompter: &prompter{name: name}}
+		l.delay.Store(int64(time.Millisecond))
+		p.workers, all = append(p.workers, l.prompter), append(all, l)
+		p.serve(name, 9203, func(s *grpc.Server) {
+			pb.RegisterBlockWorkerServer(s, l)
+			clusterpb.RegisterProbeServer(s, l)
+		})
+	}
+	return p, all
+}
+
+// epoch reads some ranges of a file, and returns the simulated time that it took.
+func epoch(t *testing.T, x *File, data []byte) time.Duration {
+	t.Helper()
+	began := time.Now()
+	for i := range int64(12) {
+		got, off := make([]byte, 1000), (12-i)*300_000
+		if _, err := x.ReadAt(t.Context(), got, off); err != nil || !bytes.Equal(got, data[off:off+1000]) {
+			t.Fatalf("read at %d: %v", off, err)
+		}
+	}
+	return time.Since(began)
+}
+
+func TestBadWorkerCostsOnlyOneEpoch(t *testing.T) {
+	for name, c := range map[string]struct{ fault, repair func(*play, *laggard) }{
+		"silent": {func(p *play, _ *laggard) { p.net.Silence("w0", "client") }, func(p *play, _ *laggard) { p.net.Heal("w0", "client") }},
+		"slow": {
+			func(_ *play, l *laggard) { l.delay.Store(int64(100 * time.Millisecond)) },
+			func(_ *play, l *laggard) { l.delay.Store(int64(time.Millisecond)) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, workers := laggards(t)
+				data, x := p.file(p.client(func(c *Config) { c.SlowFactor = 10 }), playBlock)
+				healthy := epoch(t, x, data)
+				c.fault(p, workers[0])
+				if first := epoch(t, x, data); first > defaultHedgeAfter+time.Second {
+					t.Errorf("the first epoch took %v", first)
+				}
+				for range 5 {
+					if later := epoch(t, x, data); later != healthy {
+						t.Errorf("a later epoch took %v, and a healthy one %v", later, healthy)
+					}
+					time.Sleep(20 * time.Second)
+				}
+				c.repair(p, workers[0])
+				time.Sleep(20 * time.Second)
+				before := len(workers[0].did())
+				epoch(t, x, data)
+				if len(workers[0].did()) == before {
+					t.Error("the worker is not asked after its repair")
+				}
+			})
+		})
+	}
+}
+
+func TestSlowSourceMakesNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		data, x := p.file(p.client(func(c *Config) { c.SlowFactor = 10 }), playBlock)
+		workers[0].set(func(w *prompter) {
+			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
+				for range 5 {
+					time.Sleep(time.Second)
+					stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}})
+				}
+				return say(stream, data[req.GetOffset():][:req.GetLength()])
+			}
+		})
+		epoch(t, x, data)
+		if others := slices.Concat(workers[1].did(), workers[2].did()); len(others) > 0 {
+			t.Errorf("other workers were asked for %v", others)
+		}
+	})
+}
+
+func TestHedgeGoesOnAtTheSameByte(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		data, x := p.file(p.client(), playBlock)
+		workers[0].set(func(w *prompter) {
+			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
+				say(stream, data[req.GetOffset():][:12345])
+				<-stream.Context().Done()
+				return nil
+			}
+		})
+		got := make([]byte, playBlock)
+		if _, err := x.ReadAt(t.Context(), got, 0); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("wrong bytes, or %v", err)
+		}
+	})
+}
+
+// The source is down, so only the late worker can serve the read: with a hedge under way, and as a suspect.
+func TestLateWorkerStillServes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		f := p.client()
+		data, x := p.file(f, playBlock)
+		x.info.Blocks[0].Locations = x.info.Blocks[0].Locations[:1]
+		workers[0].delay.Store(int64(5 * time.Second))
+		for _, w := range workers[1:] {
+			w.set(func(w *prompter) {
+				w.mu.do = func(*pb.ReadRequest, readStream) error {
+					return &fs.PathError{Op: "read", Path: "source", Err: syscall.EIO}
+				}
+			})
+		}
+		epoch(t, x, data)
+		f.workers.suspects.add("w0:9203")
+		epoch(t, x, data)
+	})
+}

@@ -17,7 +17,7 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console"},
+	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck"},
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/sessions":  {"metastore", "wire"},
+	"roles/master/internal/health":    {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares"},
 	"roles/worker":                    {"roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room"},
 	"roles/proxy":                     {"client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},

@@ -14,11 +14,19 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Decommission has the worker at addr, host:port, leave the cluster, or stay after all. [FS.Workers] tells how far it is.
+// Decommission has the worker at addr, host:port, leave the cluster, or stay after all. [FS.Workers] tells how far it is. A worker or
+// proxy that is lost is no longer listed afterwards.
 func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
-	_, err := callLeader(ctx, f, "decommission", addr, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DecommissionReply, error) {
+	call := func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DecommissionReply, error) {
 		return clusterpb.NewAdminClient(conn).Decommission(ctx, &clusterpb.DecommissionRequest{Worker: addr, Stay: stay})
-	})
+	}
+	if _, err := f.Workers(ctx); err != nil { // this finds the leader: a standby may have lost a worker that the leader has not
+		return err
+	}
+	reply, err := callLeader(ctx, f, "decommission", addr, call)
+	if reply.GetForgotten() {
+		f.callAllMasters(ctx, func(ctx context.Context, conn *grpc.ClientConn) { _, _ = call(ctx, conn) })
+	}
 	return err
 }
 

@@ -29,5 +29,7 @@ func commonProperties() []Property {
 			Meaning: "Not in GooseFS. If set, masters, workers and clients use Unix sockets in this folder instead of TCP ports, also for metrics. Only its owner and root can reach such a cluster. goosefs mount sets it."},
 		{Name: "goosefs.network.connect.timeout", Type: Duration, Default: "3s",
 			Meaning: "Not in GooseFS. The timeout of one attempt to connect to another process."},
+		{Name: "goosefs.leaderless.reads.duration", Type: Duration, Sign: ZeroToo, Default: "1h",
+			Meaning: "Not in GooseFS. While no master leads, a read-only mount serves the names that it knows, and workers honor the permissions to read that they had, for this long. 0: both wait for a leader."},
 	}
 }

@@ -65,6 +65,8 @@ func masterState() []Property {
 			Meaning: "How often the master checks for lost workers."},
 		{Name: "goosefs.master.ufs.timeout", Type: Duration, Default: "12s", Scope: Master,
 			Meaning: "Not in GooseFS. The timeout of one request to an under file system."},
+		{Name: "goosefs.master.read.through.rate", Type: Size, Sign: ZeroToo, Default: "64MB", Scope: Master,
+			Meaning: "Not in GooseFS. The bytes per second that the leading master reads from the sources for clients that reach no worker. 0: such reads fail."},
 		{Name: "goosefs.master.ufs.outage.wait", Type: Duration, Default: "10s", Scope: Master,
 			Meaning: "Not in GooseFS. Lookups and listings that need an under file system wait until it has been out of reach for this long. 0: they fail at once."},
 		{Name: "goosefs.master.metadata.sync.concurrency.level", Ignored: "No effect: goosefs.master.metadata.sync.ufs.prefetch.pool.size limits the requests to each under file system.", Meaning: "No effect: goosefs.master.metadata.sync.ufs.prefetch.pool.size limits the requests to each under file system."},

@@ -32,8 +32,10 @@ func (f *invalidator) Changed(paths []string, files []int64, lost bool) {
 	if lost {
 		f.m.log.Warn("lost the invalidation stream of the masters: attributes are refreshed every second")
 		f.m.trust.lost()
+		f.m.outage.streamLost()
 		f.m.dirs.clear()
 	} else {
+		f.m.outage.streamBack()
 		back = f.m.trust.alive()
 	}
 	var nodes []uint64

@@ -75,6 +75,9 @@ type Options struct {
 	// system. By default it is the cache.
 	Space string
 
+	// WithoutLeader is how long a read-only mount goes on with the names that it knows while no master leads; 0: it waits.
+	WithoutLeader time.Duration
+
 	UnmountWait time.Duration // how long Unmount waits until open files are closed; 1 min by default, negative: not at all
 
 	Raw []string // mount options as typed after -o; they win over the fields. See [ParseOptions]

@@ -43,6 +43,7 @@ type view struct {
 	changes     *changes   // nil: the mount takes no writes
 	locks       *fileLocks // nil: the kernel has them
 	prefetcher  *prefetcher
+	outage      *outageTree      // nil: the mount waits for a leader
 	localReads  localReadCounter // nil if the tree counts none
 
 	serving context.Context // ends with the history, or when the kernel has let go of the mount
@@ -74,6 +75,10 @@ func (m *Mounted) newView(process uint32) *view {
 		tree = writableTree{tree, v.changes}
 	}
 	v.tree = modeTree{tree, m.opts.ACL, m.opts.ShowSource}
+	if m.opts.ReadOnly && m.opts.WithoutLeader > 0 && !m.opts.ACL { // the mount does not keep access control lists
+		v.outage = newOutageTree(v)
+		v.tree = v.outage
+	}
 	v.capacity.tree = v.tree
 	if v.sharer != nil {
 		v.session = v.sharer.NewSession(m.kept.session.Load(), v.observer())

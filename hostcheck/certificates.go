@@ -1,8 +1,10 @@
 package hostcheck
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +56,23 @@ const expiryWarning = 60 * 24 * time.Hour
 // endsSoon is true only well after a renewal was due.
 func (v *Validity) endsSoon(now time.Time) bool {
 	return v != nil && v.Until.Sub(now) < min(v.Until.Sub(v.From)/4, expiryWarning)
+}
+
+// CertificateFindings are the problems of the certificates that a process in a role uses. They have only a problem and a remedy.
+func CertificateFindings(c *conf.Conf, role conf.Role, now time.Time) []Finding {
+	found := certificates(c).findings(now)
+	dir := c.String("goosefs.proxy.tls.folder")
+	if role != conf.RoleProxy || dir == "" {
+		return found
+	}
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.CertificateFile), filepath.Join(dir, pki.KeyFile))
+	if err == nil && (&Validity{pair.Leaf.NotBefore, pair.Leaf.NotAfter}).endsSoon(now) { // else it may just be being replaced
+		found = append(found, Finding{
+			Problem: "the certificate for S3 clients expires on " + pair.Leaf.NotAfter.UTC().Format(time.RFC3339),
+			Remedy:  "Put a new one into " + dir + ". No restart is needed.",
+		})
+	}
+	return found
 }
 
 // findings have only a problem and a remedy.

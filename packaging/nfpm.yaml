@@ -31,6 +31,7 @@ contents:
   - {src: dist/stage/completion/_goosefs, dst: /usr/share/zsh/site-functions/_goosefs, packager: rpm, file_info: {mode: 0644}}
   - {src: dist/stage/completion/goosefs.fish, dst: /usr/share/fish/vendor_completions.d/goosefs.fish, file_info: {mode: 0644}}
   - {src: dist/stage/goosefs-hadoop.jar, dst: /usr/share/java/goosefs-hadoop.jar, file_info: {mode: 0644}}
+  - {src: packaging/prometheus/alerts.yml, dst: /usr/share/goosefs/alerts.yml, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/goosefs/copyright, file_info: {mode: 0644}}
 scripts:
   postinstall: packaging/postinstall.sh

@@ -10,10 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"goosefs/client"
+	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 	"goosefs/roles/web"
@@ -57,7 +59,7 @@ var (
 func metricsIn(expression string) (names []string) {
 	for _, token := range promTokens.FindAllString(expression, -1) {
 		name := strings.TrimSpace(token)
-		if promName.FindString(name) == name && name != "sum" && name != "max" { // which have their labels between them and the bracket
+		if promName.FindString(name) == name && !slices.Contains([]string{"sum", "max", "and", "or"}, name) { // which no bracket follows at once
 			names = append(names, name)
 		}
 	}
@@ -107,7 +109,7 @@ func TestDashboard(t *testing.T) {
 	served := make(map[string]string) // by whom, by metric
 	master, worker := c.Masters[0], c.Workers[0]
 	for role, pages := range map[string]web.Service{
-		"master": {Metrics: master.Metrics}, "worker": {Metrics: worker.Metrics}, "mount": mountPages(f, mounted),
+		"master": {Metrics: master.Metrics}, "worker": {Metrics: withCertificates(worker.Metrics, conf.Defaults(), conf.RoleWorker)}, "mount": mountPages(f, mounted),
 	} {
 		for name := range scrape(t, pages) {
 			served[name] = role
@@ -137,7 +139,7 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// panels are the expressions of the dashboard, by the title of the panel.
+// panels are the expressions of the dashboard, by the title of the panel, and those of the alerts.
 func panels(t *testing.T) map[string][]string {
 	t.Helper()
 	text, err := os.ReadFile("../packaging/grafana/goosefs.json")
@@ -158,6 +160,12 @@ func panels(t *testing.T) map[string][]string {
 		for _, target := range p.Targets {
 			all[p.Title] = append(all[p.Title], target.Expr)
 		}
+	}
+	if text, err = os.ReadFile("../packaging/prometheus/alerts.yml"); err != nil {
+		t.Fatal(err)
+	}
+	for _, rule := range regexp.MustCompile(`alert: (\w+)\s+expr: (.*)`).FindAllStringSubmatch(string(text), -1) {
+		all[rule[1]] = []string{rule[2]}
 	}
 	return all
 }

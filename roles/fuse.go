@@ -182,17 +182,18 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 	o := fuse.Options{
 		AllowOther: os.Geteuid() == 0, // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
 		Root:       root, Log: log, UID: -1, GID: -1, FsName: c.String("goosefs.fuse.fs.name"),
-		AttrTimeout:  orNone(c.Duration("goosefs.fuse.attribute.timeout")),
-		EntryTimeout: orNone(c.Duration("goosefs.fuse.entry.timeout")),
-		MaxReadAhead: int(orNone(c.Bytes("goosefs.fuse.readahead.bytes"))),
-		Memory:       c.Bytes("goosefs.fuse.memory.bytes.max"),
-		Passthrough:  max(1, c.Bytes("goosefs.fuse.passthrough.bytes.min")),
-		Prefetch:     c.Bool("goosefs.fuse.prefetch.enabled"),
-		NoOpen:       c.Bool("goosefs.fuse.no.open.enabled"),
-		WriteType:    configuredWrites(c),
-		DraftDir:     c.String("goosefs.fuse.drafts.folder"),
-		Space:        c.String(spaceProperty),
-		UnmountWait:  orNone(c.Duration("goosefs.fuse.umount.timeout")),
+		AttrTimeout:   orNone(c.Duration("goosefs.fuse.attribute.timeout")),
+		EntryTimeout:  orNone(c.Duration("goosefs.fuse.entry.timeout")),
+		MaxReadAhead:  int(orNone(c.Bytes("goosefs.fuse.readahead.bytes"))),
+		Memory:        c.Bytes("goosefs.fuse.memory.bytes.max"),
+		Passthrough:   max(1, c.Bytes("goosefs.fuse.passthrough.bytes.min")),
+		Prefetch:      c.Bool("goosefs.fuse.prefetch.enabled"),
+		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),
+		NoOpen:        c.Bool("goosefs.fuse.no.open.enabled"),
+		WriteType:     configuredWrites(c),
+		DraftDir:      c.String("goosefs.fuse.drafts.folder"),
+		Space:         c.String(spaceProperty),
+		UnmountWait:   orNone(c.Duration("goosefs.fuse.umount.timeout")),
 	}
 	if os.Geteuid() == 0 && sharesHostWithMasters(c) {
 		o.ShowSource = asOnHost

@@ -187,7 +187,7 @@ func (e Env) startLocal(ctx context.Context, l local, cfg *conf.Conf, log *slog.
 		return c, err
 	}
 	if c.workers, err = e.localWorkers(ctx, l.workers, log); err == nil && l.proxy {
-		c.proxy, c.proxyAt, err = startProxy(ctx, cfg, log)
+		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, log)
 	}
 	if err != nil {
 		return c, errors.Join(err, c.stop())

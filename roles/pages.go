@@ -2,8 +2,11 @@ package roles
 
 import (
 	"log/slog"
+	"time"
 
 	"goosefs/conf"
+	"goosefs/hostcheck"
+	"goosefs/roles/metrics"
 	"goosefs/roles/web"
 	"goosefs/roles/worker"
 	"goosefs/wire"
@@ -57,4 +60,15 @@ func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server
 	}
 	log.Debug("metrics and health checks are served", "address", l.Addr())
 	return web.Serve(l, web.Options{Role: site.role, Version: e.Version, Release: e.Release, Profiles: cfg.Bool("goosefs.web.profile.enabled"), Log: log})
+}
+
+// withCertificates adds the state of a process's certificates to its metrics, which may be nil.
+func withCertificates(others func(*metrics.Page), cfg *conf.Conf, role conf.Role) func(*metrics.Page) {
+	return func(p *metrics.Page) {
+		if others != nil {
+			others(p)
+		}
+		p.Gauge("goosefs_certificate_problems", "Certificates of this process that cannot be used, or are near their end and were not renewed.",
+			float64(len(hostcheck.CertificateFindings(cfg, role, time.Now()))))
+	}
 }

@@ -88,6 +88,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 			s, err := start(ctx, cfg, log)
 			if err == nil {
 				reloader.serve(s.reload)
+				s.pages.Metrics = withCertificates(s.pages.Metrics, cfg, role)
 				if s.master != nil && pages != nil {
 					s.pages.Console, s.pages.Hosts = e.console(ctx, s.master, cfg, log), consoleHosts(cfg)
 				}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/pki"
 	"goosefs/roles/proxy"
@@ -41,32 +42,39 @@ func (e Env) proxyCommand() *cli.Command {
 func (e Env) runProxy(ctx context.Context) error {
 	return e.run(ctx, conf.RoleProxy, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		paceGC(ctx, gcPercent)
-		p, address, err := startProxy(ctx, cfg, log)
+		p, own, address, err := startProxy(ctx, cfg, log)
 		if err != nil {
 			return service{}, err
+		}
+		stopReports, err := reportProxy(own, cfg, address)
+		if err != nil {
+			return service{}, errors.Join(err, p.Close())
 		}
 		return service{
 			ready: e.logReady(log, "proxy", "address", address.String(), "masters", cfg.MasterAddresses()),
 			does:  duty{needs: "a leading master", await: func(ctx context.Context) error { return awaitProxy(ctx, p, log) }},
 			pages: web.Service{Ready: p.Ready, Metrics: p.Metrics},
-			stop:  p.Close,
+			stop: func() error {
+				defer stopReports()
+				return p.Close()
+			},
 		}, nil
 	})
 }
 
-// startProxy starts a proxy, and says where it listens.
-func startProxy(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (*proxy.Proxy, net.Addr, error) {
+// startProxy starts a proxy, and says how it calls the cluster and where it listens.
+func startProxy(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (*proxy.Proxy, client.Config, net.Addr, error) {
 	tcp := wire.TCP{Hosts: cfg.HostTable()}
 	own, err := clientConfig(cfg, log)
 	if err == nil {
 		own.Network, err = serverNetwork(ctx, cfg, tcp, pki.Worker, log)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, own, nil, err
 	}
 	o, err := proxy.FromConf(cfg, own)
 	if err != nil {
-		return nil, nil, err
+		return nil, own, nil, err
 	}
 	o.Writes = configuredWrites(cfg)
 	l, err := tcp.Listen(proxy.Address(cfg))
@@ -74,10 +82,10 @@ func startProxy(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (*proxy.P
 		err = fmt.Errorf("%s is in use: is another goosefs proxy running here? Stop it or choose another goosefs.proxy.web.port: %w", proxy.Address(cfg), syscall.EADDRINUSE)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, own, nil, err
 	}
 	p, err := proxy.Serve(l, o)
-	return p, l.Addr(), err
+	return p, own, l.Addr(), err
 }
 
 // awaitProxy returns when a proxy can verify requests, or ctx ends.

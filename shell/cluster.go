@@ -61,6 +61,7 @@ type cluster interface {
 	Cluster(ctx context.Context) (client.Cluster, error)
 	ClusterOf(ctx context.Context, master string) (client.Cluster, error)
 	Workers(ctx context.Context) ([]client.Worker, error)
+	Health(ctx context.Context, probe bool) (client.Health, error)
 	MasterMetrics(ctx context.Context) (map[string]int64, error)
 	SourceReport(ctx context.Context) (client.SourceReport, error)
 	LostFiles(ctx context.Context, most int64) (files []client.LostFile, count int64, err error)

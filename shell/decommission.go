@@ -20,7 +20,8 @@ func decommissionVerb() verb {
 		name: "decommission", args: "[--stay] <host:port>...",
 		summary: "have workers hand on what only they have, so that they can be stopped",
 		about: "The workers take no new data, and have others copy the blocks of files that are in no under file system, also of those that are on their way there. The command returns " +
-			"when they can be stopped for good. They empty their caches when they stop. Interrupting the command does not stop that; --stay does.",
+			"when they can be stopped for good. They empty their caches when they stop. Interrupting the command does not stop that; --stay does. " +
+			"A worker or proxy that is lost is no longer listed afterwards.",
 		examples: []string{"goosefs fsadmin decommission worker-3:9203"},
 		min:      1, max: -1,
 		flags: func() []cli.Flag { return []cli.Flag{toggle("stay", "have them stay after all")} },
@@ -53,6 +54,13 @@ func runDecommission(ctx context.Context, s *session) error {
 		if err != nil {
 			return err
 		}
+		left = slices.DeleteFunc(left, func(name string) bool {
+			gone := !slices.ContainsFunc(workers, func(w client.Worker) bool { return name == addressOf(w) || name == w.Host })
+			if gone {
+				s.sayf("%s is no longer listed\n", name)
+			}
+			return gone
+		})
 		for _, w := range workers {
 			i := slices.IndexFunc(left, func(name string) bool { return w.Live && (name == addressOf(w) || name == w.Host) })
 			switch {

@@ -14,9 +14,9 @@ const exitProblems = 1
 
 func doctorVerb() verb {
 	return verb{
-		name: "doctor", args: "[configuration|hosts|masters|security|storage|workers|writes]", max: 1,
+		name: "doctor", args: "[clients|configuration|hosts|masters|security|sources|storage|workers|writes]", max: 1,
 		summary: "print what is wrong with the cluster, and what to do about it",
-		about: "It looks at masters and workers, at the hosts that they run on, at their folders, at changes on their way to under file systems, at properties that must be the same everywhere, at certificates, and at what is open to other hosts. " +
+		about: "It looks at masters and workers, at the hosts that they run on, at their disks, at sources, proxies and mounts, at changes on their way to under file systems, at properties that must be the same everywhere, at certificates, and at what is open to other hosts. " +
 			"The exit code is 0 if nothing is wrong, 1 if something is, and 255 if the cluster cannot be asked. Hints do not count.",
 		examples: []string{"goosefs fsadmin doctor", "goosefs fsadmin doctor storage"},
 		flags:    onlyJSON,
@@ -32,8 +32,8 @@ type doctorCheck struct {
 
 func doctorChecks() []doctorCheck {
 	return []doctorCheck{
-		{"masters", checkMasters}, {"workers", checkWorkers}, {"storage", checkStorage}, {"writes", checkWrites}, {"hosts", checkHosts}, {"configuration", checkConfiguration},
-		{"security", checkSecurity},
+		{"masters", checkMasters}, {"workers", checkWorkers}, {"storage", checkStorage}, {"sources", checkSources}, {"writes", checkWrites}, {"clients", checkClients},
+		{"hosts", checkHosts}, {"configuration", checkConfiguration}, {"security", checkSecurity},
 	}
 }
 
@@ -42,7 +42,7 @@ func runDoctor(ctx context.Context, s *session) error {
 	if what := s.arg(0); what != "" {
 		checks = slices.DeleteFunc(checks, func(c doctorCheck) bool { return c.name != what })
 		if len(checks) == 0 {
-			return usagef("%s: unknown category; use configuration, hosts, masters, security, storage, workers or writes", what)
+			return usagef("%s: unknown category; use clients, configuration, hosts, masters, security, sources, storage, workers or writes", what)
 		}
 	}
 	return s.runChecks(ctx, checks)
@@ -132,16 +132,20 @@ func checkWorkers(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		return false, err
 	}
+	if healthy, err = s.printFaults(ctx, c, "workers", "data_at_risk", "silent_worker"); err != nil {
+		return false, err
+	}
 	live, lost := byLife(workers)
+	healthy = s.printUnreachable(ctx, c, live) && healthy
 	for _, w := range lost {
 		s.findingLine("workers", fmt.Sprintf("Worker %s is lost: its last report came %s ago. Start it on its host (goosefs worker), or check the network between it and the masters. "+
-			"goosefs fsadmin report lost lists the files that only lost workers have.", addressOf(w), w.LastContact.Round(time.Second)))
+			"goosefs fsadmin report lost lists the files that only lost workers have. If it is gone for good: goosefs fsadmin decommission %[1]s", addressOf(w), w.LastContact.Round(time.Second)))
 	}
 	if len(live) == 0 {
-		s.findingLine("workers", "No worker reports to the masters: no file can be read or written. Start one (goosefs worker).")
+		s.findingLine("workers", "No worker reports to the masters: nothing is cached, and no large file can be written. Start one (goosefs worker).")
 		return false, nil
 	}
-	if len(lost) > 0 {
+	if len(lost) > 0 || !healthy {
 		return false, nil
 	}
 	return true, s.allWell("All workers are in working state.")
@@ -154,7 +158,9 @@ func checkStorage(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		return false, err
 	}
-	healthy = true
+	if healthy, err = s.printFaults(ctx, c, "storage", "stalled_disk", "failed_spool"); err != nil {
+		return false, err
+	}
 	for _, w := range workers {
 		said := false
 		for _, tier := range w.Tiers {

@@ -30,7 +30,7 @@ type configured struct {
 const sameRemedy = "Write one value into the properties file of each host, and start those processes again, one after the other."
 
 func checkConfiguration(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
-	list, err := processes(ctx, c, "all")
+	list, err := s.examined(ctx, c)
 	if err != nil {
 		return false, err
 	}

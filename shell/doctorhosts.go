@@ -19,7 +19,7 @@ func checkHosts(ctx context.Context, s *session, c cluster) (healthy bool, err e
 	if err != nil {
 		return false, err
 	}
-	list, err := processes(ctx, c, "all")
+	list, err := s.examined(ctx, c)
 	if err != nil {
 		return false, err
 	}

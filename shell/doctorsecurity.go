@@ -59,7 +59,7 @@ func onlyLocal(p process, properties map[string]string) bool {
 
 // checkSecurity says what is open to other hosts. These are hints: a cluster in a closed network may be meant so.
 func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
-	list, err := processes(ctx, c, "all")
+	list, err := s.examined(ctx, c)
 	if err != nil {
 		return false, err
 	}

@@ -487,8 +487,12 @@ func (f *fakeCluster) AddMaster(_ context.Context, addr string) error {
 	if err := f.mu.fails["quorum "+addr]; err != nil {
 		return err
 	}
-	f.mu.state.Masters = append(f.mu.state.Masters, client.Master{Address: strings.Replace(addr, ":26002", ":26000", 1), JournalAddress: addr, Available: true, Learner: true})
+	f.mu.state.Masters = append(f.mu.state.Masters, client.Master{Address: strings.Replace(addr, ":26002", ":26000", 1), JournalAddress: addr, Available: true})
 	return nil
+}
+
+func (f *fakeCluster) Health(context.Context, bool) (client.Health, error) {
+	return client.Health{}, nil
 }
 
 func (f *fakeCluster) RemoveMaster(_ context.Context, addr string) error {

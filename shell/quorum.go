@@ -30,7 +30,7 @@ func quorumAddVerb() verb {
 		name: "add", args: "-domain MASTER -address HOST:PORT",
 		summary: "add a master to the quorum",
 		about: "The new master must be running, with empty folders, and with one of the masters in its goosefs.master.embedded.journal.addresses. " +
-			"It copies the journal first and then gets a vote. The cluster keeps working meanwhile.",
+			"It copies the journal first, and the command returns when it votes. The cluster keeps working meanwhile.",
 		examples: []string{"goosefs fsadmin journal quorum add -domain MASTER -address master-2:9202"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{domainFlag(), addressFlag("journal address of the new master, HOST:PORT")}
@@ -38,6 +38,9 @@ func quorumAddVerb() verb {
 		run: func(ctx context.Context, s *session) error {
 			return s.onQuorum(ctx, func(c cluster, addr string) error {
 				if err := c.AddMaster(ctx, addr); err != nil {
+					return err
+				}
+				if err := awaitVote(ctx, c, addr); err != nil {
 					return err
 				}
 				return s.printf("Added server at: %s to quorum: MASTER\n", addr)

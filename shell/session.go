@@ -24,6 +24,7 @@ type session struct {
 	opened   cluster    // once asked for
 	loaded   *conf.Conf // once asked for
 	reported error      // the last failure that was reported
+	checkup  checkup    // of doctor
 }
 
 func newSession(flags *cli.Context, e env) *session {

@@ -1,6 +1,9 @@
 package console
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // chart is the traffic of a span of time that ends now, in columns of equal length.
 type chart struct {
@@ -14,6 +17,9 @@ type chart struct {
 type column struct {
 	Ago  time.Duration
 	Rate traffic // bytes a second
+
+	sum     traffic
+	covered time.Duration // by samples
 
 	CacheY, CacheHeight   float64
 	SourceY, SourceHeight float64
@@ -35,9 +41,9 @@ func chartOf(samples []sample, now time.Time) chart {
 	}
 	for from := now.Truncate(step).Add(step - c.Span); !from.After(now); from = from.Add(step) {
 		sum, covered := within(samples, from, from.Add(step))
-		col := column{Ago: now.Sub(from)}
+		col := column{Ago: now.Sub(from), sum: sum, covered: covered}
 		if seconds := covered.Seconds(); seconds > 0 {
-			col.Rate = traffic{int64(float64(sum.Cache) / seconds), int64(float64(sum.Source) / seconds)}
+			col.Rate = traffic{Cache: int64(float64(sum.Cache) / seconds), Source: int64(float64(sum.Source) / seconds)}
 		}
 		for c.Top < col.Rate.Total() {
 			c.Top *= 2
@@ -62,7 +68,8 @@ func within(samples []sample, from, to time.Time) (sum traffic, covered time.Dur
 		length := s.to.Sub(s.from)
 		if common := min(length, to.Sub(from), s.to.Sub(from), to.Sub(s.from)); common > 0 {
 			part := float64(common) / float64(length)
-			sum, covered = sum.plus(traffic{int64(part * float64(s.Cache)), int64(part * float64(s.Source))}), covered+common
+			sum = sum.combine(s.traffic, func(have, n int64) int64 { return have + int64(math.Round(part*float64(n))) })
+			covered += common
 		}
 	}
 	return sum, covered

@@ -310,7 +310,7 @@ func TestFailingSource(t *testing.T) {
 		}
 		_, page = b.do("GET", "/sources", "")
 	}
-	b.await("/", "The source of /w*b has failed", remedy)
+	b.await("/", "The source of /w*b (", "No data is at risk")
 }
 
 type deaf struct{}

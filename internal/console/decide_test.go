@@ -50,12 +50,12 @@ func TestQuorum(t *testing.T) {
 
 func TestBetweenReadings(t *testing.T) {
 	at := time.Unix(1e9, 0)
-	last := reading{at, map[string]counter{"goes on": {time.Hour, traffic{100, 10}}, "cleared": {time.Hour, traffic{500, 500}}, "gone": {time.Hour, traffic{9, 9}}}}
+	last := reading{at, map[string]counter{"goes on": {time.Hour, traffic{Cache: 100, Source: 10}}, "cleared": {time.Hour, traffic{Cache: 500, Source: 500}}, "gone": {time.Hour, traffic{Cache: 9, Source: 9}}}}
 	now := reading{at.Add(5 * time.Second), map[string]counter{
-		"goes on": {time.Hour, traffic{130, 11}}, "cleared": {time.Hour, traffic{1, 1}},
-		"just started": {time.Second, traffic{1000, 2000}}, "new leader": {time.Hour, traffic{1 << 40, 0}},
+		"goes on": {time.Hour, traffic{Cache: 130, Source: 11}}, "cleared": {time.Hour, traffic{Cache: 1, Source: 1}},
+		"just started": {time.Second, traffic{Cache: 1000, Source: 2000}}, "new leader": {time.Hour, traffic{Cache: 1 << 40, Source: 0}},
 	}}
-	if got, want := between(last, now).traffic, (traffic{1030, 2001}); got != want {
+	if got, want := between(last, now).traffic, (traffic{Cache: 1030, Source: 2001}); got != want {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
@@ -66,7 +66,7 @@ func TestChart(t *testing.T) {
 	for i, span := range map[int]time.Duration{12: 5 * time.Minute, 120: 20 * time.Minute, 2000: time.Hour} {
 		for h.samples = nil; i > 0; i-- {
 			from := now.Add(-time.Duration(i) * sampleEvery)
-			h.add(sample{from, from.Add(sampleEvery), traffic{15 << 20, 5 << 20}})
+			h.add(sample{from, from.Add(sampleEvery), traffic{Cache: 15 << 20, Source: 5 << 20}})
 		}
 		c := chartOf(h.all(), now)
 		col := c.Columns[len(c.Columns)-2]
@@ -233,5 +233,15 @@ func TestAStarInANameIsNoPattern(t *testing.T) {
 	f := fileOf(client.Info{Path: "/st*r", Length: 1, Persistence: "PERSISTED", Blocks: []client.Block{{Length: 1}}}, 1)
 	if len(f.Why) != 1 || !strings.HasSuffix(f.Why[0].Remedy, `goosefs fs load '/st\*r'`) {
 		t.Error(f.Why)
+	}
+}
+
+func TestPlots(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	c := chartOf([]sample{{now.Add(-10 * time.Second), now, traffic{Written: 10 << 20, Changes: 10, Failed: 1, Reads: 4, ReadMicros: 12_000}}}, now)
+	for i, want := range []string{"1\u00a0MB/s", "60/min", "6/min", "3ms"} {
+		if p := c.Plots()[i]; len(p.Bars) != 1 || p.Bars[0].Text != want || p.Bars[0].Height > 100 {
+			t.Errorf("%s: %+v, want %s", p.Title, p.Bars, want)
+		}
 	}
 }

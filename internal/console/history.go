@@ -15,21 +15,36 @@ const (
 	historyFor  = time.Hour
 )
 
-// history is what the cluster has read in the last hour, as far as this master has run. Each master keeps its own, in memory.
+// history is what the cluster has done in the last hour, as far as this master has run. Each master keeps its own, in memory.
 type history struct {
 	mu      sync.Mutex
 	samples []sample // the oldest first
 }
 
-// traffic is in bytes.
+// traffic is what the cluster has done in some time.
 type traffic struct {
-	Cache  int64 // that readers got from the cache
-	Source int64 // that workers fetched from sources
+	Cache   int64 // bytes that readers got from the cache
+	Source  int64 // bytes that workers fetched from sources
+	Written int64 // bytes that clients wrote to workers
+
+	Changes           int64 // of the namespace
+	Failed            int64 // reads and writes of workers
+	Reads, ReadMicros int64 // of workers, and the time that they took together
 }
 
-func (t traffic) plus(o traffic) traffic { return traffic{t.Cache + o.Cache, t.Source + o.Source} }
+// combine applies f to each count of two.
+func (t traffic) combine(o traffic, f func(a, b int64) int64) traffic {
+	return traffic{
+		f(t.Cache, o.Cache), f(t.Source, o.Source), f(t.Written, o.Written),
+		f(t.Changes, o.Changes), f(t.Failed, o.Failed), f(t.Reads, o.Reads), f(t.ReadMicros, o.ReadMicros),
+	}
+}
 
-// Total is the sum of both.
+func (t traffic) plus(o traffic) traffic {
+	return t.combine(o, func(a, b int64) int64 { return a + b })
+}
+
+// Total is the sum of the bytes that were read.
 func (t traffic) Total() int64 { return t.Cache + t.Source }
 
 // sample is the traffic between two readings.
@@ -78,12 +93,15 @@ func read(ctx context.Context, f *client.FS) (r reading, err error) {
 	if err != nil {
 		return r, err
 	}
+	health, _ := f.Health(ctx, false) // an older leader counts no changes
 	local, err := f.LocalReads(ctx)
 	r = reading{time.Now(), map[string]counter{
-		fmt.Sprint(state.AnsweredBy, " ", state.Started.UnixMilli()): {state.Now.Sub(state.Started), traffic{Cache: local}},
+		fmt.Sprint(state.AnsweredBy, " ", state.Started.UnixMilli()): {state.Now.Sub(state.Started), traffic{Cache: local, Changes: health.Changes}},
 	}}
 	for _, w := range workers {
-		r.counters[fmt.Sprint(w.ID, " ", w.Since.UnixMilli())] = counter{state.Now.Sub(w.Since), traffic{w.FromCache, w.FromUFS}}
+		r.counters[fmt.Sprint(w.ID, " ", w.Since.UnixMilli())] = counter{state.Now.Sub(w.Since), traffic{
+			Cache: w.FromCache, Source: w.FromUFS, Written: w.Written, Failed: w.Failed, Reads: w.Reads, ReadMicros: w.ReadTime.Microseconds(),
+		}}
 	}
 	return r, err
 }
@@ -93,7 +111,7 @@ func between(last, now reading) sample {
 	s := sample{from: last.at, to: now.at}
 	for key, c := range now.counters {
 		if before, known := last.counters[key]; known || c.age <= now.at.Sub(last.at) {
-			s.traffic = s.plus(traffic{max(0, c.Cache-before.Cache), max(0, c.Source-before.Source)})
+			s.traffic = s.plus(c.combine(before.traffic, func(now, was int64) int64 { return max(0, now-was) }))
 		}
 	}
 	return s

@@ -23,6 +23,13 @@ type overview struct {
 	Workers     workerSum
 	Files, Dirs int64
 	Pending     *client.MountBacklog // nil: not known
+	Risk        *risk                // nil: not known
+}
+
+// risk is the data that does not reach its source unless somebody acts.
+type risk struct {
+	Stranded int64 // files whose only copy is on a worker that cannot serve it
+	Parked   int64 // changes
 }
 
 func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
@@ -36,15 +43,14 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 		return o, err
 	}
 	o.Workers = sumOf(workers)
-	if last := c.doctor.latest(ctx, fmt.Sprint(v.quorum.Leader, v.quorum.Silent(), len(v.quorum.state.Problems), o.Workers.Live, o.Workers.Lost)); last != nil {
+	health, err := v.fs.Health(ctx, false)
+	if err == nil { // an older leader cannot tell
+		o.Risk = &risk{Stranded: health.FilesAtRisk}
+	}
+	if last := c.doctor.latest(ctx, fmt.Sprint(v.quorum.Leader, v.quorum.Silent(), len(v.quorum.state.Problems), o.Workers.Live, o.Workers.Lost, len(health.Faults))); last != nil {
 		o.Checked, o.MeanGet = true, last.meanGet
 		o.Problems, o.Hints = findingsFor(v.SeesAll, byClientAddress(last.findings, v.quorum.state.Masters), last.failure)
 	}
-	failing, err := v.sourceFindings(ctx, c.watch.failing(time.Now()))
-	if err != nil {
-		return o, err
-	}
-	o.Problems = append(o.Problems, failing...)
 	if o.MeanGet > 0 {
 		o.RequestsSaved = o.Chart.Cache / o.MeanGet
 	}
@@ -53,6 +59,9 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 		total := backlog.Total()
 		total.Path, total.Reason = "", "" // they have names
 		o.Pending = &total
+		if o.Risk != nil {
+			o.Risk.Parked = total.Parked
+		}
 	} else if !isDenied(err) {
 		return o, err
 	}
@@ -70,24 +79,4 @@ func byClientAddress(findings []shell.Finding, masters []client.Master) []shell.
 		}
 	}
 	return findings
-}
-
-// sourceFindings words what [sourceWatch.failing] has found.
-func (v *visit) sourceFindings(ctx context.Context, failing map[int64]int64) (found []shell.Finding, err error) {
-	if len(failing) == 0 {
-		return nil, nil
-	}
-	mounts, err := v.fs.Mounts(ctx)
-	for _, m := range mounts {
-		if failing[m.ID] == 0 {
-			continue
-		}
-		f := shell.Finding{Category: "sources", Problem: "Requests to a source fail", Remedy: "It is in a directory that you may not list."}
-		if v.maySee(ctx, m.Path) {
-			f.Problem = fmt.Sprintf("The source of %s has failed %s", m.Path, counted(failing[m.ID], "recent request"))
-			f.Remedy = "To see why: goosefs fs ls -f " + shellPattern(m.Path)
-		}
-		found = append(found, f)
-	}
-	return found, err
 }

@@ -6,8 +6,12 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// Decommission has a worker leave the cluster, or stay after all.
+// Decommission has a worker leave the cluster, or stay after all. Each master forgets a lost worker or proxy by itself, leader or not.
 func (s *adminService) Decommission(_ context.Context, req *clusterpb.DecommissionRequest) (*clusterpb.DecommissionReply, error) {
+	if at := req.GetWorker(); !req.GetStay() && (s.registry.Dismiss(at) || s.health.DismissProxy(at)) {
+		s.log.Info("an administrator said that a lost process is gone", "address", at)
+		return &clusterpb.DecommissionReply{Forgotten: true}, nil
+	}
 	if _, err := s.leads(); err != nil {
 		return nil, err
 	}

@@ -10,14 +10,26 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// LostFiles walks through the whole namespace: what is lost is written nowhere.
+// LostFiles walks through the whole namespace: what is lost is written nowhere. It lists a file as soon as its worker cannot serve it.
 func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRequest) (*clusterpb.LostFileList, error) {
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
 	list := &clusterpb.LostFileList{}
+	stranded := s.stranded()
 	err := s.walk(ctx, func(at string, n *metastore.Inode) {
 		index, found := s.firstLostBlock(n, s.now())
+		block := wire.BlockID(n.ID, index)
+		if b, is := stranded[n.ID]; is && !found {
+			index, block, found = wire.BlockIndex(b.Block), b.Block, true
+		}
+		if n.Patched && len(stranded) > 0 {
+			for _, part := range s.store.Parts(n.ID) {
+				if b, is := stranded[part.ID]; is {
+					block, found = b.Block, true
+				}
+			}
+		}
 		if !found {
 			return
 		}
@@ -25,7 +37,7 @@ func (s *adminService) LostFiles(ctx context.Context, req *clusterpb.LostFilesRe
 			return
 		}
 		file := &clusterpb.LostFile{Path: at, Length: n.Length, Block: index}
-		if had := s.registry.Holders(wire.BlockID(n.ID, index), s.now()).GetHolders(); len(had) > 0 {
+		if had := s.registry.Holders(block, s.now()).GetHolders(); len(had) > 0 {
 			file.Holder = had[0]
 		}
 		list.Files = append(list.Files, file)

@@ -23,7 +23,9 @@ import (
 	"goosefs/roles/inspect"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/audit"
+	"goosefs/roles/master/internal/health"
 	"goosefs/roles/master/internal/jobs"
+	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
@@ -90,6 +92,8 @@ type Master struct {
 	reservations  reservations
 	checker       *access.Checker
 	visitors      *visitors.Desk
+	health        *health.Service
+	readThrough   *readthrough.Service
 
 	mu struct {
 		sync.Mutex
@@ -126,6 +130,7 @@ func Start(o Options) (*Master, error) {
 	if o.SyncAtStart {
 		m.metadata.atStart.since = m.started
 	}
+	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
 	m.journal = &journalService{Master: m}
 	m.settings = &pathSettings{Master: m}
 	m.expiries = semaphore.NewWeighted(ttlRemovals)
@@ -213,6 +218,8 @@ func (m *Master) serveClients() error {
 	objects := m.newObjects()
 	clusterpb.RegisterObjectsServer(services, objects)
 	clusterpb.RegisterDescriptionsServer(services, objects)
+	clusterpb.RegisterHealthServer(services, m.health)
+	pb.RegisterBlockWorkerServer(services, m.readThrough)
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})
 	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
 	certificates := m.serveCertificates(server)

@@ -19,6 +19,7 @@ func (m *Master) Metrics(p *metrics.Page) {
 	}
 	_, requests := m.sources.meters.Counts()
 	p.Requests(requests)
+	p.Counter("goosefs_master_read_through_bytes_total", "Bytes that this master has read from sources for clients that reached no worker.", float64(m.readThrough.Sent()))
 	if !m.inCluster.Load() {
 		return
 	}
@@ -28,6 +29,7 @@ func (m *Master) Metrics(p *metrics.Page) {
 	if role.Leader == m.identity.ID {
 		m.clusterMetrics(p)
 		m.writebackMetrics(p)
+		m.healthMetrics(p)
 	}
 }
 

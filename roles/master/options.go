@@ -45,6 +45,8 @@ type Options struct {
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
 	SyncAtStart  bool              // with a SyncInterval above 0, nothing from before the start is fresh
 
+	ReadThroughRate int64 // bytes a second that clients without a worker may read by way of this master; 0: none
+
 	BlockSize     int64         // of files that are found or made; its property's default
 	ContentBytes  int64         // of small files that the masters keep until they are persisted; 256 MiB by default, negative: none
 	StripeSize    int64         // bytes of a file that one worker owns in a row; 1 GiB by default
@@ -229,6 +231,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		RootOptions:     trimmed(c, "goosefs.master.mount.table.root.option."),
 		UFSOptions:      UFSOptions(c),
 		UFSTimeout:      c.Duration("goosefs.master.ufs.timeout"),
+		ReadThroughRate: c.Bytes("goosefs.master.read.through.rate"),
 		OutageWait:      c.Duration("goosefs.master.ufs.outage.wait"),
 		UFSCalls:        c.Int("goosefs.master.metadata.sync.ufs.prefetch.pool.size"),
 		BlockSize:       c.Bytes("goosefs.user.block.size.bytes.default"),

@@ -2,7 +2,9 @@ package master
 
 import (
 	"context"
+	"net"
 	"slices"
+	"strconv"
 	"time"
 
 	"goosefs/wire/clusterpb"
@@ -43,8 +45,16 @@ func (s *workerManagerService) GetWorkerInfoList(ctx context.Context, _ *pb.GetW
 			reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(w))
 		}
 	}
+	host, port, err := net.SplitHostPort(s.leaderAddress())
+	if len(reply.WorkerInfos) == 0 && s.options.ReadThroughRate > 0 && err == nil {
+		number, _ := strconv.Atoi(port)
+		reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(&clusterpb.WorkerStatus{WorkerId: leaderAsWorker, Host: host, RpcPort: int32(number), Live: true}))
+	}
 	return reply, nil
 }
+
+// leaderAsWorker is the id under which the leader is listed while it stands in for the workers. Their ids are odd.
+const leaderAsWorker = 2
 
 // firstWorker is how long after a master's start its workers should have found it.
 const firstWorker = 5 * time.Second

@@ -53,6 +53,7 @@ type Options struct {
 	CopiesEvery      time.Duration  // the same
 	NameLease        time.Duration  // the same. A client can use a lease only if a write takes less time
 	WorkerTimeout    time.Duration  // a silent worker is lost; 10 s by default
+	ReadThroughRate  int64          // bytes a second that the leader reads for clients without a worker; none by default
 	OpenUFS          master.OpenUFS // by the URI's scheme by default
 	// How often masters cut their logs, and what they keep for followers; as in production by default.
 	SnapshotEntries, CatchUpEntries uint64
@@ -158,7 +159,7 @@ func (c *Cluster) StartMaster(i int) {
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
-		NameLease: c.options.NameLease, Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
+		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second

@@ -12,7 +12,7 @@ import (
 
 // A worker that drains turns new reads and writes away, and waits for those that it serves. Other calls go on.
 func TestDrain(t *testing.T) {
-	var w Worker
+	w := Worker{counts: new(counts)}
 	for method, active := range map[string]*activeStreams{
 		pb.BlockWorker_ReadBlock_FullMethodName:  &w.activeReads,
 		pb.BlockWorker_WriteBlock_FullMethodName: &w.activeWrites,
@@ -71,7 +71,7 @@ func TestDrainAndRegistration(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := (&Worker{reports: &reporter{}}).AwaitRegistration(ctx); err == nil {
+	if err := (&Worker{counts: new(counts), reports: &reporter{}}).AwaitRegistration(ctx); err == nil {
 		t.Error("registered with no master")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/client"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -15,15 +16,20 @@ import (
 const grantsKept = 100_000
 
 // grants knows who may use which file: from the capability that a caller shows, or else from the masters, whose consent is
-// remembered for [auth.GrantLife].
+// remembered for [auth.GrantLife]. While no master leads, a permission to read that held when the leader was last heard goes on holding.
 type grants struct {
 	ask   func(context.Context, *clusterpb.CheckFileRequest) error
 	epoch func() int // see [sources.epoch]
+
+	withoutLeader time.Duration // for how long such a permission holds
 
 	mu struct {
 		sync.Mutex
 		until map[grant]time.Time
 		keys  map[int64]toldKey // of all masters, by id
+
+		heard      time.Time // when a leader was last known
+		leaderless bool      // none was when the worker last looked
 	}
 }
 
@@ -52,7 +58,7 @@ func newGrants(ask func(context.Context, *clusterpb.CheckFileRequest) error, epo
 // allow fails unless the caller may read, or write, a file. c may be nil.
 func (g *grants) allow(ctx context.Context, who auth.Identity, file int64, write bool, c *pb.Capability) error {
 	want, now := grant{who, file, write, g.epoch()}, time.Now()
-	if g.known(want, c, now) {
+	if g.known(want, c, now) || g.outlastsLeader(want, c, now) {
 		return nil
 	}
 	err := g.ask(ctx, &clusterpb.CheckFileRequest{
@@ -64,8 +70,30 @@ func (g *grants) allow(ctx context.Context, who auth.Identity, file int64, write
 		return nil
 	case errno == syscall.EACCES:
 		return err
+	case client.Leaderless(err) && ctx.Err() == nil:
+		g.noteLeader(false, now)
+		if g.outlastsLeader(want, c, now) {
+			return nil
+		}
 	}
 	return unknown(file, err)
+}
+
+// noteLeader records whether a master leads.
+func (g *grants) noteLeader(leads bool, now time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mu.leaderless = !leads
+	if leads {
+		g.mu.heard = now
+	}
+}
+
+func (g *grants) outlastsLeader(want grant, c *pb.Capability, now time.Time) bool {
+	g.mu.Lock()
+	heard, leaderless := g.mu.heard, g.mu.leaderless
+	g.mu.Unlock()
+	return leaderless && !want.write && now.Sub(heard) < g.withoutLeader && g.known(want, c, heard)
 }
 
 func (g *grants) known(want grant, c *pb.Capability, now time.Time) bool {

@@ -40,6 +40,8 @@ type Options struct {
 
 	Permissions bool // the masters say who may use a file, and only superusers take away what is cached: Login's user, and who is in the supergroup
 	Supergroup  string
+	// WithoutLeader is how long permissions to read outlast the last leader; 0: only as long as they hold anyway.
+	WithoutLeader time.Duration
 
 	Limits limits.Limits // of each user; if all are zero, their properties' defaults
 
@@ -80,10 +82,11 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		Masters: c.MasterAddresses(), Report: c.Duration("goosefs.worker.block.heartbeat.interval"),
 		UFSWait:   c.Duration("goosefs.worker.ufs.timeout"),
 		FillRange: c.Bytes("goosefs.worker.fill.range.bytes"), FillConcurrency: c.Int("goosefs.worker.fill.concurrency"),
-		Socket:      c.String("goosefs.worker.data.server.domain.socket.address"),
-		Permissions: c.Bool("goosefs.security.authorization.permission.enabled"),
-		Supergroup:  c.String("goosefs.security.authorization.permission.supergroup"),
-		Network:     wire.TCP{Hosts: c.HostTable(), Log: log},
+		Socket:        c.String("goosefs.worker.data.server.domain.socket.address"),
+		Permissions:   c.Bool("goosefs.security.authorization.permission.enabled"),
+		Supergroup:    c.String("goosefs.security.authorization.permission.supergroup"),
+		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),
+		Network:       wire.TCP{Hosts: c.HostTable(), Log: log},
 		Limits: limits.Limits{
 			Calls: c.Int("goosefs.limits.user.calls"), Streams: c.Int("goosefs.limits.user.streams"), Sessions: c.Int("goosefs.limits.user.sessions"),
 			Message: int(c.Bytes("goosefs.worker.limits.message.size")),

@@ -61,6 +61,7 @@ func (r *reporter) followMasters() {
 		if err := w.masters.LearnMasters(w.ctx); err == nil {
 			r.reportTo(w.masters.Masters())
 		}
+		w.grants.noteLeader(w.Leader(w.ctx) != "", time.Now())
 	}
 }
 

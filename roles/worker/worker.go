@@ -108,6 +108,7 @@ func (w *Worker) start() (err error) {
 	w.openWrites, w.writtenBlocks = newOpenWrites(), newWrittenBlocks(w.cache)
 	w.sources = newSources(w.ctx, w.masters, w.openUFS, newBudget(o).share)
 	w.grants = newGrants(w.masters.CheckFile, w.sources.epoch)
+	w.grants.withoutLeader = o.WithoutLeader
 	w.counts = &counts{cache: w.cache, meters: w.sources.meters}
 	w.fills = newFills(w.ctx, w.counts, w.sources, o)
 	w.fills.assembler = w.masters

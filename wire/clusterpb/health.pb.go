@@ -159,7 +159,7 @@ type HealthReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Faults        []*Fault               `protobuf:"bytes,1,rep,name=faults,proto3" json:"faults,omitempty"`
 	FilesAtRisk   int64                  `protobuf:"varint,2,opt,name=files_at_risk,json=filesAtRisk,proto3" json:"files_at_risk,omitempty"` // whose only copy is on a worker that cannot serve it
-	Writes        *WriteCounts           `protobuf:"bytes,3,opt,name=writes,proto3" json:"writes,omitempty"`
+	Changes       int64                  `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`                              // that the leader has committed since it started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,11 +208,11 @@ func (x *HealthReport) GetFilesAtRisk() int64 {
 	return 0
 }
 
-func (x *HealthReport) GetWrites() *WriteCounts {
+func (x *HealthReport) GetChanges() int64 {
 	if x != nil {
-		return x.Writes
+		return x.Changes
 	}
-	return nil
+	return 0
 }
 
 type Fault struct {
@@ -283,59 +283,6 @@ func (x *Fault) GetRemedy() string {
 	return ""
 }
 
-// WriteCounts are what the leader has counted since it started.
-type WriteCounts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Changes       int64                  `protobuf:"varint,1,opt,name=changes,proto3" json:"changes,omitempty"` // commands that it has proposed and applied
-	Nanos         int64                  `protobuf:"varint,2,opt,name=nanos,proto3" json:"nanos,omitempty"`     // that they took together
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WriteCounts) Reset() {
-	*x = WriteCounts{}
-	mi := &file_cluster_health_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WriteCounts) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WriteCounts) ProtoMessage() {}
-
-func (x *WriteCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WriteCounts.ProtoReflect.Descriptor instead.
-func (*WriteCounts) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *WriteCounts) GetChanges() int64 {
-	if x != nil {
-		return x.Changes
-	}
-	return 0
-}
-
-func (x *WriteCounts) GetNanos() int64 {
-	if x != nil {
-		return x.Nanos
-	}
-	return 0
-}
-
 type ProxyReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`    // host:port
@@ -347,7 +294,7 @@ type ProxyReport struct {
 
 func (x *ProxyReport) Reset() {
 	*x = ProxyReport{}
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +306,7 @@ func (x *ProxyReport) String() string {
 func (*ProxyReport) ProtoMessage() {}
 
 func (x *ProxyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +319,7 @@ func (x *ProxyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport.ProtoReflect.Descriptor instead.
 func (*ProxyReport) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{6}
+	return file_cluster_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ProxyReport) GetAddress() string {
@@ -404,7 +351,7 @@ type ProxyReply struct {
 
 func (x *ProxyReply) Reset() {
 	*x = ProxyReply{}
-	mi := &file_cluster_health_proto_msgTypes[7]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +363,7 @@ func (x *ProxyReply) String() string {
 func (*ProxyReply) ProtoMessage() {}
 
 func (x *ProxyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[7]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +376,7 @@ func (x *ProxyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReply.ProtoReflect.Descriptor instead.
 func (*ProxyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{7}
+	return file_cluster_health_proto_rawDescGZIP(), []int{6}
 }
 
 var File_cluster_health_proto protoreflect.FileDescriptor
@@ -442,19 +389,16 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\tPingReply\x12\x18\n" +
 	"\apadding\x18\x01 \x01(\fR\apadding\"4\n" +
 	"\rHealthRequest\x12#\n" +
-	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\"\x9e\x01\n" +
+	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\"\x7f\n" +
 	"\fHealthReport\x121\n" +
 	"\x06faults\x18\x01 \x03(\v2\x19.goosefs.cluster.v1.FaultR\x06faults\x12\"\n" +
-	"\rfiles_at_risk\x18\x02 \x01(\x03R\vfilesAtRisk\x127\n" +
-	"\x06writes\x18\x03 \x01(\v2\x1f.goosefs.cluster.v1.WriteCountsR\x06writes\"g\n" +
+	"\rfiles_at_risk\x18\x02 \x01(\x03R\vfilesAtRisk\x12\x18\n" +
+	"\achanges\x18\x03 \x01(\x03R\achanges\"g\n" +
 	"\x05Fault\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
 	"\aproblem\x18\x03 \x01(\tR\aproblem\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"=\n" +
-	"\vWriteCounts\x12\x18\n" +
-	"\achanges\x18\x01 \x01(\x03R\achanges\x12\x14\n" +
-	"\x05nanos\x18\x02 \x01(\x03R\x05nanos\"v\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"v\n" +
 	"\vProxyReport\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x1a\n" +
 	"\bstopping\x18\x02 \x01(\bR\bstopping\x121\n" +
@@ -479,32 +423,30 @@ func file_cluster_health_proto_rawDescGZIP() []byte {
 	return file_cluster_health_proto_rawDescData
 }
 
-var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_cluster_health_proto_goTypes = []any{
 	(*PingRequest)(nil),   // 0: goosefs.cluster.v1.PingRequest
 	(*PingReply)(nil),     // 1: goosefs.cluster.v1.PingReply
 	(*HealthRequest)(nil), // 2: goosefs.cluster.v1.HealthRequest
 	(*HealthReport)(nil),  // 3: goosefs.cluster.v1.HealthReport
 	(*Fault)(nil),         // 4: goosefs.cluster.v1.Fault
-	(*WriteCounts)(nil),   // 5: goosefs.cluster.v1.WriteCounts
-	(*ProxyReport)(nil),   // 6: goosefs.cluster.v1.ProxyReport
-	(*ProxyReply)(nil),    // 7: goosefs.cluster.v1.ProxyReply
+	(*ProxyReport)(nil),   // 5: goosefs.cluster.v1.ProxyReport
+	(*ProxyReply)(nil),    // 6: goosefs.cluster.v1.ProxyReply
 }
 var file_cluster_health_proto_depIdxs = []int32{
 	4, // 0: goosefs.cluster.v1.HealthReport.faults:type_name -> goosefs.cluster.v1.Fault
-	5, // 1: goosefs.cluster.v1.HealthReport.writes:type_name -> goosefs.cluster.v1.WriteCounts
-	4, // 2: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
-	0, // 3: goosefs.cluster.v1.Probe.Ping:input_type -> goosefs.cluster.v1.PingRequest
-	2, // 4: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
-	6, // 5: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
-	1, // 6: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
-	3, // 7: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
-	7, // 8: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	4, // 1: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
+	0, // 2: goosefs.cluster.v1.Probe.Ping:input_type -> goosefs.cluster.v1.PingRequest
+	2, // 3: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
+	5, // 4: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
+	1, // 5: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
+	3, // 6: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
+	6, // 7: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_health_proto_init() }
@@ -518,7 +460,7 @@ func file_cluster_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_health_proto_rawDesc), len(file_cluster_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -193,6 +193,8 @@ func open(method string) bool {
 		clusterpb.Cluster_Status_FullMethodName,
 		clusterpb.Cluster_ListWorkers_FullMethodName,
 		clusterpb.Cluster_Sources_FullMethodName,
+		clusterpb.Health_CheckHealth_FullMethodName,
+		pb.BlockWorker_ReadBlock_FullMethodName,   // its handler checks the file
 		clusterpb.Console_Login_FullMethodName,    // the link gives the caller's own rights
 		clusterpb.Process_Describe_FullMethodName, // without secrets
 		clusterpb.Process_HotFiles_FullMethodName,

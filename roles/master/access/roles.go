@@ -34,5 +34,5 @@ func ofWorkers(method string) bool {
 	case clusterpb.Workers_ServiceDesc.ServiceName, clusterpb.FileSources_ServiceDesc.ServiceName, clusterpb.Access_ServiceDesc.ServiceName:
 		return true
 	}
-	return method == clusterpb.AccessKeys_FindAccessKey_FullMethodName
+	return method == clusterpb.AccessKeys_FindAccessKey_FullMethodName || method == clusterpb.Health_ReportProxy_FullMethodName
 }

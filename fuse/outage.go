@@ -1,0 +1,236 @@
+package fuse
+
+import (
+	"context"
+	"io/fs"
+	"iter"
+	"path"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/client"
+)
+
+// outageAfter is how long a call has to find no leader before a mount does without one. An election takes a second or two.
+const outageAfter = 3 * time.Second
+
+// outageTree is the tree of a read-only mount that goes on while no master leads, for up to [Options.WithoutLeader].
+//
+// An outage begins when the stream of invalidations is lost and a probe then finds no leader. It ends when the stream is back or a
+// master answers a probe, if only to refuse. Meanwhile Stat and List answer from what the mount knew, unless a push had voided that.
+// Calls that are waiting for a leader when it begins are answered so, too. All else waits as ever.
+//
+// Such an answer must never count as confirmed. So [outageTree.streamBack] comes before [trust.alive]: whoever still sees the outage has
+// dated its question before the new stream.
+type outageTree struct {
+	Tree
+	m *view
+
+	mu       sync.Mutex
+	begun    context.Context       // done during an outage; replaced at its end
+	begin    context.CancelFunc    // of begun
+	listings map[string]*cachedDir // by path, as of the loss of the stream; it is replaced, never changed
+	stop     context.CancelFunc    // ends the probes; nil: the stream is up
+}
+
+func newOutageTree(m *view) *outageTree {
+	t := &outageTree{Tree: m.tree, m: m}
+	t.begun, t.begin = context.WithCancel(context.Background())
+	return t
+}
+
+// streamLost is called before the directory cache is cleared. t may be nil.
+func (t *outageTree) streamLost() {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stop != nil {
+		return
+	}
+	ctx, stop := context.WithTimeout(t.m.serving, t.m.opts.WithoutLeader)
+	t.listings, t.stop = t.m.dirs.snapshot(), stop
+	t.m.running.Go(func() { t.probe(ctx) })
+}
+
+// streamBack is called for each message of the stream. t may be nil.
+func (t *outageTree) streamBack() {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stop != nil {
+		t.stop()
+		t.listings, t.stop = nil, nil
+		t.setLocked(false)
+	}
+}
+
+// probe asks for a leader again and again, until the stream is back or the time is over.
+func (t *outageTree) probe(ctx context.Context) {
+	for ctx.Err() == nil {
+		round, cancel := context.WithTimeout(ctx, outageAfter)
+		_, err := t.Tree.Workers(round)
+		<-round.Done()
+		cancel()
+		t.mu.Lock()
+		if ctx.Err() != context.Canceled { // else the stream is back
+			t.setLocked(ctx.Err() == nil && client.Leaderless(err))
+		}
+		t.mu.Unlock()
+	}
+}
+
+func (t *outageTree) setLocked(outage bool) {
+	switch was := t.begun.Err() != nil; {
+	case outage && !was:
+		t.m.log.Warn("no master leads: serving the names that this mount knows, which may be stale", "for_at_most", t.m.opts.WithoutLeader)
+		t.begin()
+	case was && !outage:
+		t.m.log.Info("no longer serving names without a leader")
+		t.begun, t.begin = context.WithCancel(context.Background())
+	}
+}
+
+func (t *outageTree) state() (begun context.Context, listings map[string]*cachedDir) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.begun, t.listings
+}
+
+// untilOutage returns a context for a call to the masters that ends when an outage begins, if the answer is known by then.
+func (t *outageTree) untilOutage(ctx context.Context, known func() bool) (call context.Context, end func()) {
+	begun, _ := t.state()
+	call, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(begun, func() {
+		if known() {
+			cancel()
+		}
+	})
+	return call, func() {
+		stop()
+		cancel()
+	}
+}
+
+// Stat implements [Tree].
+func (t *outageTree) Stat(ctx context.Context, at string, o client.StatOptions) (client.Info, error) {
+	if o != (client.StatOptions{}) {
+		return t.Tree.Stat(ctx, at, o)
+	}
+	for {
+		switch info, absent, known := t.known(at); {
+		case absent:
+			return info, &fs.PathError{Op: "stat", Path: at, Err: syscall.ENOENT}
+		case known:
+			return info, nil
+		}
+		call, end := t.untilOutage(ctx, func() bool {
+			_, _, known := t.known(at)
+			return known
+		})
+		info, err := t.Tree.Stat(call, at, o)
+		interrupted := err != nil && call.Err() != nil && ctx.Err() == nil
+		end()
+		if !interrupted {
+			return info, err
+		}
+	}
+}
+
+// known is what the mount knows of a path during an outage.
+func (t *outageTree) known(at string) (info client.Info, absent, known bool) {
+	if begun, _ := t.state(); begun.Err() == nil {
+		return info, false, false
+	}
+	if _, _, found := t.m.find(at); found.node != 0 {
+		n := node{t.m, found.node}
+		if a := t.m.answers.find(n.id); a != nil && a.info.Path == at && !a.info.Gone && pushed(a.info) && a.asked >= n.voided(a.info.Dir) {
+			return a.info, false, true
+		}
+	}
+	listing := t.listing(path.Dir(at))
+	if listing == nil || at == "/" {
+		return info, false, false
+	}
+	info, exists := listing.list.find(path.Base(at))
+	return info, !exists, !exists || pushed(info)
+}
+
+// voided is [node.forgotten], except that a change of a directory's entries does not count: no path through it would be known otherwise.
+func (n node) voided(dir bool) moment {
+	if !dir {
+		return n.forgotten()
+	}
+	return max(n.m.pushes.of(n.id).below, n.m.pushes.of(n.m.nodes.parent(n.id)).below)
+}
+
+// listing is that of a directory during an outage, or nil.
+func (t *outageTree) listing(at string) *cachedDir {
+	begun, listings := t.state()
+	if begun.Err() == nil {
+		return nil
+	}
+	return listings[at]
+}
+
+// List implements [Tree]. A listing that an outage interrupts goes on behind its last name.
+func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) iter.Seq2[client.Info, error] {
+	if o != (client.StatOptions{}) {
+		return t.Tree.List(ctx, at, o)
+	}
+	return func(yield func(client.Info, error) bool) {
+		last := ""
+		for t.listLive(ctx, at, &last, yield) {
+			listing := t.listing(at)
+			if listing == nil {
+				continue
+			}
+			entries := listing.list.read()
+			for info, more := entries.next(); more; info, more = entries.next() {
+				if info.Name > last && !yield(info, nil) {
+					break
+				}
+			}
+			return
+		}
+	}
+}
+
+// listLive yields the leader's entries behind last. It reports whether an outage has interrupted it.
+func (t *outageTree) listLive(ctx context.Context, at string, last *string, yield func(client.Info, error) bool) (interrupted bool) {
+	if t.listing(at) != nil {
+		return true
+	}
+	call, end := t.untilOutage(ctx, func() bool { return t.listing(at) != nil })
+	defer end()
+	before := *last
+	for info, err := range t.Tree.List(call, at, client.StatOptions{}) {
+		if err != nil && call.Err() != nil && ctx.Err() == nil {
+			return true
+		}
+		if err == nil && before != "" && info.Name <= before {
+			continue
+		}
+		*last = info.Name
+		if !yield(info, err) {
+			break
+		}
+	}
+	return false
+}
+
+// snapshot returns the complete listings, by path. They do not change.
+func (c *dirCache) snapshot() map[string]*cachedDir {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := make(map[string]*cachedDir, c.mu.recent.Len())
+	for e := c.mu.recent.Front(); e != nil; e = e.Next() {
+		dir := e.Value.(*cachedDir)
+		all[dir.list.path] = dir
+	}
+	return all
+}

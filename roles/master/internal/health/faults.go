@@ -1,0 +1,120 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/secrets"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
+)
+
+// The kinds of faults. Clients and alerts know them by these names.
+const (
+	dataAtRisk   = "data_at_risk"
+	lostWorker   = "lost_worker"
+	silentWorker = "silent_worker"
+	failedDisk   = "failed_disk"
+	failedSpool  = "failed_spool"
+	stalledDisk  = "stalled_disk"
+	source       = "source"
+	proxy        = "proxy"
+	slowMount    = "slow_mount"
+)
+
+// Count returns the number of faults of each kind, also of those that have none.
+func Count(faults []*clusterpb.Fault) map[string]int {
+	counts := make(map[string]int)
+	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, failedDisk, failedSpool, stalledDisk, source, proxy, slowMount} {
+		counts[kind] = 0
+	}
+	for _, f := range faults {
+		counts[f.GetKind()]++
+	}
+	return counts
+}
+
+func riskFaults(atRisk map[int64]string) (faults []*clusterpb.Fault) {
+	files := make(map[string]int)
+	for _, worker := range atRisk {
+		files[worker]++
+	}
+	for _, worker := range slices.Sorted(maps.Keys(files)) {
+		faults = append(faults, &clusterpb.Fault{
+			Kind: dataAtRisk, Subject: worker,
+			Problem: fmt.Sprintf("Data is at risk: the only copy of %d file(s) is on worker %s, which cannot serve it.", files[worker], worker),
+			Remedy:  "Bring that worker back with its disks, and do not empty them. goosefs fsadmin report lost lists the files.",
+		})
+	}
+	return faults
+}
+
+func workerFaults(workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault) {
+	for _, w := range workers {
+		at, ago := addressOf(w), (time.Duration(w.GetLastContactMs()) * time.Millisecond).Round(time.Second)
+		add := func(kind, problem, remedy string) {
+			faults = append(faults, &clusterpb.Fault{Kind: kind, Subject: at, Problem: problem, Remedy: remedy})
+		}
+		switch {
+		case !w.GetLive():
+			add(lostWorker, fmt.Sprintf("Worker %s is lost: its last report came %s ago.", at, ago), "Start it on its host.")
+			continue
+		case w.GetSilent():
+			add(silentWorker, fmt.Sprintf("Worker %s is silent: it is connected, but its last report came %s ago.", at, ago),
+				"Check whether its process is stopped or its host hangs, and the network between it and the masters. It comes back by itself.")
+			continue
+		}
+		for _, d := range w.GetHealth().GetDisks() {
+			problem := fmt.Sprintf("Worker %s has a %s disk at %s: %s.", at, d.GetState(), d.GetPath(), d.GetDetail())
+			const replace = "Look at the disk: dmesg, and the worker's log. Mount or replace it, and start the worker again."
+			switch {
+			case d.GetState() != "failed":
+				add(stalledDisk, problem, "Look at the disk: dmesg, iostat. It comes back into service by itself when it recovers. Otherwise replace it, and start the worker again.")
+			case d.GetSpool():
+				add(failedSpool, problem, replace)
+			default:
+				add(failedDisk, problem, replace)
+			}
+		}
+	}
+	return faults
+}
+
+// sourceFaults takes the failures of the leader's probes, by mount id, and those of the workers' reads.
+func sourceFaults(mounts []metastore.Mount, probed map[int64]string, workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault) {
+	read, readers := make(map[int64]string), make(map[int64][]string)
+	for _, w := range workers {
+		for _, s := range w.GetHealth().GetSources() {
+			if id := s.GetMountId(); w.GetLive() && !w.GetSilent() {
+				read[id], readers[id] = s.GetFailure(), append(readers[id], addressOf(w))
+			}
+		}
+	}
+	for _, m := range mounts {
+		var how string
+		switch at := readers[m.ID]; {
+		case probed[m.ID] != "":
+			how = "fails: " + probed[m.ID]
+		case len(at) > 1:
+			how = fmt.Sprintf("fails the reads of worker %s and %d more: %s", at[0], len(at)-1, read[m.ID])
+		case len(at) == 1:
+			how = fmt.Sprintf("fails the reads of worker %s: %s", at[0], read[m.ID])
+		default:
+			continue
+		}
+		faults = append(faults, &clusterpb.Fault{
+			Kind: source, Subject: m.Path,
+			Problem: fmt.Sprintf("The source of %s (%s) %s.", m.Path, secrets.MaskURI(m.UFS), strings.TrimSuffix(how, ".")),
+			Remedy:  "Check that it runs, and that masters and workers reach it. If its credentials have changed, give all its options anew: goosefs fs updateMount --option KEY=VALUE ... " + m.Path,
+		})
+	}
+	return faults
+}
+
+func addressOf(w *clusterpb.WorkerStatus) string {
+	return wire.HostPort(w.GetHost(), int(w.GetRpcPort()))
+}

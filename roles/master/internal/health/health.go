@@ -1,0 +1,73 @@
+// Package health finds the faults of a cluster that its leader can know of. Doctor, the console and the metrics all show this one list,
+// so they agree.
+//
+//	faults.go   words what is wrong, from what is known: pure functions
+//	sources.go  probes the sources
+//	proxies.go  takes the heartbeats of proxies
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/wire/clusterpb"
+)
+
+// Leader is what the service needs of the master.
+type Leader struct {
+	// Leads fails unless this master leads.
+	Leads   func() error
+	Workers func() []*clusterpb.WorkerStatus
+	Mounts  func() []metastore.Mount
+	// Probe sends one request to the source of a mount.
+	Probe func(context.Context, metastore.Mount) error
+	// AtRisk maps each file whose only copy is on a worker that cannot serve it to that worker's address.
+	AtRisk func() map[int64]string
+	// Changes counts the commands that this master has committed.
+	Changes func() int64
+	// Go runs work in the background. Its context ends with the master.
+	Go func(work func(context.Context))
+}
+
+// Service answers the calls about health.
+type Service struct {
+	clusterpb.UnimplementedHealthServer
+	leader  Leader
+	sources sources
+	proxies proxies
+}
+
+// New makes the service.
+func New(leader Leader) *Service {
+	return &Service{leader: leader, sources: sources{probe: leader.Probe, start: leader.Go}}
+}
+
+// CheckHealth lists the faults.
+func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest) (*clusterpb.HealthReport, error) {
+	if err := s.leader.Leads(); err != nil {
+		return nil, err
+	}
+	if req.GetProbeSources() {
+		s.sources.await(ctx, s.leader.Mounts())
+	}
+	return s.Report(), ctx.Err()
+}
+
+// Report lists the faults without waiting. It starts a probe of each source that has failed, so that a repair shows in a later report.
+func (s *Service) Report() *clusterpb.HealthReport {
+	workers, mounts, atRisk := s.leader.Workers(), s.leader.Mounts(), s.leader.AtRisk()
+	return &clusterpb.HealthReport{FilesAtRisk: int64(len(atRisk)), Changes: s.leader.Changes(), Faults: slices.Concat(
+		riskFaults(atRisk), workerFaults(workers), sourceFaults(mounts, s.sources.failing(mounts), workers), s.proxies.faults(time.Now()),
+	)}
+}
+
+// ReportProxy takes a proxy's heartbeat.
+func (s *Service) ReportProxy(_ context.Context, r *clusterpb.ProxyReport) (*clusterpb.ProxyReply, error) {
+	s.proxies.note(r, time.Now())
+	return &clusterpb.ProxyReply{}, nil
+}
+
+// DismissProxy forgets the dead proxy at an address, and reports whether there was one.
+func (s *Service) DismissProxy(address string) bool { return s.proxies.dismiss(address, time.Now()) }

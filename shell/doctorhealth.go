@@ -1,0 +1,99 @@
+package shell
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"goosefs/client"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// checkup is what the checks of one run of doctor share.
+type checkup struct {
+	health *client.Health  // once asked for
+	skip   map[string]bool // addresses of workers that do not answer, and have been named for that
+}
+
+// printFaults prints the leader's faults of some kinds, and reports whether there are none. Older masters know of none.
+func (s *session) printFaults(ctx context.Context, c cluster, category string, kinds ...string) (healthy bool, err error) {
+	probe := category == "sources"
+	if s.checkup.health == nil || probe {
+		h, err := c.Health(ctx, probe)
+		if err != nil && !isUnknownCall(err) {
+			return false, err
+		}
+		s.checkup.health = &h
+	}
+	healthy = true
+	for _, f := range s.checkup.health.Faults {
+		if slices.Contains(kinds, f.Kind) {
+			s.finding(category, "", f.Problem, f.Remedy, false)
+			healthy = false
+		}
+	}
+	return healthy, nil
+}
+
+func checkSources(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
+	if healthy, err = s.printFaults(ctx, c, "sources", "source"); !healthy {
+		return false, err
+	}
+	return true, s.allWell("No source is known to fail.")
+}
+
+func checkClients(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
+	if healthy, err = s.printFaults(ctx, c, "clients", "proxy", "slow_mount"); !healthy {
+		return false, err
+	}
+	return true, s.allWell("No proxy or mount is known to be at fault.")
+}
+
+// reachAtOnce is how many workers doctor calls at the same time.
+const reachAtOnce = 32
+
+// printUnreachable names the workers that report to the masters, but do not answer this host. It reports whether there are none.
+func (s *session) printUnreachable(ctx context.Context, c cluster, live []client.Worker) (healthy bool) {
+	failures := make([]error, len(live))
+	var calls errgroup.Group
+	calls.SetLimit(reachAtOnce)
+	for i, w := range live {
+		if !mayNotAnswer(w) {
+			calls.Go(func() error {
+				_, failures[i] = c.Process(ctx, addressOf(w))
+				return nil
+			})
+		}
+	}
+	_ = calls.Wait()
+	s.checkup.skip = make(map[string]bool)
+	for i, err := range failures {
+		if at := addressOf(live[i]); err != nil && !isUnknownCall(err) && ctx.Err() == nil {
+			s.checkup.skip[at] = true
+			s.finding("workers", "", fmt.Sprintf("Worker %s does not answer this host, though the masters list it as live: %v.", at, err),
+				"Check whether its process is stopped, and the network between the two hosts, in both directions.", false)
+		}
+	}
+	return len(s.checkup.skip) == 0
+}
+
+// mayNotAnswer reports whether a worker has a fault that doctor names, and that may keep it from describing its host.
+func mayNotAnswer(w client.Worker) bool {
+	return w.Silent || slices.ContainsFunc(w.Disks, func(d client.DiskFault) bool { return d.State == "hung" })
+}
+
+// examined are the processes that doctor asks about themselves.
+func (s *session) examined(ctx context.Context, c cluster) ([]process, error) {
+	list, err := allMasters(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	workers, err := c.Workers(ctx)
+	for _, w := range workers {
+		if w.Live && !mayNotAnswer(w) && !s.checkup.skip[addressOf(w)] {
+			list = append(list, process{"worker", addressOf(w)})
+		}
+	}
+	return list, err
+}

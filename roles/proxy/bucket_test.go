@@ -15,14 +15,19 @@ import (
 
 // bucket mounts a stand-in for COS as the bucket "cos". While refusing is set, it refuses the requests of that method.
 func (s *stand) bucket(refusing *atomic.Value) *costest.Server {
-	b := costest.Start(s.t)
-	b.Fault = func(w http.ResponseWriter, r *http.Request) bool {
+	return s.faultyBucket(func(w http.ResponseWriter, r *http.Request) bool {
 		refused := refusing != nil && refusing.Load() == r.Method
 		if refused {
 			w.WriteHeader(http.StatusForbidden)
 		}
 		return refused
-	}
+	})
+}
+
+// faultyBucket is the same with a [costest.Server.Fault].
+func (s *stand) faultyBucket(fault func(http.ResponseWriter, *http.Request) bool) *costest.Server {
+	b := costest.Start(s.t)
+	b.Fault = fault
 	s.must(s.fs.Mount(s.t.Context(), "/cos", "cosn://"+b.Bucket, client.MountOptions{Options: map[string]string{
 		"fs.cosn.userinfo.secretId": b.ID, "fs.cosn.userinfo.secretKey": b.Secret, "fs.cosn.bucket.endpoint_suffix": b.Suffix, "fs.cosn.useHttps": "false",
 	}}))

@@ -85,7 +85,13 @@ func TestLargerThanTheCache(t *testing.T) {
 
 func TestPartsSideBySideNeverFillTheCache(t *testing.T) {
 	s, part := start(t, rolestest.Options{Masters: 3, Quota: smallCache}), noise(1, minPart)
-	b := s.bucket(nil)
+	var beforePart atomic.Pointer[func()] // once
+	b := s.faultyBucket(func(_ http.ResponseWriter, r *http.Request) bool {
+		if do := beforePart.Load(); r.URL.Query().Has("partNumber") && do != nil && beforePart.CompareAndSwap(do, nil) {
+			(*do)()
+		}
+		return false
+	})
 	u, parts := s.uploadTo("/cos/k"), make([]string, 5)
 	var sending sync.WaitGroup
 	for i := range parts {
@@ -95,11 +101,33 @@ func TestPartsSideBySideNeverFillTheCache(t *testing.T) {
 	if s.wantKeys(b, "[]"); b.Uploads() != 1 {
 		t.Errorf("the bucket has %d uploads", b.Uploads())
 	}
-	s.cluster.StopMaster(s.cluster.Leader())
-	s.cluster.WaitForWorkers(1)
+
+	// While the completion sends the cached part, another program takes the key.
 	u.parts = strings.Join(parts, "")
-	u.complete().ok()
-	if got, _ := b.Get("k"); string(got) != strings.Repeat(part, len(parts)) {
+	beforePart.Store(new(func() { b.Put("k", []byte("theirs")) }))
+	if a := u.complete(); a.code() != s3err.OperationAborted {
+		t.Errorf("the completion: %d %s", a.status, a.body)
+	}
+	s.do("GET /cos/k", "").is(200, "theirs")
+
+	// The leader dies at the same point of the next one.
+	u.add(len(parts)+1, "end")
+	sent, stopped, answered := make(chan struct{}), make(chan struct{}), make(chan answer, 1)
+	beforePart.Store(new(func() { close(sent); <-stopped }))
+	go func() { answered <- u.complete() }()
+	select {
+	case <-sent:
+	case a := <-answered:
+		t.Fatalf("no part was cached: %s", a.body)
+	}
+	s.cluster.StopMaster(s.cluster.Leader())
+	close(stopped)
+	if a := <-answered; a.code() != "" { // the new leader may not have heard of a worker yet
+		t.Log("asked again after", a.body)
+		s.cluster.WaitForWorkers(1)
+		u.complete().ok()
+	}
+	if got, _ := b.Get("k"); string(got) != strings.Repeat(part, len(parts))+"end" {
 		t.Errorf("the bucket has %d bytes", len(got))
 	}
 }

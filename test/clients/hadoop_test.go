@@ -28,6 +28,7 @@ import (
 	"goosefs/test/engines"
 	"goosefs/test/program"
 	"goosefs/ufs/cosn/costest"
+	"goosefs/ufs/s3/s3test"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
@@ -62,9 +63,17 @@ func TestHadoopFileSystem(t *testing.T) {
 		return false
 	}
 	c.createNamespace(bucket, "/below")
-	c.junit(t, "Behavior", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket, "-Dtest.mount="+c.mountPoint())
+	gateway := s3test.Start(t, false)
+	others := map[string]string{"s3a": c.mountAs(t, gateway, "s3a"), "oss": c.mountAs(t, gateway, "oss")}
+	c.junit(t, "Behavior", "-Dtest.uri=gfs://"+c.addresses(c.ports.master), "-Dtest.bucket="+bucket.Bucket, "-Dtest.mount="+c.mountPoint(),
+		"-Dtest.s3a="+others["s3a"], "-Dtest.oss="+others["oss"])
 	if got, _ := bucket.Get("below/dir/renamed"); string(got) != "by cosn" {
 		t.Errorf("the bucket has %q of what was written by cosn://", got)
+	}
+	for scheme, other := range others {
+		if got, _ := gateway.Get(t.Context(), other, "below/dir/renamed"); string(got) != "by "+scheme {
+			t.Errorf("the bucket has %q of what was written by %s://", got, scheme)
+		}
 	}
 	if got, _ := bucket.Get("below/upload/f"); len(got) != 2<<20 || bucket.Uploads() != 0 {
 		t.Errorf("the bucket has %d bytes of the file whose worker died, and %d unfinished uploads", len(got), bucket.Uploads())
@@ -263,6 +272,26 @@ func (c *cluster) createNamespace(s *costest.Server, folder string, options ...s
 	if !strings.Contains(c.goosefs("ns", "ls"), s.Bucket) {
 		c.t.Fatalf("no namespace: %s", out)
 	}
+}
+
+// mountAs makes a bucket with the object below/object, and mounts its folder below at /s3a or /oss, as a bucket of that kind.
+func (c *cluster) mountAs(t *testing.T, g *s3test.Gateway, scheme string) (bucket string) {
+	t.Helper()
+	bucket = g.Bucket(t)
+	must(t, g.Put(t.Context(), bucket, "below/object", []byte("from "+scheme)))
+	_, port, _ := strings.Cut(g.Endpoint, ":")
+	uri, options := "oss://", []string{"fs.oss.endpoint=http://s3.localhost:" + port, "fs.oss.region=us-east-1", "fs.oss.accessKeyId=" + g.Key, "fs.oss.accessKeySecret=" + g.Secret}
+	if scheme == "s3a" {
+		uri, options = "s3://", []string{"fs.s3a.endpoint=http://" + g.Endpoint, "aws.accessKeyId=" + g.Key, "aws.secretKey=" + g.Secret}
+	}
+	args := []string{"fs", "mount"}
+	for _, o := range options {
+		args = append(args, "--option", o)
+	}
+	if out := c.goosefs(append(args, "/"+scheme, uri+bucket+"/below")...); !strings.Contains(out, "Mounted") {
+		t.Fatalf("no mount: %s", out)
+	}
+	return bucket
 }
 
 // mountPoint mounts the cluster, once, until the test ends.

@@ -150,6 +150,23 @@ public class Names extends Harness {
     assertTrue(Files.exists(other));
   }
 
+  /** Each has a bucket, of which the folder below is mounted. */
+  @Test
+  public void s3aAndOssPathsAreServedByTheirMounts() throws Exception {
+    for (String scheme : Arrays.asList("s3a", "oss")) {
+      String bucket = scheme + "://" + System.getProperty("test." + scheme);
+      FileSystem fs = connectTo(bucket, MASTERS);
+      Path object = new Path(bucket + "/below/object");
+      assertEquals("from " + scheme, text(fs, object));
+      await(() -> Cluster.ask("goosefs fs stat /" + scheme + "/object").contains("inGooseFSPercentage=100"));
+      write(fs, new Path("/below/dir/f"), ("by " + scheme).getBytes(UTF_8));
+      FileContext.getFileContext(URI.create(bucket), configuration(MASTERS)).rename(new Path("/below/dir/f"), new Path("/below/dir/renamed"));
+      assertEquals(bucket + "/below/dir/renamed", fs.listStatus(new Path("/below/dir"))[0].getPath().toString());
+      assertEquals("by " + scheme, text(connect(), new Path("/" + scheme + "/dir/renamed")));
+      fails(IOException.class, "is in no namespace", () -> fs.exists(new Path("/other")));
+    }
+  }
+
   /** It must not bring a class that an engine has too. */
   @Test
   public void theJarHasOnlyItsOwnPackages() throws IOException {

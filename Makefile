@@ -24,7 +24,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -208,6 +208,10 @@ record:
 # writes its table to docs/chaos.md.
 chaos:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestChaos$$' ./test/chaos -for $(or $(DURATION),1h) -docs $(CURDIR)/docs
+
+# half-dead has clients read and doctor look while disks hang or are slow, processes are stopped and links work one way, in about 5 minutes; needs root.
+half-dead:
+	$(GO) test -count=1 -timeout 0 -v -run 'Test(HalfDead|Epochs)$$' ./test/chaos -half-dead '$(or $(FAULTS),.)'
 
 # write-chaos has programs write through a mount to a folder and a bucket, for 15 minutes, or DURATION=1m, while processes are killed and
 # power is cut; needs root.

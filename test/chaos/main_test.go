@@ -22,6 +22,7 @@ type options struct {
 	keep     string
 	docs     string
 	kills    int
+	halfDead string
 	writes   time.Duration
 }
 
@@ -37,6 +38,7 @@ func TestMain(m *testing.M) {
 	flag.StringVar(&said.keep, "keep", "", "the folder for what is left of red histories; a new temporary one by default")
 	flag.StringVar(&said.docs, "docs", "", "the folder of documents that get the result")
 	flag.IntVar(&said.kills, "kills", 0, "how often TestFailover kills the leader; 0: not at all")
+	flag.StringVar(&said.halfDead, "half-dead", "", "the faults of TestHalfDead, as a regular expression, and run TestEpochs; empty: a short share")
 	flag.Parse()
 	os.Exit(program.Main(m))
 }

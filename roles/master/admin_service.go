@@ -27,12 +27,10 @@ func (s *adminService) ChangeQuorum(ctx context.Context, req *clusterpb.QuorumCh
 	var err error
 	switch req.GetAction() {
 	case clusterpb.QuorumChange_ADD:
-		s.addingMember.Lock()
-		defer s.addingMember.Unlock()
-		err = s.addMember(ctx, addr)
+		err = s.quorum.Add(ctx, addr)
 	case clusterpb.QuorumChange_REMOVE:
 		var member raftlog.MemberStatus
-		if member, err = s.memberAt(addr); err == nil {
+		if member, err = s.quorum.MemberAt(addr); err == nil {
 			err = s.raft.Remove(ctx, member.ID)
 		}
 	case clusterpb.QuorumChange_ELECT:
@@ -58,7 +56,7 @@ const (
 func (s *adminService) elect(ctx context.Context, addr string) (string, error) {
 	var id uint64
 	if addr != "" {
-		member, err := s.memberAt(addr)
+		member, err := s.quorum.MemberAt(addr)
 		if err != nil {
 			return addr, err
 		}
@@ -69,7 +67,7 @@ func (s *adminService) elect(ctx context.Context, addr string) (string, error) {
 		err = s.raft.TransferLeadership(ctx, id)
 	}
 	if role, _ := s.raft.Watch(); err == nil && role.Leader != 0 {
-		addr = s.journalAddress(role.Leader)
+		addr = s.quorum.JournalAddress(role.Leader)
 	}
 	return addr, err
 }

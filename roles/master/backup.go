@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/membership"
 
 	"github.com/klauspost/compress/gzip"
 )
@@ -98,12 +99,12 @@ func syncFolder(dir string) error {
 
 // prepareStore makes the store's folder ready for a journal that is made now: of a cluster that begins with a backup it
 // holds that.
-func (m *Master) prepareStore(mode startMode) error {
+func (m *Master) prepareStore(mode membership.Mode) error {
 	file := m.options.Restore
 	if file == "" {
 		return nil
 	}
-	if mode == joinCluster {
+	if mode == membership.Join {
 		m.log.Info("ignoring the backup: this master joins an existing cluster", "file", file)
 		return nil
 	}
@@ -124,7 +125,7 @@ func (m *Master) prepareStore(mode startMode) error {
 		return err
 	}
 	if err = store.Restore(z); err == nil {
-		err = errors.Join(store.MarkRestored(), store.SkipIDs(randomID()), noteRestored(store, m.options.hasTLS(), m.now(), m.log))
+		err = errors.Join(store.MarkRestored(), store.SkipIDs(membership.RandomID()), noteRestored(store, m.options.hasTLS(), m.now(), m.log))
 	}
 	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/membership"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -28,11 +29,11 @@ func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clu
 		AnsweredBy: s.self.Address, Term: st.Term, Applied: stats.Applied,
 		Files: stats.Files, Directories: stats.Dirs, WebPort: int32(s.options.WebPort), SafeMode: leader == "" || leader == s.self.Address && notReady != nil,
 	}
-	reply.ClusterId, reply.Problems, reply.JournalFull = clusterName(s.identity.ClusterID), s.problems(), st.Full || s.store.Full()
+	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.identity.ClusterID), append(s.quorum.Problems(), s.secretProblems()...), st.Full || s.store.Full()
 	reply.Epoch, reply.Release, reply.Console = s.identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
 	reply.Hints = restoreHints(s.store, s.options.hasTLS(), s.now())
 	for _, member := range s.inConfigOrder(st.Members) {
-		addr := s.clientAddress(member.Member)
+		addr := s.quorum.ClientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{
 			Id: member.ID, Address: addr, JournalAddress: member.Address, Learner: member.Learner,
 			Leader: addr == leader && leader != "", Available: member.Active,

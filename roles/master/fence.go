@@ -7,11 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"syscall"
 
 	"goosefs/raftlog"
-	"goosefs/wire/clusterpb"
+	"goosefs/roles/master/internal/membership"
 )
 
 // A recovery (recover.go) begins a new epoch of the cluster. Two old members that come back could still elect a leader among
@@ -20,20 +18,6 @@ import (
 
 // fencedFile is the marker, in the journal's folder.
 const fencedFile = "FENCED"
-
-// fences says whether a master is of a later epoch of a cluster.
-func fences(p *clusterpb.Peer, cluster, epoch uint64) bool {
-	return p.GetClusterId() == cluster && p.GetRecovery().GetEpoch() > epoch
-}
-
-// heed fences this master if another one is of a later epoch, and says so.
-func (m *Master) heed(p *clusterpb.Peer) bool {
-	later := fences(p, m.identity.ClusterID, m.identity.Recovery.Epoch)
-	if later {
-		m.fence("master " + p.GetJournalAddress())
-	}
-	return later
-}
 
 // fence ends all that this master does for its cluster.
 func (m *Master) fence(witness string) {
@@ -60,19 +44,11 @@ func (m *Master) loadFence() error {
 }
 
 // introduce meets all masters once, if this one has been away.
-func (m *Master) introduce(mode startMode) {
+func (m *Master) introduce(mode membership.Mode) {
 	defer close(m.introduced)
-	if mode != resumeCluster {
-		return
+	if mode == membership.Resume {
+		m.quorum.Introduce(m.ctx)
 	}
-	for _, p := range m.peerConns.exchangeAll(m.ctx, m.otherMasters(), m.peer()) {
-		m.heed(p)
-	}
-}
-
-// otherMasters are the journal addresses of the other members and of the other configured masters.
-func (m *Master) otherMasters() []string {
-	return slices.Compact(slices.Sorted(slices.Values(append(m.otherMembers(), m.otherConfigured()...))))
 }
 
 // unfenced waits for introduce, and says whether this master may serve.
@@ -85,50 +61,31 @@ func (m *Master) unfenced(ctx context.Context) bool {
 	}
 }
 
-// wantFenceable refuses a program that would not keep the epoch of a recovered cluster.
-func (m *Master) wantFenceable(p *clusterpb.Peer) error {
-	if m.identity.Recovery.Epoch == 0 || p.GetRecovery() != nil {
-		return nil
-	}
-	return &raftError{fmt.Sprintf("%s runs a version that cannot join a recovered cluster: install the version of the other masters there (%s)", p.GetJournalAddress(), m.options.Release), syscall.EPERM}
-}
-
 // leaveOldEpoch waits until the recovered cluster has a leader. Then it empties the folders of this fenced master, if the recovery has
 // kept all that they hold. If not, they are the only record of lost changes, and an administrator decides.
-func (m *Master) leaveOldEpoch(ctx context.Context, s *search) error {
+func (m *Master) leaveOldEpoch(ctx context.Context) error {
 	o, old := m.options, m.identity
 	last, err := raftlog.End(o.JournalDir)
 	if err != nil {
 		return err
 	}
-	m.log.Warn("this master is fenced: waiting for the leader of the recovered cluster", "at", m.otherConfigured())
-	for ; ctx.Err() == nil; pause(ctx, 2*o.Heartbeat) {
-		for _, p := range m.peerConns.exchangeAll(ctx, m.otherConfigured(), m.peer()) {
-			if !fences(p, old.ClusterID, old.Recovery.Epoch) || p.GetLeader() == 0 {
-				continue
-			}
-			if !keptAll(recoveryOf(p.GetRecovery()), old.Recovery.Epoch, last) {
-				return m.takeOutOfService("its cluster was recovered without it, and its journal may hold changes that were lost; goosefs readJournal shows them")
-			}
-			m.log.Warn("the recovered cluster has all of this master's journal: emptying its folders to join again")
-			if err := os.RemoveAll(o.MetaDir); err != nil {
-				return err
-			}
-			if err := raftlog.Format(o.JournalDir); err != nil {
-				return err
-			}
-			s.note(p)
-			m.folder.Store(nil)
-			m.fenced.Store(false)
-			return nil
-		}
+	recovery, found := m.quorum.AwaitRecovery(ctx, old)
+	if !found {
+		return nil
 	}
+	if !membership.KeptAll(recovery, old.Recovery.Epoch, last) {
+		return m.takeOutOfService("its cluster was recovered without it, and its journal may hold changes that were lost; goosefs readJournal shows them")
+	}
+	m.log.Warn("the recovered cluster has all of this master's journal: emptying its folders to join again")
+	if err := os.RemoveAll(o.MetaDir); err != nil {
+		return err
+	}
+	if err := raftlog.Format(o.JournalDir); err != nil {
+		return err
+	}
+	m.quorum.SetFolder(nil)
+	m.fenced.Store(false)
 	return nil
-}
-
-// keptAll says whether a recovery has kept every committed entry of a journal of an epoch that ends at last.
-func keptAll(r raftlog.Recovery, epoch uint64, last raftlog.Position) bool {
-	return r.Before == epoch && last.Compare(r.Last) <= 0
 }
 
 // writeMarker makes a file, whole or not at all, and durable.

@@ -67,7 +67,7 @@ func decideFormat(wanted, logged int, members []memberFormat) formatStep {
 
 func (m *Master) formatStep(wanted int) formatStep {
 	known := map[uint64]memberFormat{m.identity.ID: {heard: true, format: m.options.Format}}
-	for _, p := range m.peers.known() {
+	for _, p := range m.quorum.Known() {
 		known[p.GetMemberId()] = memberFormat{heard: true, format: int(max(1, p.GetFormat())), release: p.GetRelease()}
 	}
 	var members []memberFormat

@@ -141,7 +141,7 @@ func (m *Master) runLeader(t *term) {
 	if !m.unfenced(t.ctx) {
 		return
 	}
-	m.wg.Go(func() { m.maintainMembers(t) })
+	m.wg.Go(func() { m.quorum.Maintain(t.ctx) })
 	if m.options.BackUpDaily {
 		m.wg.Go(func() { m.backUpDaily(t) })
 	}

@@ -25,6 +25,7 @@ import (
 	"goosefs/roles/master/internal/audit"
 	"goosefs/roles/master/internal/health"
 	"goosefs/roles/master/internal/jobs"
+	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/writeback"
@@ -48,28 +49,18 @@ type Master struct {
 	started time.Time
 	now     func() time.Time
 
-	// Who this master is, and what it has once it belongs to a cluster (bootstrap.go). Valid once inCluster is set.
-	inCluster      atomic.Bool
+	// Who this master is, and what it has once it belongs to a cluster (bootstrap.go). Valid once the quorum has joined.
+	quorum         *membership.Quorum
 	identity       raftlog.Identity
 	createdCluster bool // by this process
 	store          *metastore.Store
 	raft           *raftlog.Log
-	transport      *transport
 
-	folder     atomic.Pointer[raftlog.Identity] // whose journal the folder has, also before it is open; nil: it has none
-	introduced chan struct{}                    // closed when the other masters had their chance to fence this one
-	fenced     atomic.Bool                      // see fence.go
-	recovering sync.Mutex                       // held while a recovery is decided
+	introduced chan struct{} // closed when the other masters had their chance to fence this one
+	fenced     atomic.Bool   // see fence.go
+	recovering sync.Mutex    // held while a recovery is decided
 
-	history               history.Name // of the open journal
-	memberID, incarnation uint64       // of an empty folder, and of the process
-	peerConns             *peerConns
-	peers                 *peers
-	incarnations          *incarnations
-	journal               *journalService
-	addingMember          sync.Mutex  // held while somebody is taken in
-	disksFull             atomic.Bool // too many masters have full disks
-	removed               atomic.Bool // from its cluster, as another master said
+	history history.Name // of the open journal
 
 	leadership    leadership
 	retryCache    *retryCache
@@ -118,8 +109,7 @@ func Start(o Options) (*Master, error) {
 	m := &Master{
 		options: o, self: self, log: o.Log, started: time.Now(), now: time.Now, failed: make(chan struct{}), introduced: make(chan struct{}),
 		retryCache: &retryCache{}, sources: newSources(o), invalidations: newInvalidations(), clientMetrics: newClientMetrics(),
-		registry:  workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
-		peerConns: newPeerConns(o.Network), peers: newPeers(), incarnations: newIncarnations(o.Election),
+		registry: workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
 	}
 	m.keys, m.audit = m.sources.keys, openAudit(o)
 	m.conf.Store(o.Conf)
@@ -131,7 +121,7 @@ func Start(o Options) (*Master, error) {
 		m.metadata.atStart.since = m.started
 	}
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
-	m.journal = &journalService{Master: m}
+	m.quorum = m.newQuorum()
 	m.settings = &pathSettings{Master: m}
 	m.expiries = semaphore.NewWeighted(ttlRemovals)
 	if err := m.start(); err != nil {
@@ -161,18 +151,17 @@ func (m *Master) start() error {
 		if err := m.finishRecovery(); err != nil {
 			return err
 		}
-		return m.openAndServe(resumeCluster)
+		return m.openAndServe(membership.Resume)
 	case len(m.options.Masters) == 1:
-		return m.bootstrap(ctx, &search{})
+		return m.bootstrap(ctx)
 	}
 	m.bootstrapping.Go(func() {
-		var s search
 		var err error
 		if m.fenced.Load() {
-			err = m.leaveOldEpoch(ctx, &s)
+			err = m.leaveOldEpoch(ctx)
 		}
 		if err == nil && ctx.Err() == nil {
-			err = m.bootstrap(ctx, &s)
+			err = m.bootstrap(ctx)
 		}
 		if err != nil {
 			m.fail(err)
@@ -184,7 +173,7 @@ func (m *Master) start() error {
 // serveJournal listens on the address for other masters.
 func (m *Master) serveJournal() error {
 	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
-	clusterpb.RegisterRaftServer(server, m.journal)
+	m.quorum.Register(server)
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }
 
@@ -313,11 +302,9 @@ func (m *Master) Close() error {
 	for _, s := range servers {
 		s.Stop()
 	}
-	if m.transport != nil {
-		m.transport.close()
-	}
+	m.quorum.Stop()
 	m.wg.Wait()
-	m.peerConns.close()
+	m.quorum.Close()
 	if m.audit != nil {
 		m.audit.Close()
 	}
@@ -397,18 +384,7 @@ func (m *Master) notLeading(err error) error {
 }
 
 // leaderAddress is where clients find the leader, as far as this master knows.
-func (m *Master) leaderAddress() string {
-	role, _ := m.raft.Watch()
-	if role.Leader == m.identity.ID && !role.Leading {
-		return "" // not yet
-	}
-	for _, member := range m.raft.Members() {
-		if role.Leader == member.ID {
-			return m.clientAddress(member)
-		}
-	}
-	return ""
-}
+func (m *Master) leaderAddress() string { return m.quorum.LeaderAddress() }
 
 // head is the header of a command that makes nothing which somebody would own, with the caller's operation id, if any.
 // [Master.headOf] is for the others.

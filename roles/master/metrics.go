@@ -20,7 +20,7 @@ func (m *Master) Metrics(p *metrics.Page) {
 	_, requests := m.sources.meters.Counts()
 	p.Requests(requests)
 	p.Counter("goosefs_master_read_through_bytes_total", "Bytes that this master has read from sources for clients that reached no worker.", float64(m.readThrough.Sent()))
-	if !m.inCluster.Load() {
+	if !m.quorum.Joined() {
 		return
 	}
 	role, _ := m.raft.Watch()

@@ -12,12 +12,12 @@ func (m *Master) Ready(ctx context.Context) error {
 	if m.fenced.Load() {
 		return errors.New("this master is fenced: its cluster was recovered without it")
 	}
-	if !m.inCluster.Load() {
+	if !m.quorum.Joined() {
 		return errors.New("this master looks for its cluster: a majority of the masters is not there yet")
 	}
 	status := m.raft.Status()
 	switch {
-	case status.Removed || m.removed.Load():
+	case m.quorum.Removed():
 		return errors.New("this master was removed from its cluster")
 	case status.Leader == 0:
 		return errors.New("no master leads")
@@ -40,7 +40,7 @@ func (m *Master) Ready(ctx context.Context) error {
 
 // Leader is where clients find the leading master, as far as this one knows.
 func (m *Master) Leader(context.Context) string {
-	if !m.inCluster.Load() {
+	if !m.quorum.Joined() {
 		return ""
 	}
 	return m.leaderAddress()

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/membership"
 	"goosefs/wire/clusterpb"
 )
 
@@ -36,18 +37,7 @@ type recoveryOrder struct {
 func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverRequest) (*clusterpb.RecoveryPlan, error) {
 	s.recovering.Lock()
 	defer s.recovering.Unlock()
-	others := s.otherMasters()
-	answered := s.peerConns.exchangeAll(ctx, others, s.peer())
-	for _, p := range answered {
-		s.heed(p)
-	}
-	if s.fenced.Load() || s.removed.Load() || s.raft.Status().Removed {
-		return nil, &raftError{s.self.Journal + " is no longer a member of its cluster: nothing can be recovered from it", syscall.EPERM}
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err // the others had no time to answer
-	}
-	plan, err := decideRecovery(s.peer(), others, answered, req.GetMode())
+	plan, err := s.quorum.PlanRecovery(ctx, req.GetMode(), s.fenced.Load)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +76,8 @@ func (m *Master) orderRecovery() (epoch uint64, err error) {
 		cached = append(cached, files...)
 	}
 	now := m.now().UnixMilli()
-	order := recoveryOrder{Epoch: max(m.identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: randomID()}
-	if order.Gap, err = m.store.PlanGap(cached, randomID(), now); err != nil {
+	order := recoveryOrder{Epoch: max(m.identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID()}
+	if order.Gap, err = m.store.PlanGap(cached, membership.RandomID(), now); err != nil {
 		return 0, err
 	}
 	text, err := json.Marshal(order)
@@ -110,7 +100,7 @@ func (m *Master) finishRecovery() error {
 	}
 	var order recoveryOrder
 	if err := json.Unmarshal(text, &order); err != nil {
-		return &raftError{fmt.Sprintf("%s is damaged (%v): remove it, start this master, and run goosefs fsadmin journal recover if no master leads", path, err), syscall.EBADMSG}
+		return membership.Refusal(syscall.EBADMSG, "%s is damaged (%v): remove it, start this master, and run goosefs fsadmin journal recover if no master leads", path, err)
 	}
 	store, err := metastore.Open(o.MetaDir, o.storeOptions())
 	if err != nil {
@@ -126,7 +116,7 @@ func (m *Master) finishRecovery() error {
 	if m.identity, _, err = raftlog.Inspect(o.JournalDir); err != nil {
 		return err
 	}
-	m.folder.Store(new(m.identity))
+	m.quorum.SetFolder(new(m.identity))
 	if err := os.Remove(path); err != nil {
 		return err
 	}
@@ -137,23 +127,7 @@ func (m *Master) finishRecovery() error {
 // have sent other bytes under the number of a record.
 func tokenPrefix(id raftlog.Identity) string {
 	if id.Recovery.Epoch == 0 {
-		return clusterName(id.ClusterID)
+		return membership.ClusterName(id.ClusterID)
 	}
-	return fmt.Sprintf("%s-%x", clusterName(id.ClusterID), id.Recovery.Epoch)
-}
-
-func recoveryOf(r *clusterpb.Recovery) raftlog.Recovery {
-	return raftlog.Recovery{Epoch: r.GetEpoch(), Before: r.GetBefore(), Last: positionOf(r.GetLast())}
-}
-
-func recoveryMessage(r raftlog.Recovery) *clusterpb.Recovery {
-	return &clusterpb.Recovery{Epoch: r.Epoch, Before: r.Before, Last: positionMessage(r.Last)}
-}
-
-func positionOf(p *clusterpb.Position) raftlog.Position {
-	return raftlog.Position{Term: p.GetTerm(), Index: p.GetIndex()}
-}
-
-func positionMessage(p raftlog.Position) *clusterpb.Position {
-	return &clusterpb.Position{Term: p.Term, Index: p.Index}
+	return fmt.Sprintf("%s-%x", membership.ClusterName(id.ClusterID), id.Recovery.Epoch)
 }

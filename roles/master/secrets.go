@@ -83,7 +83,7 @@ func (m *Master) keyHolders() (members []sealing.Member) {
 	me := &clusterpb.Peer{}
 	m.tellKeys(me)
 	known := map[uint64]*clusterpb.Peer{}
-	for _, p := range m.peers.known() {
+	for _, p := range m.quorum.Known() {
 		known[p.GetMemberId()] = p
 	}
 	known[m.identity.ID] = me
@@ -160,7 +160,7 @@ func (m *Master) yieldForKeys(ctx context.Context) bool {
 	if target == 0 {
 		return false
 	}
-	m.log.Warn("transferring leadership to another master", "reason", "it has a key for secrets that this one lacks", "master", m.journalAddress(target))
+	m.log.Warn("transferring leadership to another master", "reason", "it has a key for secrets that this one lacks", "master", m.quorum.JournalAddress(target))
 	return m.raft.TransferLeadership(ctx, target) == nil
 }
 

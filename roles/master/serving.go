@@ -14,7 +14,7 @@ func (m *Master) AwaitService(ctx context.Context) error {
 }
 
 func (m *Master) serves() bool {
-	if !m.inCluster.Load() {
+	if !m.quorum.Joined() {
 		return false
 	}
 	if role, _ := m.raft.Watch(); role.Leader != m.identity.ID {
@@ -26,7 +26,7 @@ func (m *Master) serves() bool {
 
 // Alive goes through what everything else waits for, the log and the namespace, and returns unless one of them is stuck.
 func (m *Master) Alive() {
-	if m.inCluster.Load() {
+	if m.quorum.Joined() {
 		m.raft.Status()
 		m.rootReady()
 	}

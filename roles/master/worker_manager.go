@@ -45,8 +45,10 @@ func (s *workerManagerService) GetWorkerInfoList(ctx context.Context, _ *pb.GetW
 			reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(w))
 		}
 	}
-	host, port, err := net.SplitHostPort(s.leaderAddress())
-	if len(reply.WorkerInfos) == 0 && s.options.ReadThroughRate > 0 && err == nil {
+	if len(reply.WorkerInfos) > 0 || s.options.ReadThroughRate <= 0 {
+		return reply, nil
+	}
+	if host, port, err := net.SplitHostPort(s.leaderAddress()); err == nil {
 		number, _ := strconv.Atoi(port)
 		reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(&clusterpb.WorkerStatus{WorkerId: leaderAsWorker, Host: host, RpcPort: int32(number), Live: true}))
 	}

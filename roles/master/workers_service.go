@@ -8,6 +8,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -67,7 +68,7 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 		if report.GetWorkerId() <= 0 || worker != 0 && worker != report.GetWorkerId() {
 			return pathErr("report", report.GetHost(), syscall.EINVAL)
 		}
-		if id := clusterName(s.identity.ClusterID); report.GetClusterId() != id {
+		if id := membership.ClusterName(s.identity.ClusterID); report.GetClusterId() != id {
 			return pathErr("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
 		}
 		if report.GetEpoch() > s.identity.Recovery.Epoch {

@@ -1,8 +1,7 @@
-package master
+package membership
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"syscall"
 
@@ -13,7 +12,7 @@ import (
 // EALREADY if the cluster needs no recovery.
 func decideRecovery(me *clusterpb.Peer, others []string, answered []*clusterpb.Peer, mode clusterpb.RecoverRequest_Mode) (*clusterpb.RecoveryPlan, error) {
 	refuse := func(errno syscall.Errno, format string, args ...any) (*clusterpb.RecoveryPlan, error) {
-		return nil, &raftError{fmt.Sprintf(format, args...), errno}
+		return nil, Refusal(errno, format, args...)
 	}
 	if _, known := clusterpb.RecoverRequest_Mode_name[int32(mode)]; !known {
 		return refuse(syscall.ENOTSUP, "this master does not know recovery mode %d: upgrade it", mode)
@@ -37,7 +36,7 @@ func decideRecovery(me *clusterpb.Peer, others []string, answered []*clusterpb.P
 		case p.GetClusterId() == 0, fences(me, p.GetClusterId(), p.GetRecovery().GetEpoch()):
 			member.Journal = clusterpb.RecoveryPlan_Member_GONE
 		case p.GetClusterId() != me.GetClusterId():
-			return refuse(syscall.EPERM, "%s belongs to another cluster (%s): stop it and empty its folders first", addr, clusterName(p.GetClusterId()))
+			return refuse(syscall.EPERM, "%s belongs to another cluster (%s): stop it and empty its folders first", addr, ClusterName(p.GetClusterId()))
 		case p.GetLeader() != 0:
 			return refuse(syscall.EALREADY, "%s knows a leader: the cluster needs no recovery", addr)
 		default:

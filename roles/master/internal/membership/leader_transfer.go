@@ -1,4 +1,4 @@
-package master
+package membership
 
 import (
 	"context"
@@ -13,20 +13,20 @@ const slowDiskLimit = 10 * time.Second
 
 // transferFromBadDisk lets another lead if this leader's disk is full or slow and the other's is not; and notes whether so many
 // are full that nothing could be agreed on.
-func (m *Master) transferFromBadDisk(ctx context.Context) {
-	me := m.peer()
+func (q *Quorum) transferFromBadDisk(ctx context.Context) {
+	me := q.peer()
 	met := map[uint64]*clusterpb.Peer{me.GetMemberId(): me}
-	for _, p := range m.peers.recent(time.Now()) {
+	for _, p := range q.peers.recent(time.Now()) {
 		met[p.GetMemberId()] = p
 	}
-	d := decideTransfer(m.raft.Status().Members, met, me, m.raft.Slow())
-	m.disksFull.Store(d.disksFull)
+	d := decideTransfer(q.raft.Status().Members, met, me, q.raft.Slow())
+	q.disksFull.Store(d.disksFull)
 	if d.target == 0 {
 		return
 	}
-	m.log.Warn("transferring leadership to another master", "reason", d.reason, "master", m.journalAddress(d.target))
-	if err := m.raft.TransferLeadership(ctx, d.target); err != nil && ctx.Err() == nil {
-		m.log.Warn("leadership transfer failed", "reason", err)
+	q.log.Warn("transferring leadership to another master", "reason", d.reason, "master", q.JournalAddress(d.target))
+	if err := q.raft.TransferLeadership(ctx, d.target); err != nil && ctx.Err() == nil {
+		q.log.Warn("leadership transfer failed", "reason", err)
 	}
 }
 

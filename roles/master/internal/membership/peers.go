@@ -1,6 +1,7 @@
-package master
+package membership
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -131,36 +132,36 @@ func (a *peers) divergedMembers() map[uint64]string {
 	return copied
 }
 
-// exchangeWithPeers meets the other members, for as long as this master runs.
-func (m *Master) exchangeWithPeers() {
-	for pause(m.ctx, peerInterval) {
-		members := m.raft.Members()
-		m.transport.setMembers(members)
-		m.peers.removeExcept(members)
-		me := m.peer()
-		for _, p := range m.peerConns.exchangeAll(m.ctx, m.otherMembers(), me) {
-			if m.heed(p) || fences(me, p.GetClusterId(), p.GetRecovery().GetEpoch()) {
+// Watch meets the other members, until ctx ends.
+func (q *Quorum) Watch(ctx context.Context) {
+	for pause(ctx, peerInterval) {
+		members := q.raft.Members()
+		q.transport.setMembers(members)
+		q.peers.removeExcept(members)
+		me := q.peer()
+		for _, p := range q.peerConns.exchangeAll(ctx, q.otherMembers(), me) {
+			if q.heed(p) || fences(me, p.GetClusterId(), p.GetRecovery().GetEpoch()) {
 				continue
 			}
-			if p.GetRemoved() && !m.removed.Swap(true) {
-				m.log.Error("this master was removed from its cluster and serves no requests. To add it again, stop it, run goosefs fsadmin journal rejoin here, and start it")
+			if p.GetRemoved() && !q.removed.Swap(true) {
+				q.log.Error("this master was removed from its cluster and serves no requests. To add it again, stop it, run goosefs fsadmin journal rejoin here, and start it")
 			}
 			switch p.GetClusterId() {
 			case me.GetClusterId():
-				m.peers.note(p, time.Now())
+				q.peers.note(p, time.Now())
 			case 0: // it is about to join
 			default:
-				m.peers.noteForeign(p.GetJournalAddress(), p.GetClusterId(), time.Now())
+				q.peers.noteForeign(p.GetJournalAddress(), p.GetClusterId(), time.Now())
 			}
 		}
-		m.compareStates(m.peer())
+		q.compareStates(ctx, q.peer())
 	}
 }
 
 // otherMembers are the journal addresses of the other members.
-func (m *Master) otherMembers() (addrs []string) {
-	for _, p := range m.raft.Members() {
-		if p.ID != m.identity.ID {
+func (q *Quorum) otherMembers() (addrs []string) {
+	for _, p := range q.raft.Members() {
+		if p.ID != q.identity.ID {
 			addrs = append(addrs, p.Address)
 		}
 	}
@@ -168,23 +169,23 @@ func (m *Master) otherMembers() (addrs []string) {
 }
 
 // compareStates looks whether the members' states are the same, and ends this master if its own is the odd one out.
-func (m *Master) compareStates(me *clusterpb.Peer) {
+func (q *Quorum) compareStates(ctx context.Context, me *clusterpb.Peer) {
 	var voters []uint64
 	for _, p := range me.GetMembers() {
 		if !p.GetLearner() {
 			voters = append(voters, p.GetId())
 		}
 	}
-	comparable := slices.DeleteFunc(m.peers.recent(time.Now()), func(p *clusterpb.Peer) bool { return p.GetRelease() != me.GetRelease() })
+	comparable := slices.DeleteFunc(q.peers.recent(time.Now()), func(p *clusterpb.Peer) bool { return p.GetRelease() != me.GetRelease() })
 	for _, d := range decideDiverged(append(comparable, me), voters, me.GetLeader()) {
 		how := fmt.Sprintf("after %d commands its state differed from the other masters", d.commands)
 		if d.member == me.GetMemberId() {
-			m.peerConns.exchangeAll(m.ctx, m.otherMembers(), me) // so that they can say what became of it
-			m.fail(m.takeOutOfService(how))
+			q.peerConns.exchangeAll(ctx, q.otherMembers(), me) // so that they can say what became of it
+			q.cfg.Diverged(how)
 			return
 		}
-		if m.peers.noteDiverged(d.member, how) {
-			m.log.Error("a master's state differs from the others", "master", m.journalAddress(d.member), "how", how)
+		if q.peers.noteDiverged(d.member, how) {
+			q.log.Error("a master's state differs from the others", "master", q.JournalAddress(d.member), "how", how)
 		}
 	}
 }

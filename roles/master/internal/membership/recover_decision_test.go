@@ -1,4 +1,4 @@
-package master
+package membership
 
 import (
 	"errors"
@@ -79,7 +79,7 @@ func TestKeptAll(t *testing.T) {
 		epoch, term, index uint64
 		want               bool
 	}{{5, 2, 10, true}, {5, 1, 30, true}, {5, 2, 11, false}, {5, 3, 1, false}, {0, 1, 1, false}} {
-		if got := keptAll(r, c.epoch, raftlog.Position{Term: c.term, Index: c.index}); got != c.want {
+		if got := KeptAll(r, c.epoch, raftlog.Position{Term: c.term, Index: c.index}); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -92,7 +92,7 @@ func TestSearchWaitsForSilentMaster(t *testing.T) {
 	var s search
 	founds := func(second int64, answered ...*clusterpb.Peer) bool {
 		step := decideBootstrap(&clusterpb.Peer{JournalAddress: "a", MemberId: 1}, masters, answered)
-		return s.restrain(step, []string{"b", "c"}, answered, time.Unix(second, 0), 5*time.Second).mode == createCluster
+		return s.restrain(step, []string{"b", "c"}, answered, time.Unix(second, 0), 5*time.Second).mode == Create
 	}
 	if founds(0) || founds(100, b) || founds(104, b) || !founds(105, b) {
 		t.Error("a master that never answered is not waited for as long as the grace lasts")
@@ -110,16 +110,16 @@ func TestJoinLatestEpoch(t *testing.T) {
 		return &clusterpb.Peer{ClusterId: 7, Recovery: &clusterpb.Recovery{Epoch: epoch}, Members: []*clusterpb.Member{{Id: member}}}
 	}
 	me, masters := &clusterpb.Peer{MemberId: 9, JournalAddress: "a"}, []Member{{Journal: "a"}, {Journal: "b"}, {Journal: "c"}}
-	if b := decideBootstrap(me, masters, []*clusterpb.Peer{of(0, 9), of(5, 1)}); b.mode != resumeCluster {
+	if b := decideBootstrap(me, masters, []*clusterpb.Peer{of(0, 9), of(5, 1)}); b.mode != Resume {
 		t.Errorf("it joins a fenced master: %+v", b)
 	}
-	if b := decideBootstrap(me, masters, []*clusterpb.Peer{of(0, 9), of(5, 9)}); b.mode != joinCluster || b.recovery.Epoch != 5 {
+	if b := decideBootstrap(me, masters, []*clusterpb.Peer{of(0, 9), of(5, 9)}); b.mode != Join || b.recovery.Epoch != 5 {
 		t.Errorf("it does not join the recovered cluster: %+v", b)
 	}
 }
 
 func TestOlderProgramJoinsNoRecoveredCluster(t *testing.T) {
-	m := &Master{}
+	m := &Quorum{}
 	if err := m.wantFenceable(&clusterpb.Peer{}); err != nil {
 		t.Errorf("without a recovery: %v", err)
 	}

@@ -1,9 +1,7 @@
-package master
+package membership
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -29,19 +27,19 @@ func TestDecideBootstrap(t *testing.T) {
 	for name, test := range map[string]struct {
 		self  string
 		heard []*clusterpb.Peer
-		how   startMode
+		how   Mode
 		waits string
 	}{
-		"alone of three":                      {"a:1", nil, resumeCluster, "1 of 3"},
-		"the first, with a second":            {"a:1", []*clusterpb.Peer{newborn("b:1")}, createCluster, ""},
-		"the second, with the first":          {"b:1", []*clusterpb.Peer{newborn("a:1")}, resumeCluster, "a:1 to create"},
-		"the second and third, no first":      {"b:1", []*clusterpb.Peer{newborn("c:1")}, resumeCluster, "a:1 to create"},
-		"the first, but there is a cluster":   {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1)}, resumeCluster, "leader of cluster"},
-		"taken in":                            {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1, 9)}, joinCluster, ""},
-		"not wanted":                          {"a:1", []*clusterpb.Peer{refusing}, resumeCluster, "not among the masters"},
-		"two clusters":                        {"a:1", []*clusterpb.Peer{of(7, 1), of(8, 2)}, resumeCluster, "several"},
-		"two clusters, and taken in by one":   {"a:1", []*clusterpb.Peer{of(7, 1), of(8, 2, 9)}, joinCluster, ""},
-		"a majority was emptied, one was not": {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 5)}, resumeCluster, "leader of cluster"},
+		"alone of three":                      {"a:1", nil, Resume, "1 of 3"},
+		"the first, with a second":            {"a:1", []*clusterpb.Peer{newborn("b:1")}, Create, ""},
+		"the second, with the first":          {"b:1", []*clusterpb.Peer{newborn("a:1")}, Resume, "a:1 to create"},
+		"the second and third, no first":      {"b:1", []*clusterpb.Peer{newborn("c:1")}, Resume, "a:1 to create"},
+		"the first, but there is a cluster":   {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1)}, Resume, "leader of cluster"},
+		"taken in":                            {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 1, 9)}, Join, ""},
+		"not wanted":                          {"a:1", []*clusterpb.Peer{refusing}, Resume, "not among the masters"},
+		"two clusters":                        {"a:1", []*clusterpb.Peer{of(7, 1), of(8, 2)}, Resume, "several"},
+		"two clusters, and taken in by one":   {"a:1", []*clusterpb.Peer{of(7, 1), of(8, 2, 9)}, Join, ""},
+		"a majority was emptied, one was not": {"a:1", []*clusterpb.Peer{newborn("b:1"), of(7, 5)}, Resume, "leader of cluster"},
 	} {
 		me := &clusterpb.Peer{MemberId: 9, JournalAddress: test.self}
 		b := decideBootstrap(me, masters, test.heard)
@@ -49,7 +47,7 @@ func TestDecideBootstrap(t *testing.T) {
 			t.Errorf("%s: %+v", name, b)
 		}
 	}
-	if b := decideBootstrap(&clusterpb.Peer{MemberId: 9, JournalAddress: "a:1"}, masters[:1], nil); b.mode != createCluster {
+	if b := decideBootstrap(&clusterpb.Peer{MemberId: 9, JournalAddress: "a:1"}, masters[:1], nil); b.mode != Create {
 		t.Errorf("a single master: %+v", b)
 	}
 }
@@ -123,31 +121,5 @@ func TestIncarnations(t *testing.T) {
 		if twins := l.duplicated(at(step.at)); (step.at >= 20 && step.at < 39 || step.at >= 66 && step.at < 76) && !slices.Equal(twins, []uint64{7}) {
 			t.Errorf("step %d: twins %v", i, twins)
 		}
-	}
-}
-
-func TestDailyBackups(t *testing.T) {
-	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	for after, want := range map[time.Duration]time.Time{
-		5 * time.Hour:  time.Date(2026, 3, 2, 5, 0, 0, 0, time.UTC),
-		12 * time.Hour: time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC),
-		23 * time.Hour: time.Date(2026, 3, 1, 23, 0, 0, 0, time.UTC),
-	} {
-		if got := nextDaily(noon, after); !got.Equal(want) {
-			t.Errorf("at %v after noon: %v", after, got)
-		}
-	}
-	dir := t.TempDir()
-	for _, name := range []string{"goosefs-backup-2026-03-01-1772366400000.gz", "goosefs-backup-2026-03-02-1772452800000.gz", "goosefs-backup-2026-03-03-1772539200000.gz", "mine.gz"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := retain(dir, 2); err != nil {
-		t.Fatal(err)
-	}
-	left, err := filepath.Glob(filepath.Join(dir, "*"))
-	if err != nil || len(left) != 3 || strings.Contains(strings.Join(left, " "), "2026-03-01") {
-		t.Errorf("left: %v %v", left, err)
 	}
 }

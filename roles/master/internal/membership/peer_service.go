@@ -1,4 +1,4 @@
-package master
+package membership
 
 import (
 	"context"
@@ -19,34 +19,35 @@ import (
 // messages once there is a log.
 type journalService struct {
 	clusterpb.UnimplementedRaftServer
-	*Master
-	raft atomic.Pointer[raftService] // nil: not yet
+	quorum *Quorum
+	raft   atomic.Pointer[raftService] // nil: not yet
 }
 
 // Meet answers who this master is and how it is. A leader takes one in that has no cluster yet and may come.
 func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clusterpb.Peer, error) {
-	open := s.inCluster.Load()
-	me := s.peer()
+	q := s.quorum
+	open := q.open.Load()
+	me := q.peer()
 	if !open {
 		return me, nil
 	}
 	switch {
-	case s.heed(other):
+	case q.heed(other):
 	case other.GetClusterId() == 0:
-		if err := s.handleJoinRequest(other); err != nil {
+		if err := q.handleJoinRequest(other); err != nil {
 			me.Refused = err.Error()
 		}
 	case other.GetClusterId() != me.GetClusterId():
-		me.Refused = fmt.Sprintf("%s is a member of cluster %s, and %s of cluster %s", s.self.Journal, clusterName(me.GetClusterId()), other.GetJournalAddress(), clusterName(other.GetClusterId()))
-		if s.mayJoin(other.GetJournalAddress()) {
-			s.peers.noteForeign(other.GetJournalAddress(), other.GetClusterId(), time.Now())
+		me.Refused = fmt.Sprintf("%s is a member of cluster %s, and %s of cluster %s", q.cfg.Self.Journal, ClusterName(me.GetClusterId()), other.GetJournalAddress(), ClusterName(other.GetClusterId()))
+		if q.mayJoin(other.GetJournalAddress()) {
+			q.peers.noteForeign(other.GetJournalAddress(), other.GetClusterId(), time.Now())
 		}
 	case other.GetRecovery().GetEpoch() < me.GetRecovery().GetEpoch():
 		me.Removed = true // all that a program without recoveries understands
 	default:
-		me.Removed = s.Master.raft.Removed(other.GetMemberId())
-		s.peers.note(other, time.Now())
-		if err := s.incarnations.check(other.GetMemberId(), other.GetLife(), time.Now()); err != nil {
+		me.Removed = q.raft.Removed(other.GetMemberId())
+		q.peers.note(other, time.Now())
+		if err := q.incarnations.check(other.GetMemberId(), other.GetLife(), time.Now()); err != nil {
 			me.Refused = err.Error()
 		}
 	}
@@ -56,7 +57,7 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 // Messages takes raft's messages. Those of a leader that has just taken this master in wait until the log is open.
 func (s *journalService) Messages(stream grpc.ClientStreamingServer[clusterpb.RaftBatch, clusterpb.RaftAck]) error {
 	for s.raft.Load() == nil {
-		if !pause(stream.Context(), 20*time.Millisecond) || s.ctx.Err() != nil {
+		if !pause(stream.Context(), 20*time.Millisecond) {
 			return syscall.EAGAIN
 		}
 	}
@@ -72,29 +73,26 @@ func (s *journalService) Snapshot(stream grpc.ClientStreamingServer[clusterpb.Sn
 }
 
 // peer is this master as others see it.
-func (m *Master) peer() *clusterpb.Peer {
+func (q *Quorum) peer() *clusterpb.Peer {
 	p := &clusterpb.Peer{
-		MemberId: m.memberID, JournalAddress: m.self.Journal, Address: m.self.Address, Life: m.incarnation,
-		Format: uint32(m.options.Format), Release: m.options.Release, Recovery: &clusterpb.Recovery{},
+		MemberId: q.memberID, JournalAddress: q.cfg.Self.Journal, Address: q.cfg.Self.Address, Life: q.incarnation,
+		Release: q.cfg.Release, Recovery: &clusterpb.Recovery{},
 	}
-	m.tellKeys(p)
-	m.tellAudit(p)
-	if !m.inCluster.Load() {
-		if id := m.folder.Load(); id != nil { // or masters with empty folders would take it for one of them
+	if !q.open.Load() {
+		q.cfg.Describe(p, false)
+		if id := q.folder.Load(); id != nil { // or masters with empty folders would take it for one of them
 			p.ClusterId, p.MemberId, p.Recovery = id.ClusterID, id.ID, recoveryMessage(id.Recovery)
 		}
 		return p
 	}
-	status := m.raft.Status()
-	p.ClusterId, p.MemberId, p.Leader = m.identity.ClusterID, m.identity.ID, status.Leader
-	p.Recovery, p.Last = recoveryMessage(m.identity.Recovery), positionMessage(status.Last)
-	p.Full, p.Slow = status.Full || m.store.Full(), m.raft.Slow() > 0
+	status := q.raft.Status()
+	p.ClusterId, p.MemberId, p.Leader = q.identity.ClusterID, q.identity.ID, status.Leader
+	p.Recovery, p.Last = recoveryMessage(q.identity.Recovery), positionMessage(status.Last)
+	p.Full, p.Slow = status.Full, q.raft.Slow() > 0
 	for _, member := range status.Members {
 		p.Members = append(p.Members, &clusterpb.Member{Id: member.ID, JournalAddress: member.Address, Address: member.Clients, Learner: member.Learner})
 	}
-	for _, h := range m.store.Hashes() {
-		p.States = append(p.States, &clusterpb.StateHash{Commands: h.Commands, Sum: h.Sum[:]})
-	}
+	q.cfg.Describe(p, true)
 	return p
 }
 

@@ -124,6 +124,11 @@ func checkMasters(ctx context.Context, s *session, c cluster) (healthy bool, err
 	for _, line := range state.Problems {
 		s.findingLine("masters", line)
 	}
+	for _, m := range state.Masters {
+		if !m.Available {
+			s.checkup.leaveOut(m.Address)
+		}
+	}
 	return false, nil
 }
 

@@ -13,7 +13,14 @@ import (
 // checkup is what the checks of one run of doctor share.
 type checkup struct {
 	health *client.Health  // once asked for
-	skip   map[string]bool // addresses of workers that do not answer, and have been named for that
+	skip   map[string]bool // addresses of processes that do not answer, and have been named for that
+}
+
+func (c *checkup) leaveOut(address string) {
+	if c.skip == nil {
+		c.skip = make(map[string]bool)
+	}
+	c.skip[address] = true
 }
 
 // printFaults prints the leader's faults of some kinds, and reports whether there are none. Older masters know of none.
@@ -67,15 +74,16 @@ func (s *session) printUnreachable(ctx context.Context, c cluster, live []client
 		}
 	}
 	_ = calls.Wait()
-	s.checkup.skip = make(map[string]bool)
+	healthy = true
 	for i, err := range failures {
 		if at := addressOf(live[i]); err != nil && !isUnknownCall(err) && ctx.Err() == nil {
-			s.checkup.skip[at] = true
+			s.checkup.leaveOut(at)
+			healthy = false
 			s.finding("workers", "", fmt.Sprintf("Worker %s does not answer this host, though the masters list it as live: %v.", at, err),
 				"Check whether its process is stopped, and the network between the two hosts, in both directions.", false)
 		}
 	}
-	return len(s.checkup.skip) == 0
+	return healthy
 }
 
 // mayNotAnswer reports whether a worker has a fault that doctor names, and that may keep it from describing its host.
@@ -91,9 +99,9 @@ func (s *session) examined(ctx context.Context, c cluster) ([]process, error) {
 	}
 	workers, err := c.Workers(ctx)
 	for _, w := range workers {
-		if w.Live && !mayNotAnswer(w) && !s.checkup.skip[addressOf(w)] {
+		if w.Live && !mayNotAnswer(w) {
 			list = append(list, process{"worker", addressOf(w)})
 		}
 	}
-	return list, err
+	return slices.DeleteFunc(list, func(p process) bool { return s.checkup.skip[p.address] }), err
 }

@@ -301,7 +301,9 @@ func TestEpochs(t *testing.T) {
 		first := timed(set)
 		var ratios []float64
 		for range epochs {
-			ratios = append(ratios, float64(timed(set))/float64(timed(sets[0])))
+			beside, without := timed(set), timed(sets[0])
+			t.Logf("%s: %v, and %v on two healthy workers", name, beside.Round(time.Millisecond), without.Round(time.Millisecond))
+			ratios = append(ratios, float64(beside)/float64(without))
 		}
 		fmt.Printf("%s: the first epoch takes %v; the later ones %.2f times those on two healthy workers\n", name, first.Round(time.Millisecond), ratios)
 		slices.Sort(ratios)

@@ -15,6 +15,9 @@ import (
 // decommissionPause is between two looks at how far workers are.
 const decommissionPause = time.Second
 
+// unlistedFor is how long a worker that leaves may be unknown, as to a master that has just started.
+const unlistedFor = 30 * time.Second
+
 func decommissionVerb() verb {
 	return verb{
 		name: "decommission", args: "[--stay] <host:port>...",
@@ -36,33 +39,40 @@ func runDecommission(ctx context.Context, s *session) error {
 		return err
 	}
 	stay := s.flags.Bool("stay")
+	before, err := c.Workers(ctx)
+	if err != nil {
+		return err
+	}
+	live, _ := byLife(before)
+	var left []string // that are to be waited for
 	for _, worker := range named {
 		if err := c.Decommission(ctx, worker, stay); err != nil {
 			return err
 		}
-		if stay {
+		switch {
+		case stay:
 			s.sayf("Worker %s stays\n", worker)
+		case slices.ContainsFunc(live, hasName(worker)):
+			left = append(left, worker)
+		default:
+			s.sayf("%s was lost, and is no longer listed\n", worker)
 		}
-	}
-	if stay {
-		return nil
 	}
 	said := map[string]string{}
 	began := time.Now()
-	for left := slices.Clone(named); ; {
+	for listed := began; len(left) > 0; {
 		workers, err := c.Workers(ctx)
 		if err != nil {
 			return err
 		}
-		left = slices.DeleteFunc(left, func(name string) bool {
-			gone := !slices.ContainsFunc(workers, func(w client.Worker) bool { return name == addressOf(w) || name == w.Host })
-			if gone {
-				s.sayf("%s is no longer listed\n", name)
-			}
-			return gone
-		})
+		i := slices.IndexFunc(left, func(name string) bool { return !slices.ContainsFunc(workers, hasName(name)) })
+		if i < 0 {
+			listed = time.Now()
+		} else if time.Since(listed) > unlistedFor {
+			return faultf("decommission", left[i], syscall.ENOENT, "the masters no longer list %s, and it did not say that it can be stopped; see goosefs fsadmin report lost", left[i])
+		}
 		for _, w := range workers {
-			i := slices.IndexFunc(left, func(name string) bool { return w.Live && (name == addressOf(w) || name == w.Host) })
+			i := slices.IndexFunc(left, func(name string) bool { return w.Live && hasName(name)(w) })
 			switch {
 			case i < 0:
 			case w.Left:
@@ -84,6 +94,12 @@ func runDecommission(ctx context.Context, s *session) error {
 			return faultf("decommission", left[0], syscall.EINTR, "interrupted; the workers go on leaving")
 		}
 	}
+	return nil
+}
+
+// hasName returns a test for the workers that host:port or a host stands for.
+func hasName(name string) func(client.Worker) bool {
+	return func(w client.Worker) bool { return name == addressOf(w) || name == w.Host }
 }
 
 // leavingText says what a worker that leaves is waiting for.

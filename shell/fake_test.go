@@ -477,6 +477,10 @@ func (f *fakeCluster) Decommission(_ context.Context, worker string, stay bool) 
 			f.mu.workers[i].Leaves, f.mu.workers[i].Left = !stay, !stay
 			return nil
 		}
+		if !stay && addressOf(w) == worker {
+			f.mu.workers = slices.Delete(f.mu.workers, i, i+1)
+			return nil
+		}
 	}
 	return faultf("decommission", worker, syscall.ENOENT, "there is no live worker %s", worker)
 }

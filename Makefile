@@ -24,7 +24,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -221,6 +221,10 @@ write-chaos: prepare
 # shared-mounts has programs work side by side on two mounts, for 1000 seeds, or SEEDS=50 from FIRST=1 on; needs root.
 shared-mounts:
 	$(GO) test -count=1 -timeout 0 -v -run 'Test(SharedMounts|SharedPages|BusyRivals|HeldRecords|PreparedFiles|TruncationsInTurns|NamesInTurns)$$' ./test/mount -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),1)
+
+# coherence simulates mounts that share files, for 2,000 seeds, or SEEDS=100, from FIRST=1 on. make test runs a share.
+coherence:
+	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/coherence -seeds $(or $(SEEDS),2000) -first $(or $(FIRST),1)
 
 # mount-chaos has the processes of a mount killed, hung, starved of memory and upgraded every second, for 10 minutes, or DURATION=1m, while programs use
 # the mount; needs root and Linux 6.9.

@@ -27,7 +27,14 @@ type Demand struct {
 	Applied []int64 // ids of patches that are in the file, though their senders have no answer yet
 }
 
-// meet carries out a demand, and tells the leader.
+func demandOf(d *clusterpb.Demand) Demand {
+	return Demand{
+		File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed(), Applied: d.GetApplied(),
+		Writes: extent.SpansOf(d.GetWrites()),
+	}
+}
+
+// meet carries out a demand, and answers the leader.
 func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
 	r := &clusterpb.SessionReport{Met: d.GetId()}
 	switch h, holds := c.observer.(Holder); {
@@ -35,10 +42,7 @@ func (c *sessionStream) meet(ctx context.Context, d *clusterpb.Demand) {
 	case d.GetFile() == 0:
 		h.Announce(ctx)
 	default:
-		r.Declined = h.Yield(ctx, Demand{
-			File: d.GetFile(), CutBelow: d.GetCutBelow(), Growth: d.GetGrowth(), Emptied: d.GetEmptied(), Timed: d.GetTimed(), Applied: d.GetApplied(),
-			Writes: extent.SpansOf(d.GetWrites()),
-		})
+		r.Declined = h.Yield(ctx, demandOf(d))
 	}
 	c.send(r, false)
 }

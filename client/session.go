@@ -2,14 +2,16 @@ package client
 
 import (
 	"context"
-	"goosefs/wire"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"goosefs/internal/coherence"
+	"goosefs/wire"
 )
 
-// Observer is what a [Session] tells of changes.
+// Observer is what a [Session] notifies of changes.
 type Observer interface {
 	// Changed is called as [FS.Watch] calls its function. files are the numbers of files and directories that changed. It must not wait.
 	Changed(paths []string, files []int64, lost bool)
@@ -37,11 +39,21 @@ type Session struct {
 	own     []int64        // by this mount
 	lifted  chan struct{}  // closed and replaced when a doom may have ended
 	current *sessionStream // nil: there is none
+
+	// See subscriptions.go and session_writers.go. The leader has confirmed these on the current stream, or gets them in the first report.
+	interest    *Interest // nil: everything concerns the mount. It does not change once the session runs
+	subscribed  coherence.Set
+	writing     map[int64]time.Time // when each file was last seen open, by number
+	created     []int64             // of those, the ones that only their create has registered
+	nameChanges uint64              // as of the last notice
 }
 
 // NewSession prepares a session. Its id stays the same for all processes that serve one mount.
 func (f *FS) NewSession(id uint64, o Observer) *Session {
-	return &Session{fs: f, id: id, observer: o, began: time.Now(), open: map[int64]int{}, untold: map[int64]bool{}, lifted: make(chan struct{})}
+	return &Session{
+		fs: f, id: id, observer: o, began: time.Now(),
+		open: map[int64]int{}, untold: map[int64]bool{}, lifted: make(chan struct{}), writing: map[int64]time.Time{},
+	}
 }
 
 // Leased says whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
@@ -101,11 +113,21 @@ func (s *Session) isDoomedLocked(number int64, above func() []int64) bool {
 	return len(s.doomed) > 0 && above != nil && slices.ContainsFunc(above(), func(dir int64) bool { return slices.Contains(s.doomed, dir) })
 }
 
-// Close ends an [Session.Open].
+// Reopen is [Session.Open] for a file that is open already. It does not wait.
+func (s *Session) Reopen(number int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.countLocked(number, 1)
+}
+
+// Close ends a [Session.Open].
 func (s *Session) Close(number int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.countLocked(number, -1)
+	if s.current == nil && s.open[number] == 0 { // no report would end the registration
+		delete(s.writing, number)
+	}
 }
 
 func (s *Session) countLocked(number int64, more int) {

@@ -12,6 +12,7 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -43,11 +44,16 @@ type sessionStream struct {
 	*Session
 	stream grpc.BidiStreamingClient[clusterpb.SessionReport, clusterpb.SessionNotice]
 	ended  <-chan struct{}
+	cancel context.CancelFunc
 
 	sending sync.Mutex // held from the making of a report until it is sent; taken before Session.mu
 	// Session.mu guards these.
 	renewals []renewal // that are not granted yet
 	asked    uint64    // the last of them
+
+	requests   map[uint64]chan bool // that are not confirmed yet; each gets [clusterpb.Confirmation.Missed], or is closed
+	requested  uint64               // the last of them
+	broadcasts bool                 // the leader is older, and sends everything to every mount
 }
 
 type renewal struct {
@@ -75,7 +81,8 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 		helpers.Wait()
 	}()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(goodbyeWait, end) })()
-	c := &sessionStream{Session: s, ended: streaming.Done()}
+	s.subscribeKnown()
+	c := &sessionStream{Session: s, ended: streaming.Done(), cancel: end, requests: map[uint64]chan bool{}}
 	if c.stream, err = clusterpb.NewFilesClient(conn).Session(wire.AsClient(streaming, s.fs.id)); err != nil {
 		return err
 	}
@@ -91,7 +98,8 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 		}
 		silence.Reset(silentLeader)
 		up()
-		if c.hear(n); n.GetSequence() != 0 {
+		c.receive(n)
+		if n.GetSequence() != 0 {
 			select {
 			case <-unsettled: // the later one stands for it
 			default:
@@ -104,14 +112,18 @@ func (s *Session) serve(ctx context.Context, leader string, up func()) error {
 	}
 }
 
-// begin sends the first report, which has all open files.
+// begin sends the first report, which has all open files, subscriptions and registrations.
 func (c *sessionStream) begin() {
 	c.sending.Lock()
 	defer c.sending.Unlock()
 	c.mu.Lock()
 	clear(c.untold)
 	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
-	c.current = c
+	r.Declares, r.Writing = c.interest != nil, slices.Collect(maps.Keys(c.writing))
+	for sub := range c.subscribed.All() {
+		r.Subscribe = append(r.Subscribe, subscriptionMessage(sub))
+	}
+	c.current, c.created = c, nil
 	c.mu.Unlock()
 	_, r.Holds = c.observer.(Holder)
 	if m := c.fs.unbound().mount.Load(); m != nil {
@@ -126,6 +138,39 @@ func (c *sessionStream) end() {
 	defer c.mu.Unlock()
 	c.current, c.doomed = nil, nil
 	c.liftLocked()
+	c.dropRequestsLocked()
+}
+
+func (c *sessionStream) dropRequestsLocked() {
+	for _, reply := range c.requests {
+		close(reply)
+	}
+	clear(c.requests)
+}
+
+// requestLocked sends a report, and waits without the lock until the leader has confirmed it on the current stream. It returns at once if
+// there is no stream, so the caller has to put the same into the next first report. A stream whose leader does not answer is ended: its
+// lease would otherwise vouch for what the leader has not got.
+func (s *Session) requestLocked(ctx context.Context, r *clusterpb.SessionReport) (missed bool, err error) {
+	for c := s.current; c != nil && !c.broadcasts; c = s.current {
+		c.requested++
+		report, reply := proto.CloneOf(r), make(chan bool, 1)
+		report.Request, c.requests[c.requested] = c.requested, reply
+		s.mu.Unlock()
+		silence := time.AfterFunc(silentLeader, c.cancel)
+		c.send(report, false)
+		select {
+		case missed = <-reply:
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		silence.Stop()
+		s.mu.Lock()
+		if err != nil || s.current == c {
+			return missed, err
+		}
+	}
+	return false, nil
 }
 
 func (c *sessionStream) askLocked() renewal {
@@ -150,7 +195,10 @@ func (c *sessionStream) send(r *clusterpb.SessionReport, renew bool) (asked rene
 			r.Opened = append(r.Opened, number)
 		}
 	}
-	if clear(c.untold); renew {
+	clear(c.untold)
+	c.reportCreatedLocked(r)
+	if renew {
+		c.reportStoppedLocked(r)
 		asked = c.askLocked()
 		r.Renewal = asked.number
 	}
@@ -199,13 +247,32 @@ func (c *sessionStream) acknowledge(ctx context.Context, unsettled <-chan uint64
 	}
 }
 
-// hear takes a notice in. Dooms end, and the lease goes on, only after the observer has heard of the changes before.
-func (c *sessionStream) hear(n *clusterpb.SessionNotice) {
+// receive applies a notice. Pending deletes end, requests are confirmed and the lease goes on only after the observer has the changes
+// before them.
+func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
 	c.older.Store(false)
 	c.retains.Store(n.GetRetains())
+	c.mu.Lock()
+	c.nameChanges = n.GetNameChanges() // before the observer trusts this stream: another leader counts differently
+	c.mu.Unlock()
 	c.observer.Changed(n.GetPaths(), n.GetFiles(), false)
+	for _, d := range n.GetUnderWay() {
+		if c.interest != nil && c.interest.UnderWay != nil {
+			c.interest.UnderWay(demandOf(d))
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, confirmed := range n.GetConfirmed() {
+		if reply := c.requests[confirmed.GetRequest()]; reply != nil {
+			reply <- confirmed.GetMissed()
+			delete(c.requests, confirmed.GetRequest())
+		}
+	}
+	c.broadcasts = !n.GetConfirms()
+	if c.broadcasts {
+		c.dropRequestsLocked()
+	}
 	if len(c.doomed) > 0 {
 		c.liftLocked()
 	}

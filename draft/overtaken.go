@@ -11,9 +11,6 @@ import (
 // Other hosts' writes wait for a truncation that is held back here, but not if this mount is silent or cannot publish. Such a write is
 // acknowledged, so the truncation must not remove it afterwards. It has been overtaken, and fails.
 
-// yieldWithin is for how long the leader is sure to wait after a demand has arrived. It waits 10 s, and a demand may take a lease to arrive.
-const yieldWithin = 6 * time.Second
-
 var errOvertaken = fmt.Errorf("another host has written to the file before this one could publish its truncation: %w", syscall.ESTALE)
 
 // emptying is what this process knows of a truncation to nothing.

@@ -5,14 +5,13 @@ import (
 	"context"
 	"os"
 	"sync"
-	"time"
 
 	"goosefs/client"
 	"goosefs/internal/extent"
 )
 
 // The kernel writes a mapping back in whole pages. Such a page would undo what another host has written to its other bytes. So the leader
-// tells all mounts of a patch before it applies it, and its pages are then shared: of those, only the bytes count that a program has changed.
+// notifies the writers of a file of a patch before it applies it, and its pages are then shared: of those, only the bytes count that a program has changed.
 //
 //  1. The mount has the kernel write the pages back and drop them, while the version that they came from can still be read. If it cannot wait
 //     for that, it copies them.
@@ -20,17 +19,13 @@ import (
 //  3. The version is about to go. So what the kernel gets of those pages from now on is copied, to be compared later: given.go.
 //  4. A patch with whole pages is applied only if no other has come first, or none of the pages has become shared: apply.go.
 
-const (
-	// sharedFor is how long pages stay shared at least. It is longer than the leader waits before it applies a patch.
-	sharedFor = 15 * time.Second
-	// mostShared bounds the spans that are noted for a file. Beyond it the pages between them count too.
-	mostShared = 4096
-)
+// mostShared bounds the spans that are noted for a file. Beyond it the pages between them count too.
+const mostShared = 4096
 
 func pageSize() int64 { return int64(os.Getpagesize()) }
 
-// sharedPages are those of all files, by the number that the masters know. A file may be opened between a demand and its patch, so files
-// that are not open count too. Its lock is taken last.
+// sharedPages are those of all files, by the number that the masters know. A file may be opened between a demand and its patch, so those
+// without a draft count too. Its lock is taken last.
 type sharedPages struct {
 	mu            sync.Mutex
 	recent, older map[int64]extent.Spans
@@ -73,7 +68,7 @@ func (s *sharedPages) age() {
 	s.recent, s.older = nil, s.recent
 }
 
-// agePages is called every [sharedFor].
+// agePages is called every [coherence.SharedFor].
 func (x *Files) agePages() {
 	x.shared.age()
 	for _, f := range x.openFiles() {

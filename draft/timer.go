@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"goosefs/internal/coherence"
 )
 
 // publishAfter is how long bytes that were appended to an open file stay on this host.
@@ -18,7 +20,7 @@ func (x *Files) Run(ctx context.Context, failed func(path string, err error)) {
 	defer running.Wait()
 	tick := time.NewTicker(publishAfter / 2)
 	defer tick.Stop()
-	aging := time.NewTicker(sharedFor)
+	aging := time.NewTicker(coherence.SharedFor)
 	defer aging.Stop()
 	for {
 		select {

@@ -89,6 +89,9 @@ func (n node) changeByPath(ctx context.Context, call func(ctx context.Context, a
 func (n node) byName(ctx context.Context, name string, call func(ctx context.Context, at string) error) (at string, err error) {
 	err = n.byPath(ctx, func(ctx context.Context, dir string) error {
 		at = childPath(dir, name)
+		if err := n.m.subscribe(ctx, dir); err != nil {
+			return err
+		}
 		return call(ctx, at)
 	})
 	return at, err

@@ -147,7 +147,7 @@ func (s *fileSystem) create(ctx context.Context, header *gofuse.InHeader, name s
 		f.Close()
 		return nil, errno
 	}
-	node{s.m, out.NodeId}.hold(ctx)
+	s.m.registerWriter(node{s.m, out.NodeId}.hold(ctx).number) // which waits only if an earlier process made the file
 	return f, 0
 }
 
@@ -157,6 +157,7 @@ func (m *view) holdNew(ctx context.Context) (hold func(number int64), release fu
 	hold = func(number int64) {
 		if m.session != nil {
 			m.session.Open(ctx, number, nil)
+			m.session.Created(number)
 			held = append(held, number)
 		}
 	}

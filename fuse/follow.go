@@ -77,7 +77,7 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 	defer stop()
 	for try := 1; ; try++ {
 		asked, before := n.m.trust.now(), n.path()
-		info, err := n.find(ctx)
+		info, err := n.m.session.Lookup(ctx, before, func() (client.Info, error) { return n.find(ctx) })
 		if errors.Is(err, syscall.ENOENT) && n.kind() == syscall.S_IFDIR {
 			n.noteMove()
 			n.m.nodes.unname(n.id) // or calls in it would reach the next directory of that name

@@ -21,6 +21,9 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	mode, asked := in.Mode&modeBits, s.m.trust.now()
 	var info client.Info
 	at, err := dir.byName(ctx, name, func(ctx context.Context, at string) (err error) {
+		if err := s.m.subscribe(ctx, at); err != nil { // for the times of the new directory
+			return err
+		}
 		info, err = s.m.changes.fs.NewDirectory(ctx, at, mode)
 		return err
 	})

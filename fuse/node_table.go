@@ -227,6 +227,22 @@ func (t *nodeTable) nodes() []uint64 {
 	return all
 }
 
+// parents returns the directories in which a node has a name.
+func (t *nodeTable) parents() map[uint64]bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.memory == nil {
+		return nil
+	}
+	dirs := map[uint64]bool{}
+	for _, r := range t.all() {
+		if r.parent != 0 {
+			dirs[r.parent] = true
+		}
+	}
+	return dirs
+}
+
 // maxDepth bounds the way up to the root: a late answer may have put a directory into itself.
 const maxDepth = 4096
 

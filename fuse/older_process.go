@@ -62,6 +62,7 @@ func (n node) holdAs(ctx context.Context, number int64) {
 		return
 	}
 	n.m.session.Open(ctx, number, nil)
+	n.m.registerWriter(number)
 	t.mu.Lock()
 	if t.nodes[n.id] == o {
 		number, o.renumbered = o.renumbered, number

@@ -122,6 +122,22 @@ func (n node) hold(ctx context.Context) *openNode {
 	return o
 }
 
+// pin keeps a node that is open so until unpin is called. A request needs that if a retry holds the node: the retry may end at any moment.
+func (n node) pin() (unpin func()) {
+	t := &n.m.openNodes
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o := t.nodes[n.id]
+	if o == nil {
+		return func() {}
+	}
+	o.opens++
+	if n.m.session != nil {
+		n.m.session.Reopen(o.number)
+	}
+	return n.release
+}
+
 func (n node) release() {
 	t := &n.m.openNodes
 	t.mu.Lock()
@@ -161,7 +177,12 @@ func (m *view) inherit(ctx context.Context) {
 	}
 	slices.Sort(nodes)
 	for _, id := range slices.Compact(nodes) {
-		node{m, id}.hold(ctx).inherited = true // no request is served yet
+		n := node{m, id}
+		o := n.hold(ctx)
+		o.inherited = true // no request is served yet
+		if n.draft() != nil {
+			m.registerWriter(o.number)
+		}
 	}
 }
 

@@ -46,6 +46,9 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 	if err == nil {
 		err = s.m.byPaths(ctx, []node{from, to}, func(ctx context.Context, dirs []string) (err error) {
 			src, dst = childPath(dirs[0], oldName), childPath(dirs[1], newName)
+			if err := s.m.subscribe(ctx, dirs...); err != nil {
+				return err
+			}
 			info, err = s.m.changes.rename(ctx, src, dst, replace, moved.kind == syscall.S_IFREG)
 			return err
 		})

@@ -19,6 +19,7 @@ func (s *fileSystem) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *
 	ctx, stop := s.m.change(cancel, &in.InHeader)
 	defer stop()
 	n := node{s.m, in.NodeId}
+	defer n.pin()()
 	if size, ok := in.GetSize(); ok {
 		if _, open := in.GetFh(); !open && n.sendBack(in.Pid) != 0 {
 			return status(syscall.ESTALE)
@@ -116,7 +117,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		}
 		return 0
 	}
-	_, info, err := n.enter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
+	info, err := n.enterAsWriter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
 	if err != nil {
 		return n.refuse("truncate", in.Pid, err)
 	}

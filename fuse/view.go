@@ -72,6 +72,11 @@ func (m *Mounted) newView(process uint32) *view {
 	}
 	if !m.opts.ReadOnly {
 		v.changes = newChanges(tree.(writer), m.opts, v.announced, v.published)
+	}
+	if v.sharer != nil {
+		tree = v.newSession(tree)
+	}
+	if v.changes != nil {
 		tree = writableTree{tree, v.changes}
 	}
 	v.tree = modeTree{tree, m.opts.ACL, m.opts.ShowSource}
@@ -80,13 +85,6 @@ func (m *Mounted) newView(process uint32) *view {
 		v.tree = v.outage
 	}
 	v.capacity.tree = v.tree
-	if v.sharer != nil {
-		v.session = v.sharer.NewSession(m.kept.session.Load(), v.observer())
-		v.trust.leased = v.session.Leased
-		if v.changes != nil {
-			v.changes.files.UseSession(v.session)
-		}
-	}
 	return v
 }
 

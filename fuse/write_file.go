@@ -27,7 +27,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 	if n.needsLookup(in.Pid) {
 		return n.refuse("open", in.Pid, syscall.ESTALE)
 	}
-	_, info, err := n.enter(ctx, in)
+	info, err := n.enterAsWriter(ctx, in)
 	if err != nil {
 		return n.refuse("open", in.Pid, err)
 	}

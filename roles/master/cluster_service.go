@@ -81,6 +81,7 @@ func (s *clusterService) Invalidations(_ *clusterpb.InvalidationsRequest, stream
 			if !ok {
 				return wire.NotLeader(s.leaderAddress())
 			}
+			paths, _ = visibleChanges{stream.Context(), s.checker, s.store}.filter(paths)
 			if err := stream.Send(&clusterpb.Invalidation{Paths: paths}); err != nil {
 				return err
 			}

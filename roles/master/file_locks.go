@@ -194,7 +194,8 @@ func (s *locksService) SetLock(ctx context.Context, req *clusterpb.SetLockReques
 		}
 		if answer.fence != 0 {
 			reply.Fence = fmt.Sprintf("\x00fence/%x", answer.fence)
-			s.push([]string{reply.Fence})
+			s.invalidations.publish([]string{reply.Fence})
+			t.keeper.Table.Fence(want.Session, reply.Fence)
 		}
 		return reply, nil
 	}

@@ -27,7 +27,8 @@ func (s *filesService) Session(stream grpc.BidiStreamingServer[clusterpb.Session
 	ctx, end := context.WithCancel(stream.Context())
 	defer end()
 	defer context.AfterFunc(t.ctx, end)()
-	_ = t.keeper.Table.Serve(ctx, wire.ClientOf(ctx), stream) // whatever has ended it, the mount looks for the leader again
+	conn := filteredConn{stream, visibleChanges{ctx, s.m.checker, s.m.store}}
+	_ = t.keeper.Table.Serve(ctx, wire.ClientOf(ctx), conn) // whatever has ended it, the mount looks for the leader again
 	return wire.NotLeader(s.m.leaderAddress())
 }
 

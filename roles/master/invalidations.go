@@ -1,14 +1,8 @@
 package master
 
-import (
-	"context"
-	"goosefs/metastore"
-	"goosefs/wire"
-	"slices"
-	"sync"
-)
+import "sync"
 
-// invalidations tells clients without a session, such as mounts of older versions, which paths changed.
+// invalidations notifies clients without a session, such as mounts of older versions, of every path that changes.
 type invalidations struct {
 	mu struct {
 		sync.Mutex
@@ -85,36 +79,4 @@ func (h *invalidations) reset() {
 	for l := range h.mu.subscribers {
 		h.dropLocked(l)
 	}
-}
-
-// knowerOf is the client that needs no invalidation for a command, because it has asked for it and said so; empty: all need one.
-func knowerOf(ctx context.Context, c command, result *metastore.Result) string {
-	switch c.(type) {
-	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute, metastore.PublishFile, metastore.PatchFile:
-		if wire.IsQuiet(ctx) && len(result.Touched) == 0 { // it does not know the other names of a file
-			return wire.ClientOf(ctx)
-		}
-	}
-	return ""
-}
-
-// changedBy lists the paths that a command has changed. named are those that its caller knew of.
-func changedBy(c command, result *metastore.Result, named []string) []string {
-	paths := slices.Concat(named, result.Touched)
-	switch c.(type) {
-	case metastore.PublishFile, metastore.PatchFile:
-		paths = append(paths, result.Path)
-	}
-	return paths
-}
-
-// awaited says whether a command is answered only when all mounts know of it. Others tell what has happened elsewhere, or change no file.
-func awaited(c command) bool {
-	switch c.(type) {
-	case metastore.CreateFile, metastore.CompleteFile, metastore.CreateDirectory, metastore.CreateSymlink, metastore.Delete, metastore.Rename,
-		metastore.SetAttribute, metastore.SetACL, metastore.PublishFile, metastore.PatchFile, metastore.Link, metastore.AddMount, metastore.RemoveMount,
-		metastore.PutObject:
-		return true
-	}
-	return false
 }

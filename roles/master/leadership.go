@@ -34,6 +34,8 @@ type term struct {
 	names *nameLeases
 	cuts  unansweredCuts
 
+	rivals rivalCuts
+
 	claims func() *claims.Table // only when it is ready
 
 	writeback *writeback.Log

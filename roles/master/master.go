@@ -340,6 +340,8 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 		}
 	}
 	t := m.currentTerm()
+	settled, done := t.beginSettling(m.store, c)
+	defer done()
 	v, err := m.raft.ProposeReserved(ctx, c.Encode())
 	if err != nil {
 		m.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
@@ -358,10 +360,11 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 	if result.Held != 0 {
 		return result, nil // nothing has changed yet
 	}
-	m.tell(t, knowerOf(ctx, c, result), changedBy(c, result, paths), result.Files)
+	change := changeOf(ctx, m.store, c, result, paths, settled)
+	pending := m.notifyMounts(t, change)
 	if awaited(c) {
-		m.metadata.useChanged(changedBy(c, result, paths))
-		t.awaitMounts(ctx)
+		m.metadata.useChanged(change.Paths)
+		t.awaitMounts(ctx, pending)
 	}
 	m.registry.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions
 	if result.Unreaped {

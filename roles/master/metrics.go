@@ -31,6 +31,9 @@ func (m *Master) Metrics(p *metrics.Page) {
 		m.writebackMetrics(p)
 		m.healthMetrics(p)
 	}
+	if t := m.currentTerm(); t != nil {
+		t.sessionMetrics(p)
+	}
 }
 
 // operation is what a master did for clients, under GooseFS's name.

@@ -96,7 +96,7 @@ func TestWhatWaitsForUnannouncedFiles(t *testing.T) {
 
 // A change that is canceled has not waited for the files, so the next one does.
 func TestCanceledRecall(t *testing.T) {
-	leading := &term{names: newNameLeases(time.Now(), nameLeaseFor), keeper: &sessions.Keeper{Table: sessions.New(nil, []uint64{1})}}
+	leading := &term{names: newNameLeases(time.Now(), nameLeaseFor), keeper: &sessions.Keeper{Table: sessions.New(nil, []uint64{1}, nil)}}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	c := claims.Change{Names: []string{"/d/f"}}

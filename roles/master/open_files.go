@@ -2,7 +2,6 @@ package master
 
 import (
 	"context"
-	"path"
 	"syscall"
 
 	"goosefs/metastore"
@@ -41,7 +40,7 @@ func (l sessionLeader) Unretain(file int64) {
 func (m *Master) newKeeper() *sessions.Keeper {
 	leader := sessionLeader{m}
 	return &sessions.Keeper{
-		Table: sessions.New(leader, m.store.Sessions()), Store: m.store, Cache: leader, Log: m.log,
+		Table: sessions.New(leader, m.store.Sessions(), m.log), Store: m.store, Cache: leader, Log: m.log,
 		Release: func(ctx context.Context, numbers []int64) error {
 			_, err := m.proposeDone(ctx, metastore.Release{Header: m.head(nil), Files: numbers})
 			return err
@@ -49,7 +48,7 @@ func (m *Master) newKeeper() *sessions.Keeper {
 	}
 }
 
-// knowFiles says whether all masters and workers know [metastore.FilesFormat].
+// knowFiles reports whether all masters and workers know [metastore.FilesFormat].
 func (m *Master) knowFiles() bool {
 	return (m.store.Format() >= metastore.FilesFormat || m.knowFormat(metastore.FilesFormat)) && m.registry.Assemble()
 }
@@ -66,32 +65,33 @@ func (m *Master) protect(ctx context.Context, p string, tree bool) (r metastore.
 		return r, t.keeper.Wake
 	}
 	number := at.Inode.FileNumber()
-	knows := ""
+	except := ""
 	if wire.HasDoomed(ctx, number) {
-		knows = wire.ClientOf(ctx)
+		except = wire.ClientOf(ctx)
 	}
-	lift := t.keeper.Table.Doom(ctx, knows, number)
+	end := t.keeper.Table.BeginDelete(ctx, except, metastore.File{Inode: *at.Inode, Path: at.Path})
 	if t.keeper.Table.UseOf(number) == sessions.Unused {
 		r.Unused = number
-		return r, lift
+		return r, end
 	}
 	return metastore.Retention{Retain: true}, func() {
-		lift()
+		end()
 		t.keeper.Wake()
 	}
 }
 
 // storeBeforeReplacing has the store take a pending file under its present name, if it is to replace an open file and the cache is too small for
 // both. Otherwise each would wait for the other: the open file for room in the cache, and the pending one for its name in the store.
-func (m *Master) storeBeforeReplacing(ctx context.Context, next, old *metastore.Inode) {
-	t := m.currentTerm()
+func (m *Master) storeBeforeReplacing(ctx context.Context, next *metastore.Inode, replaced metastore.Resolution) {
+	t, old := m.currentTerm(), replaced.Inode
 	if t == nil || next == nil || old == nil || next.Persistence != metastore.ToBePersisted || next.Length <= metastore.MaxContent {
 		return
 	}
 	if _, capacity := m.registry.Loaders(); next.Length+old.Length <= capacity-capacity/3 {
 		return
 	}
-	if t.keeper.Table.Poll(ctx); t.keeper.Table.UseOf(old.FileNumber()) != sessions.Unused {
+	t.keeper.Table.Poll(ctx, "", metastore.File{Inode: *old, Path: replaced.Path})
+	if t.keeper.Table.UseOf(old.FileNumber()) != sessions.Unused {
 		_ = t.writeback.AwaitFile(ctx, next.ID) // or it stays pending until the open file is closed
 	}
 }
@@ -120,32 +120,4 @@ func (m *Master) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait b
 		}
 	}
 	return nil
-}
-
-// tell tells all mounts that paths, the listings that they are in, and files are not what they were. knows is a client that needs no
-// telling; empty is none.
-func (m *Master) tell(t *term, knows string, paths []string, files []int64) {
-	var pushed []string
-	for _, p := range paths {
-		pushed = append(pushed, p, path.Dir(p))
-	}
-	m.invalidations.publishExcept(knows, pushed)
-	if t != nil && len(pushed)+len(files) > 0 {
-		t.keeper.Table.Push(knows, pushed, files)
-	}
-}
-
-// push tells all mounts of paths as they are given.
-func (m *Master) push(paths []string) {
-	m.invalidations.publish(paths)
-	if t := m.currentTerm(); t != nil {
-		t.keeper.Table.Push("", paths, nil)
-	}
-}
-
-// awaitMounts returns when the mounts of other clients than the caller have forgotten what they were told to.
-func (t *term) awaitMounts(ctx context.Context) {
-	if t != nil {
-		t.keeper.Table.Await(ctx, wire.ClientOf(ctx))
-	}
 }

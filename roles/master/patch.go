@@ -27,9 +27,11 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
-	if err := s.awaitOtherMounts(ctx, c, f, req.GetTimed()); err != nil {
+	end, err := s.awaitOtherWriters(ctx, c, f, req.GetTimed())
+	if err != nil {
 		return nil, err
 	}
+	defer end()
 	makesBase := c.Same && c.Persist && f.Persistence == metastore.Persisted
 	if makesBase {
 		_ = s.m.withLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
@@ -45,6 +47,9 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 		return nil, err
 	}
 	n, reply := &result.Inode, &clusterpb.PatchedFile{}
+	if t := s.m.currentTerm(); t != nil && cutsRival(c) {
+		t.rivals.record(s.m.log, f, n)
+	}
 	switch {
 	case !c.Persist:
 	case writesThrough(kind) && !req.GetUnasked():

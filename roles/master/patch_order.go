@@ -7,14 +7,14 @@ import (
 	"sync"
 	"syscall"
 
+	"goosefs/internal/coherence"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
-// demandBefore decides what other mounts are told before a patch; nil: nothing. They hear which ranges it writes, and which of their
+// demandBefore decides what the other writers of a file get before a patch; nil: nothing. It says which ranges the patch writes, and which of their
 // unpublished changes have to come first. Those would erase it otherwise.
 //
 // Changes that empty a file come first, then those that shorten it, then writes beyond its end, and appends last. A patch waits only for an
@@ -39,23 +39,26 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 	return d
 }
 
-// awaitOtherMounts returns when they have published what comes before a patch, or have had their time for that.
-func (s *filesService) awaitOtherMounts(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) error {
+// awaitOtherWriters returns when they have published what comes before a patch, or their time for that is over. Unless it fails, end is
+// called when the patch has been pushed.
+func (s *filesService) awaitOtherWriters(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) (end func(), err error) {
 	t, d := s.m.currentTerm(), demandBefore(c, f.Inode)
 	if t != nil && (c.Cut != nil && !c.WasEmpty || c.Replaces) {
 		t.cuts.add(ctx, c.ID, c.Number)
 	}
 	if t == nil || d == nil {
-		return nil
+		return func() {}, nil
 	}
-	d.Applied = slices.DeleteFunc(t.cuts.of(c.Number), s.m.store.Reserved)
-	if d.Timed = timed; !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
-		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, sessions.DemandWait); return nil }) // or the change fails too
+	d.Applied, d.Timed = slices.DeleteFunc(t.cuts.of(c.Number), s.m.store.Reserved), timed
+	if !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
+		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, coherence.DemandWait); return nil }) // or the change fails too
 	}
-	if declined := t.keeper.Table.Demand(ctx, wire.ClientOf(ctx), d); declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied
-		return refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
+	declined, end := t.keeper.Table.BeginPatch(ctx, wire.ClientOf(ctx), f.Path, d)
+	if declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied
+		end()
+		return nil, refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
 	}
-	return nil
+	return end, nil
 }
 
 // unansweredCuts are the patches under way that shorten a file. Their answer waits until other mounts have published their appended bytes.

@@ -110,6 +110,9 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 	if publish.Persist && publish.ID != 0 && req.GetUnfinished() {
 		log.Open(publish.ID) // before it is in the log
 	}
+	if t := s.currentTerm(); t != nil && req.GetOver() == clusterpb.PublishRequest_NOTHING {
+		t.keeper.Table.Create(wire.ClientOf(ctx), publish.ID)
+	}
 	ctx = wire.WithQuiet(ctx, req.GetQuiet() && p == req.GetPath())
 	var result *metastore.Result
 	for try := range publishTries {

@@ -8,13 +8,12 @@ import (
 	"time"
 
 	"goosefs/roles/master/internal/claims"
-	"goosefs/wire/clusterpb"
 )
 
 // Under a name lease a mount makes files, and announces them only later. Another client must not take one of their names meanwhile: there
 // would be two files, with two locks, and one would replace the other. So its change waits until the mount has announced them.
 
-// anyDir stands for the directories in which the leader before has given leases.
+// anyDir stands for the directories in which the leader before has given leases. It is no path.
 const anyDir = ""
 
 // concerns says whether a change of another client than the holder may add a name to a directory, or move it.
@@ -41,7 +40,7 @@ func (l *nameLeases) recall(c *claims.Change, now time.Time) (dirs []string, end
 	}
 	for _, dir := range candidates {
 		one := l.unannounced[dir]
-		if one == nil || !concerns(c, dir, one.client) {
+		if one == nil || now.Sub(one.until) > nameLeaseKept || !concerns(c, dir, one.client) {
 			continue
 		}
 		dirs, one.broken = append(dirs, dir), one.broken || one.until.After(now)
@@ -76,7 +75,11 @@ func (t *term) recallNames(ctx context.Context, c claims.Change) (done func(), e
 	}
 	if t.keeper.Table.Len() > 0 {
 		pause(ctx, time.Until(end))
-		t.keeper.Table.Demand(ctx, "", &clusterpb.Demand{})
+		asked := dirs
+		if slices.Contains(dirs, anyDir) {
+			asked = []string{"/"}
+		}
+		t.keeper.Table.DemandNewFiles(ctx, asked)
 	}
 	if err := ctx.Err(); err != nil {
 		done()

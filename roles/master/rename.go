@@ -76,7 +76,7 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 			}
 		}
 		if c.Replace {
-			s.storeBeforeReplacing(ctx, src.Inode, dst.Inode)
+			s.storeBeforeReplacing(ctx, src.Inode, dst)
 		}
 		// It is known to be likely that the store refuses: the caller must hear of that.
 		wait = wait || src.Inode != nil && src.Inode.Xattr[metastore.ArchivedXattr] != nil

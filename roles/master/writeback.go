@@ -105,13 +105,13 @@ func (m *Master) change(ctx context.Context, c writeback.Change) (result *metast
 		return nil, err
 	}
 	t := m.currentTerm()
+	defer t.beginMove(c.Command(c.Header))()
 	err = m.withLog(func(l *writeback.Log) error {
 		result, err = l.Apply(ctx, c)
 		return err
 	})
 	if err == nil && result.Held != 0 { // the names have come only now
-		m.tell(t, "", c.Touched, nil)
-		t.awaitMounts(ctx)
+		t.awaitMounts(ctx, m.notifyMounts(t, sessions.Change{Paths: c.Touched}))
 		m.awaitNameLeases(ctx, t, namesAddedBy(c.Command(c.Header), c.Touched))
 	}
 	return result, err

@@ -420,6 +420,8 @@ type MountSession struct {
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
 	Connected     bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"` // false: its stream has ended, and the leader waits for it to come back
 	OpenFiles     int64                  `protobuf:"varint,5,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
+	RecentDelayMs int64                  `protobuf:"varint,6,opt,name=recent_delay_ms,json=recentDelayMs,proto3" json:"recent_delay_ms,omitempty"` // for which changes of other clients have waited for it within the last minute
+	TotalDelayMs  int64                  `protobuf:"varint,7,opt,name=total_delay_ms,json=totalDelayMs,proto3" json:"total_delay_ms,omitempty"`    // and under this leader
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +491,20 @@ func (x *MountSession) GetOpenFiles() int64 {
 	return 0
 }
 
+func (x *MountSession) GetRecentDelayMs() int64 {
+	if x != nil {
+		return x.RecentDelayMs
+	}
+	return 0
+}
+
+func (x *MountSession) GetTotalDelayMs() int64 {
+	if x != nil {
+		return x.TotalDelayMs
+	}
+	return 0
+}
+
 var File_cluster_console_proto protoreflect.FileDescriptor
 
 const file_cluster_console_proto_rawDesc = "" +
@@ -519,14 +535,16 @@ const file_cluster_console_proto_rawDesc = "" +
 	"\x13ListSessionsRequest\"a\n" +
 	"\vSessionList\x12<\n" +
 	"\bsessions\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountSessionR\bsessions\x12\x14\n" +
-	"\x05older\x18\x02 \x01(\x03R\x05older\"\x8f\x01\n" +
+	"\x05older\x18\x02 \x01(\x03R\x05older\"\xdd\x01\n" +
 	"\fMountSession\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\x02 \x01(\tR\x05point\x12\x18\n" +
 	"\arelease\x18\x03 \x01(\tR\arelease\x12\x1c\n" +
 	"\tconnected\x18\x04 \x01(\bR\tconnected\x12\x1d\n" +
 	"\n" +
-	"open_files\x18\x05 \x01(\x03R\topenFiles2\x87\x02\n" +
+	"open_files\x18\x05 \x01(\x03R\topenFiles\x12&\n" +
+	"\x0frecent_delay_ms\x18\x06 \x01(\x03R\rrecentDelayMs\x12$\n" +
+	"\x0etotal_delay_ms\x18\a \x01(\x03R\ftotalDelayMs2\x87\x02\n" +
 	"\aConsole\x12Q\n" +
 	"\x05Login\x12'.goosefs.cluster.v1.ConsoleLoginRequest\x1a\x1f.goosefs.cluster.v1.ConsoleLink\x12O\n" +
 	"\bListPage\x12#.goosefs.cluster.v1.ListPageRequest\x1a\x1e.goosefs.cluster.v1.ListedPage\x12X\n" +

@@ -22,22 +22,80 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Subscription_Scope int32
+
+const (
+	Subscription_UNKNOWN Subscription_Scope = 0
+	Subscription_ENTRIES Subscription_Scope = 1 // its entries, except for the times that subdirectories get from their own entries
+	Subscription_LISTING Subscription_Scope = 2 // those times too
+	Subscription_TREE    Subscription_Scope = 3 // everything below it
+)
+
+// Enum value maps for Subscription_Scope.
+var (
+	Subscription_Scope_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "ENTRIES",
+		2: "LISTING",
+		3: "TREE",
+	}
+	Subscription_Scope_value = map[string]int32{
+		"UNKNOWN": 0,
+		"ENTRIES": 1,
+		"LISTING": 2,
+		"TREE":    3,
+	}
+)
+
+func (x Subscription_Scope) Enum() *Subscription_Scope {
+	p := new(Subscription_Scope)
+	*p = x
+	return p
+}
+
+func (x Subscription_Scope) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Subscription_Scope) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_files_proto_enumTypes[0].Descriptor()
+}
+
+func (Subscription_Scope) Type() protoreflect.EnumType {
+	return &file_cluster_files_proto_enumTypes[0]
+}
+
+func (x Subscription_Scope) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Subscription_Scope.Descriptor instead.
+func (Subscription_Scope) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{1, 0}
+}
+
 type SessionReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"fixed64,1,opt,name=session,proto3" json:"session,omitempty"`          // the mount; in the first report, which has all files that are open
-	Acknowledged  uint64                 `protobuf:"varint,2,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // the mount and its kernel have forgotten what notices up to this one name
-	Renewal       uint64                 `protobuf:"varint,3,opt,name=renewal,proto3" json:"renewal,omitempty"`           // not 0: it asks for a lease; rises
-	Opened        []int64                `protobuf:"varint,4,rep,packed,name=opened,proto3" json:"opened,omitempty"`      // numbers of files
-	Closed        []int64                `protobuf:"varint,5,rep,packed,name=closed,proto3" json:"closed,omitempty"`
-	End           bool                   `protobuf:"varint,6,opt,name=end,proto3" json:"end,omitempty"`  // the mount is gone
-	Host          string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
-	Point         string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
-	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
-	Holds         bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"`       // in the first report: the mount holds changes back, and meets demands
-	Met           uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`           // not 0: the id of a demand that it has carried out
-	Declined      bool                   `protobuf:"varint,12,opt,name=declined,proto3" json:"declined,omitempty"` // or has not, because it was timed
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Session        uint64                 `protobuf:"fixed64,1,opt,name=session,proto3" json:"session,omitempty"`          // the mount; in the first report, which has all files that are open
+	Acknowledged   uint64                 `protobuf:"varint,2,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"` // the mount and its kernel have forgotten what notices up to this one name
+	Renewal        uint64                 `protobuf:"varint,3,opt,name=renewal,proto3" json:"renewal,omitempty"`           // not 0: it asks for a lease; rises
+	Opened         []int64                `protobuf:"varint,4,rep,packed,name=opened,proto3" json:"opened,omitempty"`      // numbers of files
+	Closed         []int64                `protobuf:"varint,5,rep,packed,name=closed,proto3" json:"closed,omitempty"`
+	End            bool                   `protobuf:"varint,6,opt,name=end,proto3" json:"end,omitempty"`  // the mount is gone
+	Host           string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"` // this and the following are for people, and in the first report
+	Point          string                 `protobuf:"bytes,8,opt,name=point,proto3" json:"point,omitempty"`
+	Release        string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`
+	Holds          bool                   `protobuf:"varint,10,opt,name=holds,proto3" json:"holds,omitempty"`            // in the first report: the mount holds changes back, and meets demands
+	Met            uint64                 `protobuf:"varint,11,opt,name=met,proto3" json:"met,omitempty"`                // not 0: the id of a demand that it has carried out
+	Declined       bool                   `protobuf:"varint,12,opt,name=declined,proto3" json:"declined,omitempty"`      // or has not, because it was timed
+	Declares       bool                   `protobuf:"varint,13,opt,name=declares,proto3" json:"declares,omitempty"`      // in the first report: the mount subscribes and registers. Otherwise everything concerns it
+	Subscribe      []*Subscription        `protobuf:"bytes,14,rep,name=subscribe,proto3" json:"subscribe,omitempty"`     // the first report has all, as for writing
+	Writing        []int64                `protobuf:"varint,15,rep,packed,name=writing,proto3" json:"writing,omitempty"` // numbers of files for which it wants demands
+	StoppedWriting []int64                `protobuf:"varint,16,rep,packed,name=stopped_writing,json=stoppedWriting,proto3" json:"stopped_writing,omitempty"`
+	Request        uint64                 `protobuf:"varint,17,opt,name=request,proto3" json:"request,omitempty"`   // not 0: it waits for a Confirmation of this report
+	Since          *uint64                `protobuf:"varint,18,opt,name=since,proto3,oneof" json:"since,omitempty"` // a value of name_changes, see Confirmation
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SessionReport) Reset() {
@@ -154,6 +212,154 @@ func (x *SessionReport) GetDeclined() bool {
 	return false
 }
 
+func (x *SessionReport) GetDeclares() bool {
+	if x != nil {
+		return x.Declares
+	}
+	return false
+}
+
+func (x *SessionReport) GetSubscribe() []*Subscription {
+	if x != nil {
+		return x.Subscribe
+	}
+	return nil
+}
+
+func (x *SessionReport) GetWriting() []int64 {
+	if x != nil {
+		return x.Writing
+	}
+	return nil
+}
+
+func (x *SessionReport) GetStoppedWriting() []int64 {
+	if x != nil {
+		return x.StoppedWriting
+	}
+	return nil
+}
+
+func (x *SessionReport) GetRequest() uint64 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
+func (x *SessionReport) GetSince() uint64 {
+	if x != nil && x.Since != nil {
+		return *x.Since
+	}
+	return 0
+}
+
+// Subscription asks for the changes of a directory, of the directories above it, and of what its scope says.
+type Subscription struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Directory     []byte                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	Scope         Subscription_Scope     `protobuf:"varint,2,opt,name=scope,proto3,enum=goosefs.cluster.v1.Subscription_Scope" json:"scope,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subscription) Reset() {
+	*x = Subscription{}
+	mi := &file_cluster_files_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subscription) ProtoMessage() {}
+
+func (x *Subscription) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
+func (*Subscription) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Subscription) GetDirectory() []byte {
+	if x != nil {
+		return x.Directory
+	}
+	return nil
+}
+
+func (x *Subscription) GetScope() Subscription_Scope {
+	if x != nil {
+		return x.Scope
+	}
+	return Subscription_UNKNOWN
+}
+
+// Confirmation says that the subscriptions and registrations of a report are in force.
+type Confirmation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       uint64                 `protobuf:"varint,1,opt,name=request,proto3" json:"request,omitempty"`
+	Missed        bool                   `protobuf:"varint,2,opt,name=missed,proto3" json:"missed,omitempty"` // times of directories that they cover may have changed after since
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Confirmation) Reset() {
+	*x = Confirmation{}
+	mi := &file_cluster_files_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Confirmation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Confirmation) ProtoMessage() {}
+
+func (x *Confirmation) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Confirmation.ProtoReflect.Descriptor instead.
+func (*Confirmation) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Confirmation) GetRequest() uint64 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
+func (x *Confirmation) GetMissed() bool {
+	if x != nil {
+		return x.Missed
+	}
+	return false
+}
+
 type SessionNotice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`              // rises if there is something to acknowledge
@@ -164,13 +370,17 @@ type SessionNotice struct {
 	LeaseMs       int64                  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"` // from when that was sent
 	Retains       bool                   `protobuf:"varint,7,opt,name=retains,proto3" json:"retains,omitempty"`                // the cluster keeps the bytes of open files
 	Demands       []*Demand              `protobuf:"bytes,8,rep,name=demands,proto3" json:"demands,omitempty"`
+	Confirms      bool                   `protobuf:"varint,9,opt,name=confirms,proto3" json:"confirms,omitempty"` // the leader answers requests. An older one sends everything to every mount
+	Confirmed     []*Confirmation        `protobuf:"bytes,10,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
+	NameChanges   uint64                 `protobuf:"varint,11,opt,name=name_changes,json=nameChanges,proto3" json:"name_changes,omitempty"` // how many the leader has pushed, to any mount
+	UnderWay      []*Demand              `protobuf:"bytes,12,rep,name=under_way,json=underWay,proto3" json:"under_way,omitempty"`           // of patches that began before the mount registered as a writer; they get no answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionNotice) Reset() {
 	*x = SessionNotice{}
-	mi := &file_cluster_files_proto_msgTypes[1]
+	mi := &file_cluster_files_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -182,7 +392,7 @@ func (x *SessionNotice) String() string {
 func (*SessionNotice) ProtoMessage() {}
 
 func (x *SessionNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[1]
+	mi := &file_cluster_files_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -195,7 +405,7 @@ func (x *SessionNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionNotice.ProtoReflect.Descriptor instead.
 func (*SessionNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{1}
+	return file_cluster_files_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SessionNotice) GetSequence() uint64 {
@@ -254,6 +464,34 @@ func (x *SessionNotice) GetDemands() []*Demand {
 	return nil
 }
 
+func (x *SessionNotice) GetConfirms() bool {
+	if x != nil {
+		return x.Confirms
+	}
+	return false
+}
+
+func (x *SessionNotice) GetConfirmed() []*Confirmation {
+	if x != nil {
+		return x.Confirmed
+	}
+	return nil
+}
+
+func (x *SessionNotice) GetNameChanges() uint64 {
+	if x != nil {
+		return x.NameChanges
+	}
+	return 0
+}
+
+func (x *SessionNotice) GetUnderWay() []*Demand {
+	if x != nil {
+		return x.UnderWay
+	}
+	return nil
+}
+
 // Demand has a mount publish what it holds back, because another client's change has to come after that.
 type Demand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -271,7 +509,7 @@ type Demand struct {
 
 func (x *Demand) Reset() {
 	*x = Demand{}
-	mi := &file_cluster_files_proto_msgTypes[2]
+	mi := &file_cluster_files_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +521,7 @@ func (x *Demand) String() string {
 func (*Demand) ProtoMessage() {}
 
 func (x *Demand) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[2]
+	mi := &file_cluster_files_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +534,7 @@ func (x *Demand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demand.ProtoReflect.Descriptor instead.
 func (*Demand) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{2}
+	return file_cluster_files_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Demand) GetId() uint64 {
@@ -364,7 +602,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_cluster_files_proto_msgTypes[3]
+	mi := &file_cluster_files_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +614,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[3]
+	mi := &file_cluster_files_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +627,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{3}
+	return file_cluster_files_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FindRequest) GetNumber() int64 {
@@ -409,7 +647,7 @@ type FoundFile struct {
 
 func (x *FoundFile) Reset() {
 	*x = FoundFile{}
-	mi := &file_cluster_files_proto_msgTypes[4]
+	mi := &file_cluster_files_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +659,7 @@ func (x *FoundFile) String() string {
 func (*FoundFile) ProtoMessage() {}
 
 func (x *FoundFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[4]
+	mi := &file_cluster_files_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +672,7 @@ func (x *FoundFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundFile.ProtoReflect.Descriptor instead.
 func (*FoundFile) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{4}
+	return file_cluster_files_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FoundFile) GetInfo() *pb.FileInfo {
@@ -463,7 +701,7 @@ type NewBytes struct {
 
 func (x *NewBytes) Reset() {
 	*x = NewBytes{}
-	mi := &file_cluster_files_proto_msgTypes[5]
+	mi := &file_cluster_files_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +713,7 @@ func (x *NewBytes) String() string {
 func (*NewBytes) ProtoMessage() {}
 
 func (x *NewBytes) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[5]
+	mi := &file_cluster_files_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +726,7 @@ func (x *NewBytes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewBytes.ProtoReflect.Descriptor instead.
 func (*NewBytes) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{5}
+	return file_cluster_files_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NewBytes) GetId() int64 {
@@ -539,7 +777,7 @@ type PatchRequest struct {
 
 func (x *PatchRequest) Reset() {
 	*x = PatchRequest{}
-	mi := &file_cluster_files_proto_msgTypes[6]
+	mi := &file_cluster_files_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +789,7 @@ func (x *PatchRequest) String() string {
 func (*PatchRequest) ProtoMessage() {}
 
 func (x *PatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[6]
+	mi := &file_cluster_files_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +802,7 @@ func (x *PatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchRequest.ProtoReflect.Descriptor instead.
 func (*PatchRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{6}
+	return file_cluster_files_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PatchRequest) GetNumber() int64 {
@@ -707,7 +945,7 @@ type PatchedFile struct {
 
 func (x *PatchedFile) Reset() {
 	*x = PatchedFile{}
-	mi := &file_cluster_files_proto_msgTypes[7]
+	mi := &file_cluster_files_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +957,7 @@ func (x *PatchedFile) String() string {
 func (*PatchedFile) ProtoMessage() {}
 
 func (x *PatchedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[7]
+	mi := &file_cluster_files_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +970,7 @@ func (x *PatchedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchedFile.ProtoReflect.Descriptor instead.
 func (*PatchedFile) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{7}
+	return file_cluster_files_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PatchedFile) GetInfo() *pb.FileInfo {
@@ -790,7 +1028,7 @@ type LinkRequest struct {
 
 func (x *LinkRequest) Reset() {
 	*x = LinkRequest{}
-	mi := &file_cluster_files_proto_msgTypes[8]
+	mi := &file_cluster_files_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +1040,7 @@ func (x *LinkRequest) String() string {
 func (*LinkRequest) ProtoMessage() {}
 
 func (x *LinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[8]
+	mi := &file_cluster_files_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +1053,7 @@ func (x *LinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRequest.ProtoReflect.Descriptor instead.
 func (*LinkRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{8}
+	return file_cluster_files_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LinkRequest) GetNumber() int64 {
@@ -863,7 +1101,7 @@ type LayoutRequest struct {
 
 func (x *LayoutRequest) Reset() {
 	*x = LayoutRequest{}
-	mi := &file_cluster_files_proto_msgTypes[9]
+	mi := &file_cluster_files_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +1113,7 @@ func (x *LayoutRequest) String() string {
 func (*LayoutRequest) ProtoMessage() {}
 
 func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[9]
+	mi := &file_cluster_files_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +1126,7 @@ func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutRequest.ProtoReflect.Descriptor instead.
 func (*LayoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{9}
+	return file_cluster_files_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LayoutRequest) GetFileId() int64 {
@@ -918,7 +1156,7 @@ type FileLayout struct {
 
 func (x *FileLayout) Reset() {
 	*x = FileLayout{}
-	mi := &file_cluster_files_proto_msgTypes[10]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1168,7 @@ func (x *FileLayout) String() string {
 func (*FileLayout) ProtoMessage() {}
 
 func (x *FileLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[10]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1181,7 @@ func (x *FileLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileLayout.ProtoReflect.Descriptor instead.
 func (*FileLayout) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{10}
+	return file_cluster_files_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FileLayout) GetPlain() bool {
@@ -994,7 +1232,7 @@ type LayoutPiece struct {
 
 func (x *LayoutPiece) Reset() {
 	*x = LayoutPiece{}
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1006,7 +1244,7 @@ func (x *LayoutPiece) String() string {
 func (*LayoutPiece) ProtoMessage() {}
 
 func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1019,7 +1257,7 @@ func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPiece.ProtoReflect.Descriptor instead.
 func (*LayoutPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{11}
+	return file_cluster_files_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LayoutPiece) GetOffset() int64 {
@@ -1067,7 +1305,7 @@ type LayoutPart struct {
 
 func (x *LayoutPart) Reset() {
 	*x = LayoutPart{}
-	mi := &file_cluster_files_proto_msgTypes[12]
+	mi := &file_cluster_files_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1317,7 @@ func (x *LayoutPart) String() string {
 func (*LayoutPart) ProtoMessage() {}
 
 func (x *LayoutPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[12]
+	mi := &file_cluster_files_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1330,7 @@ func (x *LayoutPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPart.ProtoReflect.Descriptor instead.
 func (*LayoutPart) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{12}
+	return file_cluster_files_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LayoutPart) GetInfo() *pb.FileInfo {
@@ -1113,7 +1351,7 @@ var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
-	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\xb1\x02\n" +
+	"\x13cluster/files.proto\x12\x12goosefs.cluster.v1\x1a\x1dgrpc/file_system_master.proto\"\x8f\x04\n" +
 	"\rSessionReport\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x06R\asession\x12\"\n" +
 	"\facknowledged\x18\x02 \x01(\x04R\facknowledged\x12\x18\n" +
@@ -1127,7 +1365,25 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x05holds\x18\n" +
 	" \x01(\bR\x05holds\x12\x10\n" +
 	"\x03met\x18\v \x01(\x04R\x03met\x12\x1a\n" +
-	"\bdeclined\x18\f \x01(\bR\bdeclined\"\xf4\x01\n" +
+	"\bdeclined\x18\f \x01(\bR\bdeclined\x12\x1a\n" +
+	"\bdeclares\x18\r \x01(\bR\bdeclares\x12>\n" +
+	"\tsubscribe\x18\x0e \x03(\v2 .goosefs.cluster.v1.SubscriptionR\tsubscribe\x12\x18\n" +
+	"\awriting\x18\x0f \x03(\x03R\awriting\x12'\n" +
+	"\x0fstopped_writing\x18\x10 \x03(\x03R\x0estoppedWriting\x12\x18\n" +
+	"\arequest\x18\x11 \x01(\x04R\arequest\x12\x19\n" +
+	"\x05since\x18\x12 \x01(\x04H\x00R\x05since\x88\x01\x01B\b\n" +
+	"\x06_since\"\xa4\x01\n" +
+	"\fSubscription\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\fR\tdirectory\x12<\n" +
+	"\x05scope\x18\x02 \x01(\x0e2&.goosefs.cluster.v1.Subscription.ScopeR\x05scope\"8\n" +
+	"\x05Scope\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\v\n" +
+	"\aENTRIES\x10\x01\x12\v\n" +
+	"\aLISTING\x10\x02\x12\b\n" +
+	"\x04TREE\x10\x03\"@\n" +
+	"\fConfirmation\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\x04R\arequest\x12\x16\n" +
+	"\x06missed\x18\x02 \x01(\bR\x06missed\"\xac\x03\n" +
 	"\rSessionNotice\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x14\n" +
@@ -1136,7 +1392,12 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\arenewal\x18\x05 \x01(\x04R\arenewal\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x03R\aleaseMs\x12\x18\n" +
 	"\aretains\x18\a \x01(\bR\aretains\x124\n" +
-	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\"\xc3\x01\n" +
+	"\ademands\x18\b \x03(\v2\x1a.goosefs.cluster.v1.DemandR\ademands\x12\x1a\n" +
+	"\bconfirms\x18\t \x01(\bR\bconfirms\x12>\n" +
+	"\tconfirmed\x18\n" +
+	" \x03(\v2 .goosefs.cluster.v1.ConfirmationR\tconfirmed\x12!\n" +
+	"\fname_changes\x18\v \x01(\x04R\vnameChanges\x127\n" +
+	"\tunder_way\x18\f \x03(\v2\x1a.goosefs.cluster.v1.DemandR\bunderWay\"\xc3\x01\n" +
 	"\x06Demand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\x03R\x04file\x12\x1b\n" +
@@ -1232,47 +1493,55 @@ func file_cluster_files_proto_rawDescGZIP() []byte {
 	return file_cluster_files_proto_rawDescData
 }
 
-var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_cluster_files_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_cluster_files_proto_goTypes = []any{
-	(*SessionReport)(nil), // 0: goosefs.cluster.v1.SessionReport
-	(*SessionNotice)(nil), // 1: goosefs.cluster.v1.SessionNotice
-	(*Demand)(nil),        // 2: goosefs.cluster.v1.Demand
-	(*FindRequest)(nil),   // 3: goosefs.cluster.v1.FindRequest
-	(*FoundFile)(nil),     // 4: goosefs.cluster.v1.FoundFile
-	(*NewBytes)(nil),      // 5: goosefs.cluster.v1.NewBytes
-	(*PatchRequest)(nil),  // 6: goosefs.cluster.v1.PatchRequest
-	(*PatchedFile)(nil),   // 7: goosefs.cluster.v1.PatchedFile
-	(*LinkRequest)(nil),   // 8: goosefs.cluster.v1.LinkRequest
-	(*LayoutRequest)(nil), // 9: goosefs.cluster.v1.LayoutRequest
-	(*FileLayout)(nil),    // 10: goosefs.cluster.v1.FileLayout
-	(*LayoutPiece)(nil),   // 11: goosefs.cluster.v1.LayoutPiece
-	(*LayoutPart)(nil),    // 12: goosefs.cluster.v1.LayoutPart
-	(*pb.FileInfo)(nil),   // 13: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(Subscription_Scope)(0), // 0: goosefs.cluster.v1.Subscription.Scope
+	(*SessionReport)(nil),   // 1: goosefs.cluster.v1.SessionReport
+	(*Subscription)(nil),    // 2: goosefs.cluster.v1.Subscription
+	(*Confirmation)(nil),    // 3: goosefs.cluster.v1.Confirmation
+	(*SessionNotice)(nil),   // 4: goosefs.cluster.v1.SessionNotice
+	(*Demand)(nil),          // 5: goosefs.cluster.v1.Demand
+	(*FindRequest)(nil),     // 6: goosefs.cluster.v1.FindRequest
+	(*FoundFile)(nil),       // 7: goosefs.cluster.v1.FoundFile
+	(*NewBytes)(nil),        // 8: goosefs.cluster.v1.NewBytes
+	(*PatchRequest)(nil),    // 9: goosefs.cluster.v1.PatchRequest
+	(*PatchedFile)(nil),     // 10: goosefs.cluster.v1.PatchedFile
+	(*LinkRequest)(nil),     // 11: goosefs.cluster.v1.LinkRequest
+	(*LayoutRequest)(nil),   // 12: goosefs.cluster.v1.LayoutRequest
+	(*FileLayout)(nil),      // 13: goosefs.cluster.v1.FileLayout
+	(*LayoutPiece)(nil),     // 14: goosefs.cluster.v1.LayoutPiece
+	(*LayoutPart)(nil),      // 15: goosefs.cluster.v1.LayoutPart
+	(*pb.FileInfo)(nil),     // 16: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_files_proto_depIdxs = []int32{
-	2,  // 0: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
-	13, // 1: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	5,  // 2: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	13, // 3: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	5,  // 4: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	11, // 5: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
-	12, // 6: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
-	13, // 7: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	0,  // 8: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
-	3,  // 9: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
-	6,  // 10: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
-	8,  // 11: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
-	9,  // 12: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
-	1,  // 13: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
-	4,  // 14: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
-	7,  // 15: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
-	4,  // 16: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
-	10, // 17: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
-	13, // [13:18] is the sub-list for method output_type
-	8,  // [8:13] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	2,  // 0: goosefs.cluster.v1.SessionReport.subscribe:type_name -> goosefs.cluster.v1.Subscription
+	0,  // 1: goosefs.cluster.v1.Subscription.scope:type_name -> goosefs.cluster.v1.Subscription.Scope
+	5,  // 2: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
+	3,  // 3: goosefs.cluster.v1.SessionNotice.confirmed:type_name -> goosefs.cluster.v1.Confirmation
+	5,  // 4: goosefs.cluster.v1.SessionNotice.under_way:type_name -> goosefs.cluster.v1.Demand
+	16, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	8,  // 6: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	16, // 7: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	8,  // 8: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	14, // 9: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
+	15, // 10: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
+	16, // 11: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	1,  // 12: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
+	6,  // 13: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
+	9,  // 14: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
+	11, // 15: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
+	12, // 16: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
+	4,  // 17: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
+	7,  // 18: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
+	10, // 19: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
+	7,  // 20: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
+	13, // 21: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
+	17, // [17:22] is the sub-list for method output_type
+	12, // [12:17] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_files_proto_init() }
@@ -1280,19 +1549,21 @@ func file_cluster_files_proto_init() {
 	if File_cluster_files_proto != nil {
 		return
 	}
-	file_cluster_files_proto_msgTypes[6].OneofWrappers = []any{}
+	file_cluster_files_proto_msgTypes[0].OneofWrappers = []any{}
+	file_cluster_files_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_files_proto_rawDesc), len(file_cluster_files_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   13,
+			NumEnums:      1,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_cluster_files_proto_goTypes,
 		DependencyIndexes: file_cluster_files_proto_depIdxs,
+		EnumInfos:         file_cluster_files_proto_enumTypes,
 		MessageInfos:      file_cluster_files_proto_msgTypes,
 	}.Build()
 	File_cluster_files_proto = out.File

@@ -32,8 +32,8 @@ const (
 //
 // Files is for mounts, which know files by their numbers. Leader only. UNIMPLEMENTED says that a master or worker is too old for a call.
 type FilesClient interface {
-	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when all other
-	// mounts have acknowledged it, or their leases have ended.
+	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when the other
+	// mounts that it concerns have acknowledged it, or their leases have ended.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionReport, SessionNotice], error)
 	// Find describes a file or directory wherever it is, also if it is open and has no name any more.
 	Find(ctx context.Context, in *FindRequest, opts ...grpc.CallOption) (*FoundFile, error)
@@ -112,8 +112,8 @@ func (c *filesClient) Layout(ctx context.Context, in *LayoutRequest, opts ...grp
 //
 // Files is for mounts, which know files by their numbers. Leader only. UNIMPLEMENTED says that a master or worker is too old for a call.
 type FilesServer interface {
-	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when all other
-	// mounts have acknowledged it, or their leases have ended.
+	// Session tells a mount what it must forget, and hears which files its programs have open. A change is answered when the other
+	// mounts that it concerns have acknowledged it, or their leases have ended.
 	Session(grpc.BidiStreamingServer[SessionReport, SessionNotice]) error
 	// Find describes a file or directory wherever it is, also if it is open and has no name any more.
 	Find(context.Context, *FindRequest) (*FoundFile, error)

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/internal/coherence"
 	"goosefs/wire/clusterpb"
 )
 
@@ -16,11 +17,11 @@ func TestHowLongADemandWaits(t *testing.T) {
 	}{
 		"a mount that only reads": {renews: true, want: time.Second},
 		"one that publishes":      {holds: true, meets: true, want: time.Second},
-		"one that falls silent":   {holds: true, want: time.Second + Lease},
-		"one that cannot publish": {holds: true, renews: true, want: DemandWait},
+		"one that falls silent":   {holds: true, want: time.Second + coherence.Lease},
+		"one that cannot publish": {holds: true, renews: true, want: coherence.DemandWait},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			table, began := New(leader{}, []uint64{1}), time.Now()
+			table, began := newTable(1), time.Now()
 			m := mount{t.Context(), make(chan *clusterpb.SessionReport, 1), make(chan *clusterpb.SessionNotice, 16)}
 			go table.Serve(t.Context(), "mount", m)
 			go func() {
@@ -43,7 +44,7 @@ func TestHowLongADemandWaits(t *testing.T) {
 					}
 				}
 			}()
-			if table.Demand(t.Context(), "", &clusterpb.Demand{}); time.Since(began) != c.want {
+			if table.DemandNewFiles(t.Context(), nil); time.Since(began) != c.want {
 				t.Errorf("%s is waited for %v", what, time.Since(began))
 			}
 			synctest.Wait()

@@ -16,7 +16,7 @@ import (
 type Cache interface {
 	// Retain has workers cache all of a part, and not evict it.
 	Retain(metastore.Part)
-	// Retained says whether they have done so, or why they cannot.
+	// Retained reports whether they have done so, or why they cannot.
 	Retained(metastore.Part) (done bool, failure string)
 	// Unretain takes Retain back.
 	Unretain(file int64)
@@ -34,25 +34,26 @@ type Keeper struct {
 	ordered map[int64]time.Time // when Retain was last called, by part; Run's own
 
 	mu     sync.Mutex
-	wanted map[int64]*wish // by number: files that records wait for
+	wanted map[int64]*request // by number: files that records wait for
 }
 
-type wish struct {
+// request is a file that a record of the write-back log waits for.
+type request struct {
 	metastore.Retained
 	asked  time.Time
 	unused bool
 }
 
 const (
-	lookEvery  = time.Second      // at retained files, if nothing else wakes the keeper
-	orderEvery = 10 * time.Second // a worker may have restarted, or have room by now
-	wishedFor  = 5 * time.Second  // after the last question
+	lookEvery    = time.Second      // at retained files, if nothing else wakes the keeper
+	orderEvery   = 10 * time.Second // a worker may have restarted, or have room by now
+	requestedFor = 5 * time.Second  // after the last question
 )
 
 // Wake says that a file has been retained.
 func (k *Keeper) Wake() { offer(k.Table.closed) }
 
-// Secure says whether a record may run: it takes nothing from its store that an open file still needs. An error says why that will
+// Secure reports whether a record may run: it takes nothing from its store that an open file still needs. An error says why that will
 // not be so before the file is closed.
 func (k *Keeper) Secure(r *metastore.Record) (bool, error) {
 	for _, f := range k.Store.Endangered(r) {
@@ -70,15 +71,16 @@ func (k *Keeper) Secure(r *metastore.Record) (bool, error) {
 	return true, nil
 }
 
-// want has a file looked after even if it still has a name, and says whether nobody has it open.
+// want has a file looked after even if it still has a name, and reports whether nobody has it open.
 func (k *Keeper) want(f metastore.Retained) (unused bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	w := k.wanted[f.Number]
 	if w == nil {
-		if w = (&wish{}); k.wanted == nil {
-			k.wanted = map[int64]*wish{}
+		if k.wanted == nil {
+			k.wanted = map[int64]*request{}
 		}
+		w = &request{}
 		k.wanted[f.Number] = w
 		k.Wake()
 	}
@@ -104,20 +106,21 @@ func (k *Keeper) Run(ctx context.Context) {
 
 // look releases what has been closed, and has the rest cached.
 func (k *Keeper) look(ctx context.Context) {
-	retained, wished := k.Store.Retained(), k.wishes()
-	if len(retained)+len(wished) > 0 {
-		k.Table.Poll(ctx)
-	}
+	retained, requested := k.Store.Retained(), k.requests()
+	all := append(retained, requested...)
+	k.poll(ctx, all)
 	var closed []int64
 	var open []metastore.Part
 	needed := map[int64]bool{}
-	for i, f := range append(retained, wished...) {
+	for i, f := range all {
 		use := k.Table.UseOf(f.Number)
-		if k.noteUse(f.Number, use); use == Unused && i < len(retained) {
+		k.noteUse(f.Number, use)
+		if use == Unused && i < len(retained) {
 			closed = append(closed, f.Number)
 		}
 		for _, part := range f.Stored {
-			if needed[part.ID] = use != Unused; use == Open {
+			needed[part.ID] = use != Unused
+			if use == Open {
 				open = append(open, part)
 			}
 		}
@@ -128,6 +131,19 @@ func (k *Keeper) look(ctx context.Context) {
 		}
 	}
 	k.order(open, needed)
+}
+
+// poll asks the mounts whether they have the files open.
+func (k *Keeper) poll(ctx context.Context, retained []metastore.Retained) {
+	var files []metastore.File
+	for _, r := range retained {
+		if f, err := k.Store.File(r.Number); err == nil { // or it has been released
+			files = append(files, f)
+		}
+	}
+	if len(files) > 0 {
+		k.Table.Poll(ctx, "", files...)
+	}
 }
 
 // order has the workers let go of the parts that are not needed, and only then retain those of open files: they may need that room.
@@ -153,10 +169,10 @@ func (k *Keeper) order(open []metastore.Part, needed map[int64]bool) {
 	}
 }
 
-func (k *Keeper) wishes() (files []metastore.Retained) {
+func (k *Keeper) requests() (files []metastore.Retained) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	maps.DeleteFunc(k.wanted, func(_ int64, w *wish) bool { return time.Since(w.asked) > wishedFor })
+	maps.DeleteFunc(k.wanted, func(_ int64, w *request) bool { return time.Since(w.asked) > requestedFor })
 	for _, w := range k.wanted {
 		files = append(files, w.Retained)
 	}

@@ -5,23 +5,24 @@ import (
 	"context"
 	"net"
 	"slices"
+	"time"
 
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc/peer"
 )
 
-// about is what a mount tells of itself, for people.
+// about is what a mount reports of itself, for people.
 type about struct{ host, point, release string }
 
-// mostTold is how many characters of each text are kept.
-const mostTold = 256
+// maxText is how many characters of each text are kept.
+const maxText = 256
 
 // aboutOf reads the first report of a mount. An older one is known by its address.
 func aboutOf(ctx context.Context, first *clusterpb.SessionReport) about {
 	cut := func(text string) string {
-		runes := []rune(text[:min(len(text), 4*mostTold)])
-		return string(runes[:min(len(runes), mostTold)])
+		runes := []rune(text[:min(len(text), 4*maxText)])
+		return string(runes[:min(len(runes), maxText)])
 	}
 	a := about{cut(first.GetHost()), cut(first.GetPoint()), cut(first.GetRelease())}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil && a.host == "" {
@@ -31,7 +32,7 @@ func aboutOf(ctx context.Context, first *clusterpb.SessionReport) about {
 	return a
 }
 
-// List describes the mounts that have come to this leader, by host and mount point.
+// List describes the mounts that have connected to this leader, by host and mount point.
 func (t *Table) List() (list []*clusterpb.MountSession) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,6 +40,7 @@ func (t *Table) List() (list []*clusterpb.MountSession) {
 		if s.open != nil {
 			list = append(list, &clusterpb.MountSession{
 				Host: s.about.host, Point: s.about.point, Release: s.about.release, Connected: s.stream != nil, OpenFiles: int64(len(s.open)),
+				RecentDelayMs: s.delays.recent(time.Now()).Milliseconds(), TotalDelayMs: s.delays.total.Milliseconds(),
 			})
 		}
 	}

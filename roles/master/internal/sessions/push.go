@@ -2,43 +2,79 @@ package sessions
 
 import (
 	"context"
+	"path"
+	"slices"
 	"time"
 
 	"goosefs/wire/clusterpb"
 )
 
-// Push tells all mounts to forget paths and files, but for a client that knows of the change; empty is none.
-func (t *Table) Push(knows string, paths []string, files []int64) {
+// Change is what mounts must drop from their caches.
+type Change struct {
+	Paths []string // as in [clusterpb.Invalidation]
+	Files []int64  // numbers
+
+	Changed []string // the clean paths that have changed, with all below them. They choose the mounts, and are not sent
+	InPlace bool     // no name has come or gone, so the directories of those paths keep their times
+	Except  string   // a client that knows of the change; empty: none
+}
+
+// Pending are the acknowledgements that a push waits for.
+type Pending []acknowledgement
+
+type acknowledgement struct {
+	session  *session
+	sequence uint64
+	until    time.Time // a later lease comes behind the notice
+}
+
+// Push notifies the mounts that a change concerns.
+func (t *Table) Push(c Change) Pending {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, s := range t.othersLocked(knows) {
-		if n := s.noticeLocked(); len(n.Paths)+len(n.Files) > mostUnsent {
+	concerned := t.concernedLocked(c.Changed, c.Files)
+	if !c.InPlace {
+		for _, p := range c.Changed {
+			t.changeTimes(path.Dir(p), concerned)
+		}
+	}
+	delete(concerned, t.onlySessionLocked(c.Except))
+	return notifyLocked(concerned, c.Paths, c.Files)
+}
+
+// Fence sends a marker to one session, behind all that has been pushed to it.
+func (t *Table) Fence(id uint64, marker string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.sessions[id]; s != nil {
+		notifyLocked(map[*session]bool{s: true}, []string{marker}, nil)
+	}
+}
+
+func notifyLocked(sessions map[*session]bool, paths []string, files []int64) (pending Pending) {
+	for s := range sessions {
+		if n := s.noticeLocked(); len(n.Paths)+len(n.Files) > maxUnsent {
 			s.stream.end()
 		} else {
-			n.Paths, n.Files = append(n.Paths, paths...), append(n.Files, files...)
+			n.Paths, n.Files = appendPaths(n.Paths, paths), append(n.Files, files...)
 		}
+		pending = append(pending, acknowledgement{s, s.sent, s.leased})
 	}
+	return pending
 }
 
-// othersLocked are all sessions but that of a client, if it has only one.
-func (t *Table) othersLocked(client string) (others []*session) {
-	var own []*session
-	for _, s := range t.sessions {
-		if client != "" && s.client == client {
-			own = append(own, s)
-		} else {
-			others = append(others, s)
-		}
+// appendPaths joins two invalidations. A directory that follows one of its entries would lose its meaning, so it is repeated.
+func appendPaths(to, paths []string) []string {
+	if len(to) > 0 && len(paths) > 0 && paths[0] == path.Dir(to[len(to)-1]) {
+		to = append(to, paths[0])
 	}
-	if len(own) > 1 {
-		others = append(others, own...)
-	}
-	return others
+	return append(to, paths...)
 }
 
-// noticeLocked is the next notice, which the session has to acknowledge. Without a stream it is lost: the mount forgets all then.
+// noticeLocked returns the next notice, which the session has to acknowledge. Without a stream it is lost, and the mount drops its caches.
 func (s *session) noticeLocked() *clusterpb.SessionNotice {
-	if s.sent++; s.stream == nil {
+	s.sent++
+	if s.stream == nil {
 		return &clusterpb.SessionNotice{}
 	}
 	n := s.stream.noticeLocked()
@@ -54,64 +90,32 @@ func (c *stream) noticeLocked() *clusterpb.SessionNotice {
 	return c.next
 }
 
-// Await returns when no mount but the caller's believes anything that has been pushed so far.
-func (t *Table) Await(ctx context.Context, caller string) {
-	type awaited struct {
-		*session
-		sequence uint64
-		until    time.Time // a later lease comes behind the notice
-	}
+// Await returns when the mounts have acknowledged a push, or their leases have ended. It does not wait for the caller's own mount.
+func (t *Table) Await(ctx context.Context, caller string, pending Pending) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []awaited
-	for _, s := range t.othersLocked(caller) {
-		if s.acknowledged < s.sent {
-			all = append(all, awaited{s, s.sent, s.leased})
-		}
-	}
-	for _, a := range all {
-		t.awaitLocked(ctx, a.session, a.until, func() bool { return a.acknowledged >= a.sequence })
+	own := t.onlySessionLocked(caller)
+	for _, a := range slices.DeleteFunc(pending, func(a acknowledgement) bool { return a.session == own }) {
+		began := time.Now()
+		t.awaitLocked(ctx, a.session, a.until, func() bool { return a.session.acknowledged >= a.sequence })
+		t.recordDelayLocked(a.session, began)
 	}
 }
 
 // awaitLocked waits without the lock until a session has answered or ended, but not beyond a time.
 func (t *Table) awaitLocked(ctx context.Context, s *session, until time.Time, answered func() bool) {
 	for !answered() && !s.leased.IsZero() && time.Now().Before(until) && ctx.Err() == nil {
-		changed, over := t.changed, time.NewTimer(time.Until(until))
+		if s.progress == nil {
+			s.progress = make(chan struct{})
+		}
+		progress, timeout := s.progress, time.NewTimer(time.Until(until))
 		t.mu.Unlock()
 		select {
-		case <-changed:
-		case <-over.C:
+		case <-progress:
+		case <-timeout.C:
 		case <-ctx.Done():
 		}
-		over.Stop()
+		timeout.Stop()
 		t.mu.Lock()
 	}
-}
-
-// Poll returns when all mounts have said which files they have open.
-func (t *Table) Poll(ctx context.Context) {
-	t.Push("", nil, nil)
-	t.Await(ctx, "")
-}
-
-// Doom has no mount open a file, or any below a directory, until lift is called. It returns when they have said which
-// files they have open. knows is a client that sees to that by itself; empty is none.
-func (t *Table) Doom(ctx context.Context, knows string, number int64) (lift func()) {
-	count := func(more int) {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if t.doomed[number] += more; t.doomed[number] == 0 {
-			delete(t.doomed, number)
-		}
-		for _, s := range t.sessions {
-			if more < 0 && s.stream != nil && s.stream.dooms {
-				s.stream.noticeLocked()
-			}
-		}
-	}
-	count(1)
-	t.Push(knows, nil, nil)
-	t.Await(ctx, knows)
-	return func() { count(-1) }
 }

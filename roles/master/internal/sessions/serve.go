@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/coherence"
 	"goosefs/wire/clusterpb"
 )
 
@@ -31,7 +32,7 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 	go t.renew(ctx, s, c, renewals)
 	go func() {
 		defer end()
-		for r, err := first, error(nil); err == nil && t.hear(id, c, r); r, err = conn.Recv() {
+		for r := first; ; {
 			if r.GetRenewal() != 0 {
 				select {
 				case <-renewals: // the later one stands for it
@@ -39,6 +40,11 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 				}
 				renewals <- r.GetRenewal()
 			}
+			next, err := conn.Recv()
+			if err != nil || !t.receive(id, c, next) {
+				return
+			}
+			r = next
 		}
 	}()
 	for {
@@ -56,9 +62,9 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 	}
 }
 
-// connect gives a session a stream, in place of the one that it has. The mount has forgotten all.
+// connect gives a session a stream, in place of the one that it has. The mount has dropped its caches, and its first report has its whole
+// state.
 func (t *Table) connect(id uint64, client string, a about, c *stream, first *clusterpb.SessionReport) *session {
-	open := first.GetOpened()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.sessions[id]
@@ -66,16 +72,16 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 		s = &session{}
 		t.sessions[id] = s
 	}
-	if s.stream != nil {
-		s.stream.end()
+	t.unlinkLocked(s)
+	s.client, s.about, s.stream, s.open, s.writing = client, a, c, map[int64]bool{}, map[int64]bool{}
+	s.leased = time.Now().Add(coherence.Lease)
+	t.clients.add(client, s)
+	if !first.GetDeclares() {
+		t.undeclared[s] = true
 	}
-	s.client, s.about, s.stream, s.open = client, a, c, make(map[int64]bool, len(open))
-	for _, number := range open {
-		s.open[number] = true
-	}
-	s.leased, s.ends = time.Now().Add(Lease), time.Now().Add(openFor)
 	if !first.GetHolds() {
 		s.demands = nil
+		s.wakeLocked()
 	} else if s.demands == nil {
 		s.demands = map[uint64]*demand{}
 	}
@@ -83,6 +89,7 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 	for _, d := range s.demands {
 		n.Demands = append(n.Demands, d.message)
 	}
+	t.applyLocked(s, first)
 	offer(t.closed)
 	return s
 }
@@ -90,13 +97,14 @@ func (t *Table) connect(id uint64, client string, a about, c *stream, first *clu
 func (t *Table) disconnect(s *session, c *stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.blocked, c)
 	if s.stream == c {
 		s.stream = nil
 	}
 }
 
-// hear takes a report in. It is false if the stream is to end.
-func (t *Table) hear(id uint64, c *stream, r *clusterpb.SessionReport) bool {
+// receive applies a report, and reports whether the stream goes on.
+func (t *Table) receive(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.sessions[id]
@@ -107,22 +115,35 @@ func (t *Table) hear(id uint64, c *stream, r *clusterpb.SessionReport) bool {
 		t.endLocked(id)
 		return false
 	}
+	t.applyLocked(s, r)
+	return true
+}
+
+func (t *Table) applyLocked(s *session, r *clusterpb.SessionReport) {
+	s.ends = time.Now().Add(openFor)
 	for _, number := range r.GetOpened() {
 		s.open[number] = true
+		t.open.add(number, s)
 	}
 	for _, number := range r.GetClosed() {
 		delete(s.open, number)
+		t.open.remove(number, s)
 	}
-	if s.ends = time.Now().Add(openFor); r.GetAcknowledged() > s.acknowledged {
+	t.registerLocked(s, r)
+	missed := t.subscribe(s, r)
+	if r.GetRequest() != 0 {
+		n := s.stream.noticeLocked()
+		n.Confirmed = append(n.Confirmed, &clusterpb.Confirmation{Request: r.GetRequest(), Missed: missed})
+	}
+	if r.GetAcknowledged() > s.acknowledged {
 		s.acknowledged = min(r.GetAcknowledged(), s.sent)
-		t.changedLocked()
+		s.wakeLocked()
 	}
 	if d := s.demands[r.GetMet()]; d != nil {
 		d.declined = d.declined || r.GetDeclined()
 		delete(s.demands, r.GetMet())
-		t.changedLocked()
+		s.wakeLocked()
 	}
-	return true
 }
 
 // renew grants leases, as long as this master is sure to lead.
@@ -137,7 +158,7 @@ func (t *Table) renew(ctx context.Context, s *session, c *stream, renewals <-cha
 			t.mu.Lock()
 			if s.stream == c && !s.leased.IsZero() {
 				n := c.noticeLocked()
-				s.leased, n.Renewal, n.LeaseMs = time.Now().Add(Lease), renewal, Lease.Milliseconds()
+				s.leased, n.Renewal, n.LeaseMs = time.Now().Add(coherence.Lease), renewal, coherence.Lease.Milliseconds()
 			}
 			t.mu.Unlock()
 		case <-ctx.Done():
@@ -151,8 +172,15 @@ func (t *Table) take(c *stream) *clusterpb.SessionNotice {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := c.next
-	if c.next = nil; n != nil {
-		n.Doomed, c.dooms = slices.Collect(maps.Keys(t.doomed)), len(t.doomed) > 0
+	if n == nil {
+		return nil
+	}
+	c.next = nil
+	n.Confirms, n.NameChanges, n.Doomed = true, t.nameChanges, slices.Collect(maps.Keys(t.deleting))
+	if len(n.Doomed) > 0 {
+		t.blocked[c] = true
+	} else {
+		delete(t.blocked, c)
 	}
 	return n
 }

@@ -1,87 +1,131 @@
-// Package sessions is what one leader knows of the mounts: what each has been told to forget, and which files its programs have open.
+// Package sessions is what one leader knows of the mounts: which directories each caches, which files it has open or writes, and which
+// notices it has yet to acknowledge.
 //
-// A mount believes what it remembers only while it has a lease. Each change is pushed to all mounts, and is answered when they have
-// acknowledged it or their leases have ended. So whoever opens a file after that sees the change, without a call to the leader.
-//
-// Before a file loses its name it is doomed: the mounts open it no more, and say whether they have it open. If one has, the file is
-// retained, and keep.go keeps its bytes until it is closed.
+//	serve.go      a mount's stream
+//	audience.go   which mounts a change concerns
+//	push.go       invalidations, and the wait for their acknowledgements
+//	demand.go     what other writers of a file must publish before a patch
+//	delete.go     who has a file open that is about to be removed; keep.go keeps its bytes
+//	delays.go     mounts that make others wait
 package sessions
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"goosefs/internal/coherence"
 	"goosefs/wire/clusterpb"
 )
 
 const (
-	// Lease is how long a mount believes what it remembers after it has asked for a lease, so how long a silent one delays a change.
-	Lease = 3 * time.Second
-	// returnWithin is how long a new leader takes every file for open while a mount has not come to it.
+	// returnWithin is how long a new leader treats every file as open while a mount has not reconnected.
 	returnWithin = 10 * time.Second
 	// openFor is how long the files of a silent mount stay open.
 	openFor = 30 * time.Second
 
-	mostUnsent = 1 << 16 // paths and files that wait for a mount; beyond that its stream ends, and it forgets all
+	maxUnsent = 1 << 16 // paths and files that wait for a mount; beyond that its stream ends, and it drops its caches
 )
 
 // Leader is what a Table needs of its master.
 type Leader interface {
-	// Confirm returns nil if a quorum says that this master still leads.
+	// Confirm returns nil if a quorum confirms that this master still leads.
 	Confirm(ctx context.Context) error
-	// Record puts the ids of the sessions into the journal, for the next leader. It is false if that is not possible now.
+	// Record puts the ids of the sessions into the journal, for the next leader. It reports whether that was possible.
 	Record(ctx context.Context, ids []uint64) bool
-	// Retains says whether files can be retained.
+	// Retains reports whether removed files can be retained.
 	Retains() bool
 }
 
 // Table has the sessions of one leadership.
+//
+// A mount trusts its caches only while it has a lease. A change is pushed to the mounts that it concerns, and is answered when each has
+// acknowledged it or its lease has ended. So whoever opens a file after that sees the change, without a call to the leader.
+//
+// Invariants:
+//
+//   - A mount subscribes to a directory before it asks about it, and registers as a writer before it opens a file for writing. So a
+//     change is either in the answer that the mount gets, or pushed to it.
+//   - A session that has declared nothing is concerned by everything. That holds for mounts of earlier releases, and for those that have
+//     not reconnected to this leader yet.
+//   - A stream delivers in order, and a lease is granted behind all earlier notices.
+//   - No change looks at the sessions that it does not concern.
+//
+// Lock order: recording, then mu. Nothing waits with mu held.
 type Table struct {
 	leader Leader
+	log    *slog.Logger
 	closed chan struct{} // a token: a file was closed, or a session has ended
 
-	recording sync.Mutex // held while the ids are recorded; taken before mu
+	recording chan struct{} // a semaphore, held while the ids are recorded
 	recorded  []uint64
 
 	mu       sync.Mutex
 	sessions map[uint64]*session
-	doomed   map[int64]int // how often, by number
-	demands  uint64        // the id of the last one
-	changed  chan struct{} // closed and replaced when a session acknowledges something, or ends
+	clients  index[string]
+	absent   map[*session]bool // inherited, and not reconnected yet
+	open     index[int64]      // by file number
+
+	audience
+	writers
+	deletes
 }
 
 // session is one mount. Table.mu guards it.
 type session struct {
 	client string
 	about  about
-	stream *stream        // nil: it is not connected
-	leased time.Time      // until when it may believe what it remembers
-	ends   time.Time      // unless it is heard of again
-	open   map[int64]bool // nil: not known
+	stream *stream   // nil: it is not connected
+	leased time.Time // until when it may trust its caches; zero: it has ended
+	ends   time.Time // unless it reports again
+
+	open, writing map[int64]bool // by file number; nil: it is absent
 
 	sent, acknowledged uint64
-	demands            map[uint64]*demand // that it has yet to meet, by id; nil: it is known to hold nothing back
+	demands            map[uint64]*demand // that it has yet to meet, by id; nil: it is read-only
+	progress           chan struct{}      // closed when it answers or ends; nil: nobody waits
+	delays             delays
 }
 
 // stream is a connection of a session. Table.mu guards its notice.
 type stream struct {
-	next  *clusterpb.SessionNotice // that is to be sent; nil: none
-	wake  chan struct{}            // a token: there is one
-	dooms bool                     // the last notice had doomed files
-	end   context.CancelFunc
+	next *clusterpb.SessionNotice // that is to be sent; nil: none
+	wake chan struct{}            // a token: there is one
+	end  context.CancelFunc
 }
 
-// New makes the table of a leadership that begins now. inherited are the sessions that the leader before has recorded.
-func New(leader Leader, inherited []uint64) *Table {
+// index maps a key to a set of sessions.
+type index[K comparable] map[K]map[*session]bool
+
+func (x index[K]) add(key K, s *session) {
+	if x[key] == nil {
+		x[key] = map[*session]bool{}
+	}
+	x[key][s] = true
+}
+
+func (x index[K]) remove(key K, s *session) {
+	delete(x[key], s)
+	if len(x[key]) == 0 {
+		delete(x, key)
+	}
+}
+
+// New makes the table of a leadership that begins now. inherited are the sessions that the previous leader has recorded.
+func New(leader Leader, inherited []uint64, log *slog.Logger) *Table {
 	t := &Table{
-		leader: leader, closed: make(chan struct{}, 1), recorded: inherited,
-		sessions: map[uint64]*session{}, doomed: map[int64]int{}, changed: make(chan struct{}),
+		leader: leader, log: log, closed: make(chan struct{}, 1), recording: make(chan struct{}, 1), recorded: inherited,
+		sessions: map[uint64]*session{}, clients: index[string]{}, absent: map[*session]bool{}, open: index[int64]{},
+		audience: audience{undeclared: map[*session]bool{}},
+		writers:  writers{writing: index[int64]{}, creators: map[int64]creator{}, patches: map[int64][]patch{}},
+		deletes:  deletes{deleting: map[int64]int{}, blocked: map[*stream]bool{}},
 	}
 	for _, id := range inherited {
-		t.sessions[id] = &session{leased: time.Now().Add(Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
+		s := &session{leased: time.Now().Add(coherence.Lease), ends: time.Now().Add(returnWithin), demands: map[uint64]*demand{}}
+		t.sessions[id], t.absent[s], t.undeclared[s] = s, true, true
 	}
 	return t
 }
@@ -109,22 +153,39 @@ func (t *Table) expire(now time.Time) {
 			t.endLocked(id)
 		}
 	}
+	maps.DeleteFunc(t.creators, func(_ int64, c creator) bool { return now.After(c.until) })
 }
 
 func (t *Table) endLocked(id uint64) {
 	s := t.sessions[id]
-	if s.leased = (time.Time{}); s.stream != nil {
+	s.leased = time.Time{}
+	t.unlinkLocked(s)
+	delete(t.sessions, id)
+	s.wakeLocked()
+	offer(t.closed)
+}
+
+// unlinkLocked ends a session's stream, and takes the session out of all indexes.
+func (t *Table) unlinkLocked(s *session) {
+	if s.stream != nil {
 		s.stream.end()
 	}
-	delete(t.sessions, id)
-	t.changedLocked()
-	offer(t.closed)
+	for number := range s.open {
+		t.open.remove(number, s)
+	}
+	for number := range s.writing {
+		t.writing.remove(number, s)
+	}
+	t.clients.remove(s.client, s)
+	t.subscriptions.Remove(s)
+	delete(t.undeclared, s)
+	delete(t.absent, s)
 }
 
 // Record brings the journal's list of sessions up to date.
 func (t *Table) Record(ctx context.Context) {
-	t.recording.Lock()
-	defer t.recording.Unlock()
+	t.recording <- struct{}{}
+	defer func() { <-t.recording }()
 	t.mu.Lock()
 	ids := slices.Sorted(maps.Keys(t.sessions))
 	t.mu.Unlock()
@@ -133,9 +194,12 @@ func (t *Table) Record(ctx context.Context) {
 	}
 }
 
-func (t *Table) changedLocked() {
-	close(t.changed)
-	t.changed = make(chan struct{})
+// wakeLocked wakes those who wait for the session.
+func (s *session) wakeLocked() {
+	if s.progress != nil {
+		close(s.progress)
+		s.progress = nil
+	}
 }
 
 func offer(token chan struct{}) {
@@ -143,42 +207,6 @@ func offer(token chan struct{}) {
 	case token <- struct{}{}:
 	default:
 	}
-}
-
-// Use says whether a file is open.
-type Use uint8
-
-// The uses.
-const (
-	Unused  Use = iota
-	Unknown     // a mount of the leader before has not come yet
-	Open
-)
-
-// UseOf is what the mounts have said of a file by their last acknowledgements.
-func (t *Table) UseOf(number int64) (use Use) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, s := range t.sessions {
-		switch {
-		case s.open[number]:
-			return Open
-		case s.open == nil:
-			use = Unknown
-		}
-	}
-	return use
-}
-
-// OpenFiles are the numbers of all files that are known to be open.
-func (t *Table) OpenFiles() (numbers []int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, s := range t.sessions {
-		numbers = slices.AppendSeq(numbers, maps.Keys(s.open))
-	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
 }
 
 // Len counts the sessions.

@@ -94,6 +94,7 @@ func (t *retries) removeLocked(r *retry, n node) (held bool) {
 }
 
 // found notes what a lookup of a thread has found. If that is held, the retry takes the hold over. A known thread needs only its last file.
+// For anyThread a hold lasts anyRetryWithin from the lookup, however long the call has taken so far.
 func (t *retries) found(thread uint32, n node, held bool) {
 	var spare node
 	t.mu.Lock()
@@ -101,18 +102,22 @@ func (t *retries) found(thread uint32, n node, held bool) {
 	if r == nil { // the lookup has taken long
 		r = t.beginLocked(thread)
 	}
-	switch t.addLocked(r, n); {
+	t.addLocked(r, n)
+	switch {
 	case !held:
+	case thread == anyThread: // the retry may be that of another program, and about to end
+		time.AfterFunc(anyRetryWithin, n.release)
 	case r.nodes[n]:
 		spare = n
 	default:
-		if thread != anyThread && r.nodes[r.file] {
+		if r.nodes[r.file] {
 			t.removeLocked(r, r.file)
 			spare = r.file
 		}
 		r.nodes[n], r.file = true, n
 	}
-	if t.mu.Unlock(); spare != (node{}) {
+	t.mu.Unlock()
+	if spare != (node{}) {
 		spare.release()
 	}
 }

@@ -58,6 +58,34 @@ func TestRetriesHoldFiles(t *testing.T) {
 	})
 }
 
+// On a busy host the second try of a call may come late, and take long.
+func TestSlowSecondTryKeepsItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &view{Mounted: &Mounted{}}
+		file := node{m, 10}
+		heldAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			synctest.Wait()
+			return m.openNodes.find(file.id) != nil
+		}
+		m.retries.begin(anyThread, node{m, 11})
+		time.Sleep(anyRetryWithin - time.Millisecond)
+		file.hold(t.Context())
+		m.retries.found(anyThread, file, true)
+		if !heldAfter(anyRetryWithin / 2) {
+			t.Fatal("the file is released just after its lookup")
+		}
+		unpin := file.pin()
+		if !heldAfter(anyRetryWithin) {
+			t.Fatal("the file is released during the request")
+		}
+		unpin()
+		if heldAfter(0) {
+			t.Error("the file stays held")
+		}
+	})
+}
+
 func TestSurelyMayOpen(t *testing.T) {
 	const file, rdwr = syscall.S_IFREG, syscall.O_RDWR
 	for _, c := range []struct {

@@ -48,6 +48,7 @@ func (s *fileSystem) changeXattr(cancel <-chan struct{}, header *gofuse.InHeader
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()
 	n := node{s.m, header.NodeId}
+	defer n.pin()()
 	info, err := n.ask(ctx, header.Pid)
 	if err == nil {
 		err = n.changeByPath(ctx, func(ctx context.Context, at string) error { return do(ctx, at, name, info) })

@@ -116,6 +116,7 @@ func (n node) getXAttr(ctx context.Context, thread uint32, attr string, dest []b
 
 // ask asks anew for all that is known of the node.
 func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
+	defer n.pin()()
 	info, _, err := n.askByName(ctx)
 	if err == syscall.ESTALE && n.outlivesName(thread) {
 		return n.locate(ctx)

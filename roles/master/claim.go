@@ -24,14 +24,14 @@ const (
 )
 
 // claimsOf makes the table of a leadership, when its master can answer for the namespace.
-func (m *Master) claimsOf(t *term, began time.Time) *claims.Table {
+func (m *Master) claimsOf(t *term) *claims.Table {
 	var earlier []claims.Claim
 	if root, _, err := m.store.Get(metastore.RootID); err == nil && root.Xattr[claimsXattr] != nil {
 		if err := json.Unmarshal(root.Xattr[claimsXattr], &earlier); err != nil {
 			m.log.Error("cannot read the claims of the leader before", "err", err)
 		}
 	}
-	return claims.New(earlier, began, func(all []claims.Claim) error {
+	save := func(all []claims.Claim) error {
 		if t.ctx.Err() != nil {
 			return wire.NotLeader(m.leaderAddress())
 		}
@@ -42,12 +42,19 @@ func (m *Master) claimsOf(t *term, began time.Time) *claims.Table {
 		}
 		_, err := m.propose(t.ctx, set)
 		return err
-	})
+	}
+	announce := func(ctx context.Context, dirs []string, upTo time.Time) {
+		if t.keeper.Table.Len() > 0 {
+			pause(ctx, time.Until(upTo))
+			t.keeper.Table.DemandNewFiles(ctx, dirs)
+		}
+	}
+	return claims.New(earlier, t.began, claims.Options{Save: save, Lease: m.options.NameLease, Announce: announce})
 }
 
 // admit returns when no other client believes that it alone adds the names of a change. It comes before all locks of paths. done is
-// called when the change is over. A change that announces a file waits for no name lease, because others wait for it.
-func (m *Master) admit(ctx context.Context, change claims.Change, announces bool) (done func(), err error) {
+// called when the change is over.
+func (m *Master) admit(ctx context.Context, change claims.Change) (done func(), err error) {
 	t, err := m.leads()
 	if err != nil {
 		return nil, err
@@ -56,30 +63,21 @@ func (m *Master) admit(ctx context.Context, change claims.Change, announces bool
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	admitted, err := t.claims().Admit(waiting, change)
-	recalled := func() {}
-	if err == nil && !announces {
-		if recalled, err = t.recallNames(waiting, change); err != nil {
-			admitted()
-		}
-	}
-	switch {
-	case err == nil:
-		return func() { recalled(); admitted() }, nil
-	case t.ctx.Err() != nil:
+	done, err = t.claims().Admit(waiting, change)
+	if err != nil && t.ctx.Err() != nil {
 		return nil, wire.NotLeader(m.leaderAddress())
 	}
-	return nil, err
+	return done, err
 }
 
 // admitName is admit for a change that adds one path.
 func (m *Master) admitName(ctx context.Context, p string) (done func(), err error) {
-	return m.admit(ctx, claims.Change{Names: []string{clean(p)}}, false)
+	return m.admit(ctx, claims.Change{Names: []string{clean(p)}})
 }
 
 // admitMove is admit for a rename.
 func (m *Master) admitMove(ctx context.Context, src, dst string) (done func(), err error) {
-	return m.admit(ctx, claims.Change{Trees: []string{clean(src), clean(dst)}}, false)
+	return m.admit(ctx, claims.Change{Trees: []string{clean(src), clean(dst)}})
 }
 
 // admitPublished is admit for a file that is published at a path.
@@ -87,7 +85,7 @@ func (m *Master) admitPublished(ctx context.Context, req *clusterpb.PublishReque
 	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE {
 		return func() {}, nil
 	}
-	return m.admit(ctx, claims.Change{Claim: req.GetClaim(), Names: []string{p}}, req.GetDirectory() != 0)
+	return m.admit(ctx, claims.Change{Claim: req.GetClaim(), Names: []string{p}, Announces: req.GetDirectory() != 0})
 }
 
 // Claim makes the caller the only client that adds names in a tree, and tells it the names that are there.

@@ -31,7 +31,7 @@ type term struct {
 	reap  chan struct{} // a token: there is something to reap
 	ready bool          // the root is mounted; guarded by the lock of leadership
 	locks *fileLocks
-	names *nameLeases
+	began time.Time
 	cuts  unansweredCuts
 
 	rivals rivalCuts
@@ -105,10 +105,9 @@ func (m *Master) watchLeadership() {
 func (m *Master) beginTerm(number uint64) *term {
 	wait := locksWait(number, m.options.NewMountsOnly && len(m.store.Sessions()) == 0)
 	m.log.Info("leading", "term", number, "locksWait", wait)
-	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now().Add(wait)), names: newNameLeases(time.Now(), m.options.NameLease)}
+	t := &term{reap: make(chan struct{}, 1), locks: newFileLocks(number, time.Now().Add(wait)), began: time.Now()}
 	t.ctx, t.end = context.WithCancel(m.ctx)
-	began := time.Now()
-	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t, began) })
+	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t) })
 	t.keeper = m.newKeeper()
 	t.refresher = m.newRefresher()
 	t.writeback = m.newWriteback(t.ctx, t.keeper)

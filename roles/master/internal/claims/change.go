@@ -11,14 +11,16 @@ type Change struct {
 	Claim  string   // id of the claim that it was made under, if its client is another than the holder
 	Names  []string // clean paths that it may add, with their parents
 	Trees  []string // the same, with all below them; or that it moves
+
+	Announces bool // it announces a file. It waits for no lease, because others wait for it
 }
 
-func (change *Change) conflicts(c Claim) bool {
-	if change.Client == c.Client || change.Claim == c.ID {
+// conflicts reports whether the change may add a name that a claim contains, or move the claim's directory.
+func (change *Change) conflicts(c Claim, contains func(path string) bool) bool {
+	if change.Client == c.Client || change.Claim != "" && change.Claim == c.ID {
 		return false
 	}
-	return slices.ContainsFunc(change.Names, func(p string) bool { return within(p, c.Path) }) ||
-		slices.ContainsFunc(change.Trees, func(p string) bool { return within(p, c.Path) || within(c.Path, p) })
+	return slices.ContainsFunc(change.Names, contains) || slices.ContainsFunc(change.Trees, func(p string) bool { return contains(p) || within(c.Path, p) })
 }
 
 // Admit returns when no claim of another client is in the way of a change. None is given until done is called. The caller must hold
@@ -41,19 +43,19 @@ func (t *Table) Admit(ctx context.Context, change Change) (done func(), err erro
 			return nil, ctx.Err()
 		}
 	}
+	if change.Announces {
+		return done, nil
+	}
+	if err := t.recallLeases(ctx, &change); err != nil {
+		done()
+		return nil, err
+	}
 	return done, nil
-}
-
-// Recall is for a change that could not wait, such as names that were found in a store.
-func (t *Table) Recall(change Change) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.recallLocked(change)
 }
 
 func (t *Table) recallLocked(change Change) (ends []chan struct{}) {
 	for _, h := range t.held {
-		if change.conflicts(h.Claim) {
+		if change.conflicts(h.Claim, h.contains) {
 			h.recall()
 			ends = append(ends, h.ended)
 		}

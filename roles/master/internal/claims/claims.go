@@ -1,8 +1,10 @@
-// Package claims lets one client be the only one that adds names in a tree, for as long as it fills that tree.
+// Package claims lets one client be the only one that adds names in a tree or a directory, for as long as it fills that.
 //
-// Such a client can answer an exclusive create by itself, and tell the masters of the file when it is closed. A change by any other
-// client recalls the claim and waits, before it is applied, until the holder has told of all its files and has released the claim. A
-// holder that is silent for [Lifetime] loses it. Claims are saved, so the next leader makes others wait, too.
+// Such a client knows which names are free, and can announce a new file to the masters when it is closed. A change by any other client
+// recalls the claim and waits, before it is applied, until the holder has announced all its files.
+//
+// The claim of a tree also makes exclusive creates safe. Its holder releases it, or loses it after a silence of [Lifetime]. It is saved, so
+// the next leader makes others wait too. The claim of one directory is a short lease: see leases.go.
 package claims
 
 import (
@@ -17,7 +19,7 @@ import (
 const (
 	// Lifetime is how long a claim outlives the last call of its holder, and the leader that gave it.
 	Lifetime = 10 * time.Second
-	// UsableFor is how long after it sent a call that succeeded the holder may make files. The rest of Lifetime is for telling of them.
+	// UsableFor is how long after it sent a call that succeeded the holder may make files. The rest of Lifetime is for announcing them.
 	UsableFor = 2 * time.Second
 
 	holdFor = 500 * time.Millisecond // the longest wait of Hold
@@ -31,14 +33,30 @@ type Claim struct {
 	Path   string // clean
 }
 
+func (c Claim) contains(p string) bool { return within(p, c.Path) }
+
+// Options are what a Table needs of its master.
+type Options struct {
+	// Save replaces the saved claims of trees, durably.
+	Save func([]Claim) error
+	// Lease is the duration of the claim of a directory.
+	Lease time.Duration
+	// Announce returns when the mounts have announced the files that they make at or below some directories up to a moment.
+	Announce func(ctx context.Context, dirs []string, upTo time.Time)
+}
+
 // Table has the claims of one leadership.
 type Table struct {
-	save   func([]Claim) error
-	saving sync.Mutex // held before mu, so that what is saved last is the newest
+	options Options
+	saving  sync.Mutex // held before mu, so that what is saved last is the newest
 
 	mu      sync.Mutex
 	held    map[string]*held // by id
 	changes map[*Change]bool // admitted or waiting
+
+	leases    map[string]*lease // by directory
+	inherited lease             // stands for all that the previous leader has given
+	swept     time.Time
 }
 
 type held struct {
@@ -49,9 +67,12 @@ type held struct {
 	ended    chan struct{}
 }
 
-// New makes the table of a leadership that began at a time. earlier is what was saved last. save replaces that, durably.
-func New(earlier []Claim, began time.Time, save func([]Claim) error) *Table {
-	t := &Table{save: save, held: make(map[string]*held), changes: make(map[*Change]bool)}
+// New makes the table of a leadership that began at a time. earlier is what was saved last.
+func New(earlier []Claim, began time.Time, o Options) *Table {
+	t := &Table{
+		options: o, held: map[string]*held{}, changes: map[*Change]bool{}, leases: map[string]*lease{},
+		inherited: lease{Claim: Claim{Path: "/"}, until: began.Add(o.Lease), unannounced: true},
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range earlier {
@@ -89,7 +110,7 @@ func (t *Table) add(c Claim) bool {
 		}
 	}
 	for change := range t.changes {
-		if change.conflicts(c) {
+		if change.conflicts(c, c.contains) {
 			return false
 		}
 	}
@@ -100,7 +121,7 @@ func (t *Table) add(c Claim) bool {
 	return true
 }
 
-// Hold renews a claim, and waits a short while for its recall. It says whether the holder may go on.
+// Hold renews a claim, and waits a short while for its recall. It reports whether the holder may go on.
 func (t *Table) Hold(ctx context.Context, id string) bool {
 	h := t.renew(id)
 	if h == nil {
@@ -158,10 +179,10 @@ func (t *Table) saveAll() error {
 		all = append(all, t.held[id].Claim)
 	}
 	t.mu.Unlock()
-	return t.save(all)
+	return t.options.Save(all)
 }
 
-// within says whether a path is a directory or below it.
+// within reports whether a path is a directory or below it.
 func within(path, dir string) bool {
 	rest, ok := strings.CutPrefix(path, dir)
 	return ok && (rest == "" || rest[0] == '/' || dir == "/")

@@ -8,10 +8,14 @@ import (
 	"time"
 )
 
+func options(save func([]Claim) error) Options {
+	return Options{Save: save, Announce: func(context.Context, []string, time.Time) {}}
+}
+
 // table has a claim "1" of client "a" on /d/tree.
 func table(t *testing.T) (_ *Table, saved *[]Claim) {
 	saved = new([]Claim)
-	x := New(nil, time.Now(), func(all []Claim) error { *saved = all; return nil })
+	x := New(nil, time.Now(), options(func(all []Claim) error { *saved = all; return nil }))
 	if taken, err := x.Take(Claim{"1", "a", "/d/tree"}); !taken || err != nil || len(*saved) != 1 {
 		t.Fatalf("taken: %v, %v; saved: %v", taken, err, *saved)
 	}
@@ -74,7 +78,7 @@ func TestRecall(t *testing.T) {
 
 func TestNextLeaderObeysClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := New([]Claim{{"1", "a", "/d"}}, time.Now().Add(-time.Second), func([]Claim) error { return nil })
+		x := New([]Claim{{"1", "a", "/d"}}, time.Now().Add(-time.Second), options(func([]Claim) error { return nil }))
 		if x.Hold(t.Context(), "1") {
 			t.Error("the claim is not recalled")
 		}
@@ -102,7 +106,7 @@ func TestRefusals(t *testing.T) {
 		if taken, _ := x.Take(Claim{"2", "b", "/busy"}); !taken {
 			t.Error("a change that is over is in the way")
 		}
-		x.save = func([]Claim) error { return errors.New("the disk is full") }
+		x.options.Save = func([]Claim) error { return errors.New("the disk is full") }
 		if taken, err := x.Take(Claim{"3", "b", "/e"}); taken || err == nil || waited(t, x, Change{Names: []string{"/e/f"}}) > 0 {
 			t.Errorf("a claim that cannot be saved: %v, %v", taken, err)
 		}

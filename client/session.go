@@ -32,13 +32,13 @@ type Session struct {
 	older    atomic.Bool  // the leader knows no sessions
 	retains  atomic.Bool
 
-	mu      sync.Mutex
-	open    map[int64]int  // how often, by number
-	untold  map[int64]bool // files that were opened or closed since the last report, and whether the leader takes them for open
-	doomed  []int64        // by the leader
-	own     []int64        // by this mount
-	lifted  chan struct{}  // closed and replaced when a doom may have ended
-	current *sessionStream // nil: there is none
+	mu          sync.Mutex
+	open        map[int64]int  // how often, by number
+	unreported  map[int64]bool // files that were opened or closed since the last report, and whether the leader takes them for open
+	deleting    []int64        // pending deletes of the leader
+	ownDeletes  []int64        // and of this mount
+	deleteEnded chan struct{}  // closed and replaced when a pending delete may have ended
+	current     *sessionStream // nil: there is none
 
 	// See subscriptions.go and session_writers.go. The leader has confirmed these on the current stream, or gets them in the first report.
 	interest    *Interest // nil: everything concerns the mount. It does not change once the session runs
@@ -52,65 +52,65 @@ type Session struct {
 func (f *FS) NewSession(id uint64, o Observer) *Session {
 	return &Session{
 		fs: f, id: id, observer: o, began: time.Now(),
-		open: map[int64]int{}, untold: map[int64]bool{}, lifted: make(chan struct{}), writing: map[int64]time.Time{},
+		open: map[int64]int{}, unreported: map[int64]bool{}, deleteEnded: make(chan struct{}), writing: map[int64]time.Time{},
 	}
 }
 
-// Leased says whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
+// Leased reports whether the masters still wait for this mount before they answer a change. Older ones never do: then it is always true.
 func (s *Session) Leased() bool {
 	return s.older.Load() || time.Since(s.began) < time.Duration(s.leased.Load())
 }
 
-// LeasedSince says whether [Session.Leased] has been true all the time since a moment.
+// LeasedSince reports whether [Session.Leased] has been true all the time since a moment.
 func (s *Session) LeasedSince(t time.Time) bool {
 	return s.older.Load() || s.Leased() && t.Sub(s.began) >= time.Duration(s.unbroken.Load())
 }
 
-// LeasedWithin says whether the mount has had a lease at most so long ago. A new session counts as having had one at its start.
+// LeasedWithin reports whether the mount has had a lease at most so long ago. A new session counts as having had one at its start.
 func (s *Session) LeasedWithin(d time.Duration) bool {
 	return time.Since(s.began) < time.Duration(s.leased.Load())+d
 }
 
-// Older says whether the leader is of a version without sessions.
+// Older reports whether the leader is of a version without sessions.
 func (s *Session) Older() bool { return s.older.Load() }
 
-// Retains says whether the cluster keeps the bytes of open files.
+// Retains reports whether the cluster keeps the bytes of open files.
 func (s *Session) Retains() bool { return s.retains.Load() }
 
-// doomWait bounds the wait for a removal, which may itself wait for an under file system.
-const doomWait = 5 * time.Second
+// deleteWait bounds the wait for a removal, which may itself wait for an under file system.
+const deleteWait = 5 * time.Second
 
 // Open says that a program is about to open a file. If the file is being removed, or a directory that above lists, it waits for the end of
 // that. Afterwards the caller checks that the file is still there: from then on its bytes stay until [Session.Close].
 func (s *Session) Open(ctx context.Context, number int64, above func() []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.isDoomedLocked(number, above) {
+	if s.beingDeletedLocked(number, above) {
 		s.awaitLocked(ctx, number, above)
 	}
 	s.countLocked(number, 1)
 }
 
-// awaitLocked waits for the end of a doom, without the lock.
+// awaitLocked waits for the end of a pending delete, without the lock.
 func (s *Session) awaitLocked(ctx context.Context, number int64, above func() []int64) {
-	ctx, stop := context.WithTimeout(ctx, doomWait)
+	ctx, stop := context.WithTimeout(ctx, deleteWait)
 	defer stop()
-	for s.isDoomedLocked(number, above) && ctx.Err() == nil {
-		lifted := s.lifted
+	for s.beingDeletedLocked(number, above) && ctx.Err() == nil {
+		deleteEnded := s.deleteEnded
 		s.mu.Unlock()
 		select {
-		case <-lifted:
+		case <-deleteEnded:
 		case <-ctx.Done():
 		}
 		s.mu.Lock()
 	}
 }
 
-func (s *Session) isDoomedLocked(number int64, above func() []int64) bool {
-	if slices.Contains(s.own, number) || slices.Contains(s.doomed, number) {
+func (s *Session) beingDeletedLocked(number int64, above func() []int64) bool {
+	if slices.Contains(s.ownDeletes, number) || slices.Contains(s.deleting, number) {
 		return true
 	}
-	return len(s.doomed) > 0 && above != nil && slices.ContainsFunc(above(), func(dir int64) bool { return slices.Contains(s.doomed, dir) })
+	return len(s.deleting) > 0 && above != nil && slices.ContainsFunc(above(), func(dir int64) bool { return slices.Contains(s.deleting, dir) })
 }
 
 // Reopen is [Session.Open] for a file that is open already. It does not wait.
@@ -141,35 +141,35 @@ func (s *Session) countLocked(number int64, more int) {
 	if (before > 0) == (after > 0) {
 		return
 	}
-	if _, untold := s.untold[number]; untold { // it is again what the leader takes it for
-		delete(s.untold, number)
+	if _, pending := s.unreported[number]; pending { // it is again what the leader takes it for
+		delete(s.unreported, number)
 	} else {
-		s.untold[number] = before > 0
+		s.unreported[number] = before > 0
 	}
 }
 
-// Doom is for a file that this mount is about to remove or replace: until lift is called it is not opened. If it is not open either, a call
+// Doom begins a pending delete of a file that this mount is about to remove or replace: until lift is called it is not opened. If it is not open either, a call
 // under the context that Doom returns saves the leader a question to this mount.
 func (s *Session) Doom(ctx context.Context, number int64) (call context.Context, lift func()) {
 	s.mu.Lock()
-	s.own = append(s.own, number)
-	_, untold := s.untold[number]
-	if !untold && s.open[number] == 0 {
+	s.ownDeletes = append(s.ownDeletes, number)
+	_, unreported := s.unreported[number]
+	if !unreported && s.open[number] == 0 {
 		ctx = wire.WithDoomed(ctx, number)
 	}
 	s.mu.Unlock()
 	return ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		i := slices.Index(s.own, number)
-		s.own = slices.Delete(s.own, i, i+1)
-		s.liftLocked()
+		i := slices.Index(s.ownDeletes, number)
+		s.ownDeletes = slices.Delete(s.ownDeletes, i, i+1)
+		s.wakeOpensLocked()
 	}
 }
 
-func (s *Session) liftLocked() {
-	close(s.lifted)
-	s.lifted = make(chan struct{})
+func (s *Session) wakeOpensLocked() {
+	close(s.deleteEnded)
+	s.deleteEnded = make(chan struct{})
 }
 
 // Sync returns when the leader knows which files are open, and the observer has heard of all earlier changes; or after a while.

@@ -117,7 +117,7 @@ func (c *sessionStream) begin() {
 	c.sending.Lock()
 	defer c.sending.Unlock()
 	c.mu.Lock()
-	clear(c.untold)
+	clear(c.unreported)
 	r := &clusterpb.SessionReport{Session: c.id, Opened: slices.Collect(maps.Keys(c.open)), Renewal: c.askLocked().number}
 	r.Declares, r.Writing = c.interest != nil, slices.Collect(maps.Keys(c.writing))
 	for sub := range c.subscribed.All() {
@@ -136,8 +136,8 @@ func (c *sessionStream) end() {
 	c.leased.Store(min(c.leased.Load(), int64(time.Since(c.began))))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.current, c.doomed = nil, nil
-	c.liftLocked()
+	c.current, c.deleting = nil, nil
+	c.wakeOpensLocked()
 	c.dropRequestsLocked()
 }
 
@@ -188,14 +188,14 @@ func (c *sessionStream) send(r *clusterpb.SessionReport, renew bool) (asked rene
 		c.mu.Unlock()
 		return asked
 	}
-	for number, told := range c.untold {
-		if told {
+	for number, reportedOpen := range c.unreported {
+		if reportedOpen {
 			r.Closed = append(r.Closed, number)
 		} else {
 			r.Opened = append(r.Opened, number)
 		}
 	}
-	clear(c.untold)
+	clear(c.unreported)
 	c.reportCreatedLocked(r)
 	if renew {
 		c.reportStoppedLocked(r)
@@ -207,7 +207,7 @@ func (c *sessionStream) send(r *clusterpb.SessionReport, renew bool) (asked rene
 	return asked
 }
 
-// renewNow asks for a lease, and says whether it has come.
+// renewNow asks for a lease, and reports whether it has come.
 func (c *sessionStream) renewNow(ctx context.Context) bool {
 	select {
 	case <-c.send(&clusterpb.SessionReport{}, true).granted:
@@ -273,10 +273,10 @@ func (c *sessionStream) receive(n *clusterpb.SessionNotice) {
 	if c.broadcasts {
 		c.dropRequestsLocked()
 	}
-	if len(c.doomed) > 0 {
-		c.liftLocked()
+	if len(c.deleting) > 0 {
+		c.wakeOpensLocked()
 	}
-	c.doomed = n.GetDoomed()
+	c.deleting = n.GetDoomed()
 	for ; len(c.renewals) > 0 && c.renewals[0].number <= n.GetRenewal(); c.renewals = c.renewals[1:] {
 		if !c.Leased() {
 			c.unbroken.Store(int64(time.Since(c.began)))

@@ -7,7 +7,7 @@
 //   - Read-ahead. The kernel reads ahead up to Options.MaxReadAhead (mount.go sets it). The client fetches further ahead
 //     from the workers; client/window.go decides how far. Small files of a tree can be prefetched before they are
 //     opened: internal/prefetch decides, prefetch.go asks the workers.
-//   - Changes. The masters push the paths that changed ([Tree] Watch). invalidate.go drops what the mount knows of them,
+//   - Changes. The masters push the paths that changed, in the directories of subscriptions.go. invalidate.go drops what the mount knows of them,
 //     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of
 //     the worker's file, and the kernel reads it without the mount. All other reads go through read.go to [File] ReadAt,
@@ -35,6 +35,16 @@
 //
 // The kernel keeps directory entries for a second at most and then asks the mount, which answers from memory: to drop
 // them in the kernel would remove the working directory of running programs.
+//
+// # Waits between hosts
+//
+// Waits can form a circle that no order of locks prevents. The kernel locks a page or a directory, and sends a request. That request
+// publishes a change. The leader answers when another mount has acknowledged it. That mount first has its kernel drop the page or the
+// name, which needs the lock of a request that waits in the same way for this mount.
+//
+// So no wait for the kernel on the way to an acknowledgement is unbounded. Each goes through runFor or runUntil, which give up and let the
+// work finish in the background, or through expiries.go, which gives up on a locked directory. A new wait on that way must do the same.
+// The leader bounds its own waits by the durations of package coherence.
 //
 // # A mount outlives its process
 //

@@ -13,8 +13,9 @@ import (
 
 // openNode is all that the mount knows of a file because programs have it open.
 //
-// Locks are taken in this order: following, shortening, that of a handle, that of mode, that of the file's draft, and last one of those of the tables
-// (openNodes, nodeTable, answers and the like), none of which is held while another is taken.
+// Locks are taken in this order: following, shortening, that of a handle, that of the file's draft, and last those of the tables (nodeTable,
+// answers and the like). Some tables are held while other locks are taken: openFiles comes before mode and the set of drafts, the table of
+// file locks before those that give a node's path, and openNodes before the session, which comes before nodeTable.
 type openNode struct {
 	number  int64                       // by which the masters hear that it is open
 	mode    openMode                    // how it is read

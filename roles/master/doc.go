@@ -41,8 +41,8 @@
 //
 // # Policies of a namespace
 //
-// Directories tell clients the write policy as an attribute, and clients obey it. The masters never apply it: a
-// CreateFile without a write type is MUST_CACHE, because no stream to the under file system would follow it. A file
+// Directories tell clients the write policy as an attribute, and clients obey it. The masters apply it to what is published
+// ([Master.writeTypeIn]), but a CreateFile without a write type is MUST_CACHE, because no stream to the under file system would follow it. A file
 // that is not to be cached is marked so, and clients pass that on to workers. Calls of official clients that name no
 // under file system to the worker say nothing of caching, so what they read is kept.
 package master

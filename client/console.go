@@ -90,7 +90,6 @@ type MountSession struct {
 	Point, Release string // empty if the mount is too old to tell
 	Connected      bool   // false: the leader waits for it to come back
 	OpenFiles      int64
-	Delay          time.Duration // for which changes of other clients have waited for it within the last minute
 }
 
 // Introduce has the sessions of this client tell the leader where they are mounted, and the release of their program.
@@ -105,9 +104,7 @@ func (f *FS) MountSessions(ctx context.Context) (sessions []MountSession, older 
 		return clusterpb.NewConsoleClient(conn).ListSessions(ctx, &clusterpb.ListSessionsRequest{})
 	})
 	for _, s := range list.GetSessions() {
-		sessions = append(sessions, MountSession{
-			s.GetHost(), s.GetPoint(), s.GetRelease(), s.GetConnected(), s.GetOpenFiles(), time.Duration(s.GetRecentDelayMs()) * time.Millisecond,
-		})
+		sessions = append(sessions, MountSession{s.GetHost(), s.GetPoint(), s.GetRelease(), s.GetConnected(), s.GetOpenFiles()})
 	}
 	return sessions, list.GetOlder(), err
 }

@@ -14,8 +14,8 @@ import (
 // openNode is all that the mount knows of a file because programs have it open.
 //
 // Locks are taken in this order: following, shortening, that of a handle, that of the file's draft, and last those of the tables (nodeTable,
-// answers and the like). Some tables are held while other locks are taken: openFiles comes before mode and the set of drafts, the table of
-// file locks before those that give a node's path, and openNodes before the session, which comes before nodeTable.
+// answers and the like). Three tables are held while other locks are taken: openFiles comes before mode and the set of drafts, and the
+// table of file locks and openNodes come before the session and nodeTable. The session comes before nodeTable too.
 type openNode struct {
 	number  int64                       // by which the masters hear that it is open
 	mode    openMode                    // how it is read

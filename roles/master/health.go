@@ -33,6 +33,12 @@ func (m *Master) newHealth() *health.Service {
 			}
 			return workerOf
 		},
+		Sessions: func() []*clusterpb.MountSession {
+			if t := m.currentTerm(); t != nil {
+				return t.keeper.Table.List()
+			}
+			return nil
+		},
 		Changes: func() int64 { return int64(m.raft.CommitLatency().Count) },
 		Go:      func(work func(context.Context)) { m.wg.Go(func() { work(m.ctx) }) },
 	})

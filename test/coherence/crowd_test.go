@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -17,7 +18,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
-	"goosefs/internal/coherence"
 	"goosefs/roles/metrics"
 	"goosefs/roles/rolestest"
 	"goosefs/wire"
@@ -173,38 +173,44 @@ func TestCrowdOfMounts(t *testing.T) {
 	})
 }
 
-// The leader names a mount that delays others, and stops doing so within a minute.
+// The leader names a mount that delays others, whether it has stopped or only stalls, and is silent a minute after the repair.
 func TestSlowMountIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := startCrowded(t, true), t.Context()
+		c, ctx, master := startCrowded(t, true), t.Context(), rolestest.MasterName(0)
 		c.gather(2)
-		delays := func() map[string]time.Duration {
-			sessions, _, err := c.admin.MountSessions(ctx)
+		expect := func(when string, want ...string) {
+			t.Helper()
+			health, err := c.admin.Health(ctx, false)
 			succeed(t, err)
-			delays := map[string]time.Duration{}
-			for _, s := range sessions {
-				if s.Delay > 0 {
-					delays[s.Host] = s.Delay
-				}
+			var named []string
+			for _, f := range health.Faults {
+				named = append(named, f.Kind+" "+f.Subject)
 			}
-			return delays
+			if !slices.Equal(named, want) {
+				t.Errorf("%s, the faults are %q", when, named)
+			}
 		}
-		c.Net.Silence("other-1", rolestest.MasterName(0))
+		c.Net.Silence("other-1", master)
 		succeed(t, c.admin.Chmod(ctx, "/other/data", 0o600))
-		c.Net.Heal("other-1", rolestest.MasterName(0))
-		if got := delays(); len(got) != 1 || got["other-1"] < coherence.Lease-time.Second {
-			t.Errorf("the delays are %v", got)
+		expect("while it is silent", "slow_mount other-1")
+		c.Net.Heal("other-1", master)
+		time.Sleep(2 * time.Second)
+		expect("after one pause")
+		for range 10 {
+			c.Net.Silence("other-1", master)
+			time.AfterFunc(900*time.Millisecond, func() { c.Net.Heal("other-1", master) })
+			succeed(t, c.admin.Chmod(ctx, "/other/data", 0o600))
+			time.Sleep(100 * time.Millisecond)
 		}
+		expect("while it stalls", "slow_mount other-1")
 		page := httptest.NewRecorder()
 		metrics.Handler(slog.Default(), c.Masters[0].Metrics).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		if want := `goosefs_sessions_delay_seconds_total{host="other-1",point="/mnt"} `; !strings.Contains(page.Body.String(), want) {
 			t.Errorf("the metrics lack %s", want)
 		}
 		time.Sleep(time.Minute)
-		if got := delays(); len(got) > 0 {
-			t.Errorf("a minute later the delays are %v", got)
-		}
+		expect("a minute later")
 	})
 }
 

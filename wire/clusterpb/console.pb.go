@@ -422,6 +422,7 @@ type MountSession struct {
 	OpenFiles     int64                  `protobuf:"varint,5,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	RecentDelayMs int64                  `protobuf:"varint,6,opt,name=recent_delay_ms,json=recentDelayMs,proto3" json:"recent_delay_ms,omitempty"` // for which changes of other clients have waited for it within the last minute
 	TotalDelayMs  int64                  `protobuf:"varint,7,opt,name=total_delay_ms,json=totalDelayMs,proto3" json:"total_delay_ms,omitempty"`    // and under this leader
+	Silent        bool                   `protobuf:"varint,8,opt,name=silent,proto3" json:"silent,omitempty"`                                      // it is connected, but has let its lease end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +506,13 @@ func (x *MountSession) GetTotalDelayMs() int64 {
 	return 0
 }
 
+func (x *MountSession) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
 var File_cluster_console_proto protoreflect.FileDescriptor
 
 const file_cluster_console_proto_rawDesc = "" +
@@ -535,7 +543,7 @@ const file_cluster_console_proto_rawDesc = "" +
 	"\x13ListSessionsRequest\"a\n" +
 	"\vSessionList\x12<\n" +
 	"\bsessions\x18\x01 \x03(\v2 .goosefs.cluster.v1.MountSessionR\bsessions\x12\x14\n" +
-	"\x05older\x18\x02 \x01(\x03R\x05older\"\xdd\x01\n" +
+	"\x05older\x18\x02 \x01(\x03R\x05older\"\xf5\x01\n" +
 	"\fMountSession\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05point\x18\x02 \x01(\tR\x05point\x12\x18\n" +
@@ -544,7 +552,8 @@ const file_cluster_console_proto_rawDesc = "" +
 	"\n" +
 	"open_files\x18\x05 \x01(\x03R\topenFiles\x12&\n" +
 	"\x0frecent_delay_ms\x18\x06 \x01(\x03R\rrecentDelayMs\x12$\n" +
-	"\x0etotal_delay_ms\x18\a \x01(\x03R\ftotalDelayMs2\x87\x02\n" +
+	"\x0etotal_delay_ms\x18\a \x01(\x03R\ftotalDelayMs\x12\x16\n" +
+	"\x06silent\x18\b \x01(\bR\x06silent2\x87\x02\n" +
 	"\aConsole\x12Q\n" +
 	"\x05Login\x12'.goosefs.cluster.v1.ConsoleLoginRequest\x1a\x1f.goosefs.cluster.v1.ConsoleLink\x12O\n" +
 	"\bListPage\x12#.goosefs.cluster.v1.ListPageRequest\x1a\x1e.goosefs.cluster.v1.ListedPage\x12X\n" +

@@ -21,6 +21,8 @@ type Leader struct {
 	Leads   func() error
 	Workers func() []*clusterpb.WorkerStatus
 	Mounts  func() []metastore.Mount
+	// Sessions describes the FUSE mounts.
+	Sessions func() []*clusterpb.MountSession
 	// Probe sends one request to the source of a mount.
 	Probe func(context.Context, metastore.Mount) error
 	// AtRisk maps each file whose only copy is on a worker that cannot serve it to that worker's address.
@@ -60,6 +62,7 @@ func (s *Service) Report() *clusterpb.HealthReport {
 	workers, mounts, atRisk := s.leader.Workers(), s.leader.Mounts(), s.leader.AtRisk()
 	return &clusterpb.HealthReport{FilesAtRisk: int64(len(atRisk)), Changes: s.leader.Changes(), Faults: slices.Concat(
 		riskFaults(atRisk), workerFaults(workers), sourceFaults(mounts, s.sources.failing(mounts), workers), s.proxies.faults(time.Now()),
+		slowMountFaults(s.leader.Sessions()),
 	)}
 }
 

@@ -36,11 +36,12 @@ func aboutOf(ctx context.Context, first *clusterpb.SessionReport) about {
 func (t *Table) List() (list []*clusterpb.MountSession) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	now := time.Now()
 	for _, s := range t.sessions {
 		if s.open != nil {
 			list = append(list, &clusterpb.MountSession{
 				Host: s.about.host, Point: s.about.point, Release: s.about.release, Connected: s.stream != nil, OpenFiles: int64(len(s.open)),
-				RecentDelayMs: s.delays.recent(time.Now()).Milliseconds(), TotalDelayMs: s.delays.total.Milliseconds(),
+				RecentDelayMs: s.delays.recent(now).Milliseconds(), TotalDelayMs: s.delays.total.Milliseconds(), Silent: s.stream != nil && !now.Before(s.leased),
 			})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -86,7 +87,8 @@ func (f *farm) awaitWorkers(t *testing.T, n int) {
 
 // reader is a client with the defaults of the program. Its host shares no socket with a worker.
 func (f *farm) reader(t *testing.T) *client.FS {
-	fs, err := client.New(client.Config{Masters: f.control.Masters(), Network: f.network.clients, Login: auth.Self(), SlowFactor: 10, NoShortCircuit: true})
+	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
+	fs, err := client.New(client.Config{Masters: f.control.Masters(), Network: f.network.clients, Login: auth.Self(), Log: log, SlowFactor: 10, NoShortCircuit: true})
 	must(t, err)
 	t.Cleanup(func() { fs.Close() })
 	return fs

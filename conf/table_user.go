@@ -11,7 +11,7 @@ func userProperties() []Property {
 		{Name: "goosefs.user.file.stripe.size", Type: Size, Default: "1GB", Scope: Master,
 			Meaning: "Not in GooseFS. The number of consecutive bytes of a file that one worker owns. All masters need the same value."},
 		{Name: "goosefs.user.file.metadata.sync.interval", Type: Duration, Sign: AnySign, Default: "-1",
-			Meaning: "Metadata older than this is compared with the under file system when a command uses it. -1: never; 0: always. Mounts send no value of their own: for them the masters' value applies, or that of the path (goosefs fs startSync)."},
+			Meaning: "Metadata older than this is compared with the under file system when a command uses it. -1: never; 0: always. If it is not set on the masters, sources have an interval of 1min, except those that an earlier version has mounted. Mounts send no value of their own: for them the masters' value applies, or that of the path (goosefs fs startSync)."},
 		{Name: "goosefs.user.file.metadata.load.type", Ignored: "No effect: folders are loaded when they are first listed. For ALWAYS, set goosefs.user.file.metadata.sync.interval=0.", Meaning: "No effect: folders are loaded when they are first listed. For ALWAYS, set goosefs.user.file.metadata.sync.interval=0."},
 		{Name: "goosefs.user.file.readtype.default", Type: Enum, Values: []string{"NO_CACHE", "CACHE", "CACHE_PROMOTE"}, Default: "CACHE", Scope: Client,
 			Meaning: "Whether reads store data in the cache. CACHE_PROMOTE acts as CACHE: hot files move to faster tiers by themselves. The read policy of a namespace takes precedence, unless this is set on the command line."},

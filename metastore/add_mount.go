@@ -24,6 +24,8 @@ type AddMount struct {
 
 	Write WritePolicy
 	Read  ReadPolicy
+
+	Followed bool // see [Mount]
 }
 
 // Encode is the command as the log holds it.
@@ -34,13 +36,13 @@ func (c AddMount) name() string { return "mount" }
 func (c AddMount) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_AddMount{AddMount: &metapb.AddMount{
 		Path: c.Path, Ufs: c.UFS, ReadOnly: c.ReadOnly, Shared: c.Shared, Options: optionPairs(c.Options),
-		Secrets: c.Secrets, WritePolicy: metapb.WritePolicy(c.Write), ReadPolicy: metapb.ReadPolicy(c.Read),
+		Secrets: c.Secrets, WritePolicy: metapb.WritePolicy(c.Write), ReadPolicy: metapb.ReadPolicy(c.Read), Followed: c.Followed,
 	}}
 }
 
 func addMountOf(h Header, m *metapb.AddMount) AddMount {
 	return AddMount{Header: h, Path: m.Path, UFS: m.Ufs, ReadOnly: m.ReadOnly, Shared: m.Shared,
-		Options: optionsOf(m.Options), Secrets: m.Secrets,
+		Options: optionsOf(m.Options), Secrets: m.Secrets, Followed: m.Followed,
 		Write: *convertedTo[WritePolicy](&m.WritePolicy), Read: *convertedTo[ReadPolicy](&m.ReadPolicy)}
 }
 
@@ -55,7 +57,7 @@ func (c AddMount) apply(t *tree) (*Result, error) {
 	}
 	m := Mount{ID: t.s.mu.state.nextMount, Path: clean, UFS: c.UFS,
 		ReadOnly: c.ReadOnly, Shared: c.Shared, Options: c.Options, Secrets: secretsAmong(c.Options, c.Secrets),
-		Policy: Policy{Write: c.Write, Read: c.Read}}
+		Policy: Policy{Write: c.Write, Read: c.Read}, Followed: c.Followed}
 	if err := policyAllowed(c.name(), m); err != nil {
 		return nil, err
 	}

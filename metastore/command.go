@@ -100,7 +100,7 @@ func (h Header) head() Header { return h }
 //	9  numbers of files, PatchFile, Link, files that are open without a name, sessions, nanoseconds
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
-//	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart
+//	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
 const Format = 12
 
 // FormatOf is the oldest format that has a command with all that is set in it.
@@ -110,6 +110,9 @@ func FormatOf(c any) int {
 	}
 	if needsMetadata(c) {
 		return MetadataFormat
+	}
+	if c, ok := c.(AddMount); ok && c.Followed {
+		return FollowedFormat
 	}
 	if _, ok := c.(BeginPart); ok {
 		return PartsFormat

@@ -22,7 +22,11 @@ type Mount struct {
 	Secrets  []string // the options whose values are not to be shown; sorted
 	Policy   Policy   // of the files that are in no deeper mount
 	Intents  []Intent // changes that the UFS has yet to follow, in their order
+	Followed bool     // it has a sync interval by default
 }
+
+// FollowedFormat is the first format with [Mount.Followed].
+const FollowedFormat = 12
 
 // ufsPath is the URI of rel, a path within the mount without leading slash.
 func (m Mount) ufsPath(rel string) string {

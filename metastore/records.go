@@ -70,7 +70,7 @@ func mountRecord(m Mount) *metapb.MountRecord {
 		Options: optionPairs(m.Options), Secrets: m.Secrets,
 		WritePolicy: metapb.WritePolicy(m.Policy.Write), ReadPolicy: metapb.ReadPolicy(m.Policy.Read),
 		TtlMs: m.Policy.TTL, TtlAction: metapb.TTLAction(m.Policy.Action), FreedUntil: m.Policy.FreedUntil,
-		Intents: intentRecords(m.Intents),
+		Intents: intentRecords(m.Intents), Followed: m.Followed,
 	}
 }
 
@@ -82,7 +82,7 @@ func mountOf(r *metapb.MountRecord) Mount {
 			Write: WritePolicy(r.WritePolicy), Read: ReadPolicy(r.ReadPolicy),
 			TTL: r.TtlMs, Action: TTLAction(r.TtlAction), FreedUntil: r.FreedUntil,
 		},
-		Intents: intentsOf(r.Intents),
+		Intents: intentsOf(r.Intents), Followed: r.Followed,
 	}
 }
 

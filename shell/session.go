@@ -76,8 +76,11 @@ func (s *session) fresh(force bool) (client.StatOptions, error) {
 	if err != nil {
 		return client.StatOptions{}, err
 	}
-	age := c.Duration("goosefs.user.file.metadata.sync.interval")
-	return client.StatOptions{Sync: force || age == 0, MaxAge: max(0, age)}, nil
+	age := c.Duration(syncProperty)
+	if age < 0 && !c.FromCommandLine(syncProperty) { // the masters decide, by the path and its source
+		return client.StatOptions{Sync: force}, nil
+	}
+	return client.StatOptions{Sync: force || age == 0, MaxAge: age}, nil
 }
 
 // arg is the i-th argument, "" if there are fewer.

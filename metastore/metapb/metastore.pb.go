@@ -1801,6 +1801,7 @@ type AddMount struct {
 	WritePolicy   WritePolicy            `protobuf:"varint,6,opt,name=write_policy,json=writePolicy,enum=goosefs.metastore.WritePolicy" json:"write_policy,omitempty"`
 	ReadPolicy    ReadPolicy             `protobuf:"varint,7,opt,name=read_policy,json=readPolicy,enum=goosefs.metastore.ReadPolicy" json:"read_policy,omitempty"`
 	Secrets       []string               `protobuf:"bytes,8,rep,name=secrets" json:"secrets,omitempty"` // names of options, sorted
+	Followed      bool                   `protobuf:"varint,9,opt,name=followed" json:"followed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1889,6 +1890,13 @@ func (x *AddMount) GetSecrets() []string {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *AddMount) GetFollowed() bool {
+	if x != nil {
+		return x.Followed
+	}
+	return false
 }
 
 type RemoveMount struct {
@@ -6031,6 +6039,7 @@ type MountRecord struct {
 	FreedUntil    int64                  `protobuf:"varint,11,opt,name=freed_until,json=freedUntil" json:"freed_until,omitempty"`
 	Secrets       []string               `protobuf:"bytes,12,rep,name=secrets" json:"secrets,omitempty"` // names of options, sorted
 	Intents       []*Intent              `protobuf:"bytes,13,rep,name=intents" json:"intents,omitempty"` // in the order in which they came
+	Followed      bool                   `protobuf:"varint,14,opt,name=followed" json:"followed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6154,6 +6163,13 @@ func (x *MountRecord) GetIntents() []*Intent {
 		return x.Intents
 	}
 	return nil
+}
+
+func (x *MountRecord) GetFollowed() bool {
+	if x != nil {
+		return x.Followed
+	}
+	return false
 }
 
 // Intent is a change of the namespace that the under file system has not followed yet. Names are relative to the mount.
@@ -6922,7 +6938,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\vfrom_source\x18\r \x01(\bR\n" +
 	"fromSource\x12\x1b\n" +
 	"\tmod_nanos\x18\x0e \x01(\x03R\bmodNanos\x12!\n" +
-	"\faccess_nanos\x18\x0f \x01(\x03R\vaccessNanos\"\xb5\x02\n" +
+	"\faccess_nanos\x18\x0f \x01(\x03R\vaccessNanos\"\xd1\x02\n" +
 	"\bAddMount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03ufs\x18\x02 \x01(\tR\x03ufs\x12\x1b\n" +
@@ -6932,7 +6948,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\fwrite_policy\x18\x06 \x01(\x0e2\x1e.goosefs.metastore.WritePolicyR\vwritePolicy\x12>\n" +
 	"\vread_policy\x18\a \x01(\x0e2\x1d.goosefs.metastore.ReadPolicyR\n" +
 	"readPolicy\x12\x18\n" +
-	"\asecrets\x18\b \x03(\tR\asecrets\";\n" +
+	"\asecrets\x18\b \x03(\tR\asecrets\x12\x1a\n" +
+	"\bfollowed\x18\t \x01(\bR\bfollowed\";\n" +
 	"\vRemoveMount\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\adiscard\x18\x02 \x01(\bR\adiscard\"\xa3\x01\n" +
@@ -7313,7 +7330,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\tdescribed\x18# \x01(\x03R\tdescribed\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\fR\x04used\"\xf2\x03\n" +
+	"\x04used\x18\x02 \x01(\fR\x04used\"\x8e\x04\n" +
 	"\vMountRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x10\n" +
@@ -7331,7 +7348,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\vfreed_until\x18\v \x01(\x03R\n" +
 	"freedUntil\x12\x18\n" +
 	"\asecrets\x18\f \x03(\tR\asecrets\x123\n" +
-	"\aintents\x18\r \x03(\v2\x19.goosefs.metastore.IntentR\aintents\"e\n" +
+	"\aintents\x18\r \x03(\v2\x19.goosefs.metastore.IntentR\aintents\x12\x1a\n" +
+	"\bfollowed\x18\x0e \x01(\bR\bfollowed\"e\n" +
 	"\x06Intent\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1f\n" +

@@ -190,10 +190,11 @@ func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) maxAg
 		if age, set := m.settings.maxAgeAt(p); set {
 			return age
 		}
-		if m.settings.policyAt(p, m.store.MountAt(p).Policy).Read.Consistent() {
+		mount := m.store.MountAt(p)
+		if m.settings.policyAt(p, mount.Policy).Read.Consistent() {
 			return 0
 		}
-		return maxAge(m.options.SyncInterval)
+		return m.defaultAge(mount)
 	}
 	ms := o.GetSyncIntervalMs()
 	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {

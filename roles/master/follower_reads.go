@@ -2,9 +2,11 @@ package master
 
 import (
 	"context"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
@@ -12,7 +14,8 @@ import (
 
 // Our own clients may ask any master for what is known ([wire.Known]). A master that does not lead asks the leader how
 // far the log has come, waits until it has applied as much, and answers: nobody can tell its answer from the leader's.
-// What needs a look into an under file system, which is the leader's to do, it sends there.
+// What needs a look into an under file system, which is the leader's to do, it sends there. Where the background refresh serves a path, only
+// the leader knows whether it is fresh. It is asked to vouch for all such paths of a call at once, before the master catches up.
 
 // catchUp returns when the store of this master, leading or not, has all that anybody was told before the call.
 func (m *Master) catchUp(ctx context.Context) error {
@@ -27,15 +30,74 @@ func (m *Master) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// resolveLocally resolves a path. ok is false if its under file system would have to be asked first.
-func (s *fileService) resolveLocally(p string, o *pb.GetStatusPOptions) (r metastore.Resolution, ok bool, err error) {
-	if r, err = s.store.Resolve(p); err != nil {
-		return r, true, err
+// freshness is how old what is known of each path of a call may be.
+type freshness struct {
+	ageOf   func(path string) maxAge
+	vouched map[string]maxAge // by the leader, for that age
+}
+
+// of returns the age by which this master is to judge a path.
+func (f freshness) of(p string) maxAge {
+	max := f.ageOf(p)
+	if age, vouched := f.vouched[p]; vouched && age == max {
+		return anyAge
 	}
+	return max
+}
+
+// prepareRead has the leader vouch for the paths that need it, and catches up.
+func (s *fileService) prepareRead(ctx context.Context, paths []string, listing bool, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) (freshness, error) {
+	f := freshness{ageOf: func(p string) maxAge { return s.maxAgeForRead(p, load, common) }}
+	if s.currentTerm() == nil {
+		req := &clusterpb.VouchRequest{Listing: listing}
+		for _, p := range paths {
+			if max := f.ageOf(p); max.refreshed() {
+				req.Lookups = append(req.Lookups, &clusterpb.AgedPath{Path: []byte(p), MaxAgeMs: time.Duration(max).Milliseconds()})
+			}
+		}
+		f.vouched = s.askToVouch(ctx, req)
+	}
+	return f, s.catchUp(ctx)
+}
+
+// askToVouch returns the lookups that the leader finds fresh. One that is out of reach, or of an earlier version, vouches for none.
+func (m *Master) askToVouch(ctx context.Context, req *clusterpb.VouchRequest) map[string]maxAge {
+	if len(req.Lookups) == 0 {
+		return nil
+	}
+	conn, err := m.quorum.LeaderConn()
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.options.Election)
+	defer cancel()
+	reply, err := clusterpb.NewStandbyClient(conn).Vouch(ctx, req)
+	if err != nil || len(reply.GetFresh()) != len(req.Lookups) {
+		return nil
+	}
+	vouched := make(map[string]maxAge, len(req.Lookups))
+	for i, lookup := range req.Lookups {
+		if reply.Fresh[i] {
+			vouched[string(lookup.Path)] = maxAge(time.Duration(lookup.MaxAgeMs) * time.Millisecond)
+		}
+	}
+	return vouched
+}
+
+// prepareStatus is prepareRead for the status of paths.
+func (s *fileService) prepareStatus(ctx context.Context, paths []string, o *pb.GetStatusPOptions) (freshness, error) {
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	max := s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions)
+	return s.prepareRead(ctx, paths, false, o.LoadMetadataType, o.CommonOptions)
+}
+
+// resolveLocally resolves a path. ok is false if its under file system would have to be asked first.
+func (s *fileService) resolveLocally(p string, f freshness) (r metastore.Resolution, ok bool, err error) {
+	if r, err = s.store.Resolve(p); err != nil {
+		return r, true, err
+	}
+	max := f.of(p)
 	return r, s.mayAnswer(r, max) && s.metadata.needOf(r, max) == upToDate, nil
 }
 
@@ -45,10 +107,11 @@ func (s *fileService) mayAnswer(r metastore.Resolution, max maxAge) bool {
 }
 
 func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequest) (*pb.GetStatusPResponse, error) {
-	if err := s.catchUp(ctx); err != nil {
+	fresh, err := s.prepareStatus(ctx, []string{req.GetPath()}, req.GetOptions())
+	if err != nil {
 		return nil, err
 	}
-	r, ok, err := s.resolveLocally(req.GetPath(), req.GetOptions())
+	r, ok, err := s.resolveLocally(req.GetPath(), fresh)
 	switch {
 	case err != nil:
 		return nil, err
@@ -65,12 +128,13 @@ func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequ
 
 // followerStatusBatch names all paths that it cannot tell of, be it that they do not exist.
 func (s *fileService) followerStatusBatch(ctx context.Context, req *pb.GetStatusBatchPRequest) (*pb.GetStatusBatchPResponse, error) {
-	if err := s.catchUp(ctx); err != nil {
+	fresh, err := s.prepareStatus(ctx, req.GetPaths(), req.GetOptions())
+	if err != nil {
 		return nil, err
 	}
 	reply := &pb.GetStatusBatchPResponse{}
 	for _, p := range req.GetPaths() {
-		r, ok, err := s.resolveLocally(p, req.GetOptions())
+		r, ok, err := s.resolveLocally(p, fresh)
 		if err != nil || !ok || r.Inode == nil {
 			reply.FailedPaths = append(reply.FailedPaths, p)
 			continue
@@ -81,14 +145,15 @@ func (s *fileService) followerStatusBatch(ctx context.Context, req *pb.GetStatus
 }
 
 func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPRequest, stream grpc.ServerStreamingServer[pb.ListStatusPResponse]) error {
-	if err := s.catchUp(ctx); err != nil {
-		return err
-	}
 	o := req.GetOptions()
 	if o == nil {
 		o = &pb.ListStatusPOptions{}
 	}
-	max := s.maxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
+	fresh, err := s.prepareRead(ctx, []string{req.GetPath()}, true, o.LoadMetadataType, o.CommonOptions)
+	if err != nil {
+		return err
+	}
+	max := fresh.of(req.GetPath())
 	r, err := s.store.Resolve(req.GetPath()) // first, so that nothing is listed in vain
 	switch {
 	case err != nil:

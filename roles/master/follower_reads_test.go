@@ -177,3 +177,41 @@ func TestManyAsk(t *testing.T) {
 	}
 	all.Wait()
 }
+
+// What followers tell of a refreshed source counts as in use, so it stays fresh without a call to the leader.
+func TestFollowersAnswerForRefreshedSources(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := rolestest.Start(t, rolestest.Options{Workers: 1, Simulated: true, FollowInterval: 8 * time.Second})
+		write(t, c, "d/a", []byte("x"))
+		write(t, c, "e/f", []byte("x"))
+		wantNames(t, c.Client(), "/d", false, "a")
+		stat(t, c.Client(), "/e/f")
+		ours, follower := wire.Known(t.Context()), pb.NewFileSystemMasterClientServiceClient(c.Conn((c.Leader()+1)%3))
+		var listed []string
+		var length int64
+		for second := range 32 {
+			if second == 20 {
+				write(t, c, "d/b", []byte("x"))
+				write(t, c, "e/f", []byte("longer"))
+			}
+			var err error
+			listed, err = listKnown(ours, follower, "/d")
+			must(t, err)
+			batch, err := follower.GetStatusBatch(ours, &pb.GetStatusBatchPRequest{Paths: []string{"/e/f", "relative"}})
+			if err != nil || len(batch.GetFileInfos()) != 1 {
+				t.Fatalf("after %d s: %v, %v", second, batch, err)
+			}
+			length = batch.GetFileInfos()[0].GetLength()
+			time.Sleep(time.Second)
+		}
+		if fmt.Sprint(listed) != "[a b]" || length != 6 {
+			t.Errorf("the follower lists %v, and a length of %d", listed, length)
+		}
+		time.Sleep(30 * time.Second)
+		_, err := listKnown(ours, follower, "/d")
+		if _, standby := wire.LeaderHint(err); !standby {
+			t.Errorf("a listing that is too old: %v", err)
+		}
+	})
+}

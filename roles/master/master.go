@@ -174,6 +174,7 @@ func (m *Master) start() error {
 func (m *Master) serveJournal() error {
 	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
 	m.quorum.Register(server)
+	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.leads, metadata: m.metadata})
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }
 

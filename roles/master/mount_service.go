@@ -50,6 +50,7 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 			return err
 		}
 		mount.ReadOnly, mount.Options = mount.ReadOnly || readOnlyKind(kind), options
+		mount.Followed = s.followsNew(ctx, mount.Path, kind)
 		// A mount may hide a directory, if that is empty.
 		r, err := s.metadata.stat(ctx, mount.Path, s.maxAgeFor(mount.Path, nil))
 		if err == nil {

@@ -45,6 +45,9 @@ type Options struct {
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
 	SyncAtStart  bool              // with a SyncInterval above 0, nothing from before the start is fresh
 
+	// FollowInterval takes the place of SyncInterval in the sources that were mounted while it was not 0.
+	FollowInterval time.Duration
+
 	ReadThroughRate int64 // bytes a second that clients without a worker may read by way of this master; 0: none
 
 	BlockSize     int64         // of files that are found or made; its property's default
@@ -240,6 +243,7 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		ContentBytes:    cmp.Or(c.Bytes("goosefs.master.small.files.bytes.max"), -1),
 		StripeSize:      c.Bytes("goosefs.user.file.stripe.size"),
 		SyncInterval:    c.Duration("goosefs.user.file.metadata.sync.interval"),
+		FollowInterval:  followInterval(c),
 		VirtualNodes:    c.Int("goosefs.master.consistent.hash.virtual.node.num.per.worker"),
 		WorkerTimeout:   c.Duration("goosefs.master.worker.timeout"),
 		LostCheck:       c.Duration("goosefs.master.lost.worker.detection.interval"),

@@ -37,7 +37,7 @@ func (l *metadataSync) mustList(r metastore.Resolution, max maxAge) bool {
 // RefreshesInBackground reports whether the leader compares what is in use with its source by itself, at a sync interval.
 func RefreshesInBackground(interval time.Duration) bool { return maxAge(interval).refreshed() }
 
-// refreshed reports whether an age is served by the background refresh. Only the leader answers then, because it has to know what is in use.
+// refreshed reports whether an age is served by the background refresh. Only the leader knows then what is fresh, and it has to learn what is in use.
 func (f maxAge) refreshed() bool { return f >= maxAge(refresh.LeastAge) }
 
 func (l *metadataSync) refreshing(max maxAge) *term {

@@ -68,6 +68,7 @@ func (m *Master) mountRoot(ctx context.Context) error {
 		return err
 	}
 	mount.ReadOnly = mount.ReadOnly || readOnlyKind(src.kind)
+	mount.Followed = m.followsNew(ctx, "/", src.kind)
 	if _, err = m.propose(ctx, mount); err == nil {
 		m.logUnused("/", unused)
 	}

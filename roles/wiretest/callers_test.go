@@ -110,6 +110,7 @@ func admitted() map[string]string {
 		{"Process", users, "Describe HotFiles"},
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},
+		{"Standby", masters, "Vouch"},
 		{"Workers", workers, "Report Source Destination Persisted Loaded Whereabouts"},
 		{"Writeback", trusted, "Backlog"},
 		{"Writeback", superusers, "Resolve DiscardMount"},
@@ -126,7 +127,7 @@ func admitted() map[string]string {
 // serversOf are the addresses of a pair that have a service.
 func serversOf(service protoreflect.Name) []int {
 	switch service {
-	case "Raft":
+	case "Raft", "Standby":
 		return []int{1}
 	case "BlockWorker", "Peers", "Prefetch", "Probe":
 		return []int{2}

@@ -169,6 +169,19 @@ func (q *Quorum) LeaderAddress() string {
 	return ""
 }
 
+// LeaderConn returns a connection to the journal's port of the leader. It fails if no other master is known to lead.
+func (q *Quorum) LeaderConn() (*grpc.ClientConn, error) {
+	if q.Joined() {
+		role, _ := q.raft.Watch()
+		for _, member := range q.raft.Members() {
+			if member.ID == role.Leader && member.ID != q.identity.ID {
+				return q.peerConns.conn(member.Address)
+			}
+		}
+	}
+	return nil, wire.NotLeader("")
+}
+
 // otherConfigured are the journal addresses of the other masters of the configuration.
 func (q *Quorum) otherConfigured() (addrs []string) {
 	for _, member := range q.cfg.Configured {

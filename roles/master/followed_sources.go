@@ -1,0 +1,40 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/metastore"
+	"goosefs/ufs/scheme"
+)
+
+// defaultFollowInterval is the sync interval of a [metastore.Mount.Followed] source for which nothing is set.
+const defaultFollowInterval = time.Minute
+
+func followInterval(c *conf.Conf) time.Duration {
+	if c.Set(syncIntervalProperty) {
+		return c.Duration(syncIntervalProperty)
+	}
+	return defaultFollowInterval
+}
+
+// followsNew reports whether a source that is mounted now is to be followed. Frozen trees and commits of the hub never change.
+func (m *Master) followsNew(ctx context.Context, path, kind string) bool {
+	if m.options.FollowInterval == 0 || kind == scheme.KindFrozen || kind == scheme.KindHub {
+		return false
+	}
+	step := m.meetFormat(ctx, metastore.FollowedFormat)
+	if step.refusal != "" {
+		m.log.Warn("a new source gets no sync interval by default; set one with goosefs fs startSync", "mount", path, "reason", step.refusal)
+	}
+	return step.refusal == ""
+}
+
+// defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
+func (m *Master) defaultAge(mount metastore.Mount) maxAge {
+	if mount.Followed && m.options.FollowInterval != 0 {
+		return maxAge(m.options.FollowInterval)
+	}
+	return maxAge(m.options.SyncInterval)
+}

@@ -2,7 +2,9 @@ package client
 
 import (
 	"errors"
+	"io"
 
+	"goosefs/wire"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/encoding"
@@ -14,8 +16,31 @@ import (
 // frame is the answer of a block stream as a reader takes it: the bytes of a [pb.ReadResponse] go where they are wanted,
 // without a copy of their own in between.
 type frame struct {
-	to  receiver
-	err error // of the worker's making: gRPC would call it ours
+	to      receiver
+	buffers mem.BufferPool
+	err     error // of the worker's making: gRPC would call it ours
+}
+
+// lanePiece is the size of the buffers for a short frame amid a range. One for all of it could be four times too large, and may be kept for long.
+const lanePiece = 64 << 10
+
+// Fill implements [lane.Sink].
+func (f *frame) Fill(r io.Reader, n int) error {
+	piece := lanePiece
+	if n == wire.MaxFrame || n == f.to.missing() {
+		piece = n
+	}
+	var data mem.BufferSlice
+	defer func() { data.Free() }()
+	for ; n > 0; n -= piece {
+		buf := f.buffers.Get(min(n, piece))
+		data = append(data, mem.NewBuffer(buf, f.buffers))
+		if _, err := io.ReadFull(r, *buf); err != nil {
+			return err
+		}
+	}
+	f.to.receive(data, 0)
+	return nil
 }
 
 var errTooMuch = errors.New("the worker sent more bytes than requested")

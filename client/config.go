@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"goosefs/internal/history"
+	"goosefs/internal/lane"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 )
 
 // Config is what a client must know. Zero values of all but Masters and Network are sensible.
@@ -79,6 +81,20 @@ const (
 
 // dial connects to a master or a worker.
 func (c Config) dial(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return c.Login.Dial(c.Network, addr, append(options, c.dialOptions()...)...)
+}
+
+// dialWorker is dial for a connection with lanes beside it.
+func (c Config) dialWorker(addr string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	var header metadata.MD
+	if c.Worker {
+		header = limits.WorkerHeader()
+	}
+	lanes := lane.NewPool(func(ctx context.Context) (net.Conn, error) { return c.Network.Dial(ctx, addr) }, header)
+	return c.Login.Dial(c.Network, addr, append(append(options, c.dialOptions()...), lanes.DialOption())...)
+}
+
+func (c Config) dialOptions() (options []grpc.DialOption) {
 	if c.Worker {
 		options = append(options, limits.AsWorker())
 	}
@@ -88,7 +104,7 @@ func (c Config) dial(addr string, options ...grpc.DialOption) (*grpc.ClientConn,
 	if c.Visitor != nil {
 		options = append(options, auth.ForVisitor(*c.Visitor)...)
 	}
-	return c.Login.Dial(c.Network, addr, options...)
+	return options
 }
 
 // WithDefaults fills in what is zero.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/internal/history"
+	"goosefs/internal/lane"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -166,7 +167,11 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 		}
 	}()
 	desc := grpc.StreamDesc{StreamName: "ReadBlock", ClientStreams: true, ServerStreams: true}
-	stream, err := conn.NewStream(ctx, &desc, pb.BlockWorker_ReadBlock_FullMethodName, grpc.ForceCodecV2(newFrames()))
+	options := []grpc.CallOption{grpc.ForceCodecV2(newFrames())}
+	if _, passes := to.(flusher); !passes && to.missing() > 0 {
+		options = append(options, lane.Preferred{})
+	}
+	stream, err := conn.NewStream(ctx, &desc, pb.BlockWorker_ReadBlock_FullMethodName, options...)
 	if err != nil {
 		return err
 	}
@@ -177,7 +182,7 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 		return err
 	}
 	for to.missing() > 0 {
-		msg := frame{to: to}
+		msg := frame{to: to, buffers: f.workers.buffers}
 		err := stream.RecvMsg(&msg)
 		if err == nil {
 			err = msg.err

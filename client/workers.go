@@ -93,7 +93,7 @@ func (w *workers) connTo(addr string) (*grpc.ClientConn, error) {
 	if to.turn < len(to.conns) {
 		return to.conns[to.turn], nil
 	}
-	c, err := w.cfg.dial(addr, experimental.WithBufferPool(w.buffers))
+	c, err := w.cfg.dialWorker(addr, experimental.WithBufferPool(w.buffers))
 	if err == nil {
 		to.conns = append(to.conns, c)
 	}

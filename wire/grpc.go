@@ -57,7 +57,7 @@ func Dial(network Network, addr string, options ...grpc.DialOption) (*grpc.Clien
 // which it reports to log. Its Stop returns when the last handler has.
 func NewServer(log *slog.Logger, options ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
-		grpc.Creds(serverCredentials{insecure.NewCredentials()}),
+		grpc.Creds(ServerCredentials()),
 		grpc.MaxRecvMsgSize(MaxRecv),
 		grpc.MaxConcurrentStreams(1024),
 		grpc.NumStreamWorkers(streamWorkers),
@@ -75,11 +75,16 @@ func NewServer(log *slog.Logger, options ...grpc.ServerOption) *grpc.Server {
 			resp, err = handler(ctx, req)
 			return resp, Status(err)
 		}),
-		grpc.ChainStreamInterceptor(func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-			defer recovered(log, info.FullMethod, &err)
-			return Status(handler(srv, stream))
-		}),
+		grpc.ChainStreamInterceptor(StreamStatus(log)),
 	}, options...)...)
+}
+
+// StreamStatus is the first interceptor of streams of a [NewServer]. It turns errors and panics into statuses.
+func StreamStatus(log *slog.Logger) grpc.StreamServerInterceptor {
+	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+		defer recovered(log, info.FullMethod, &err)
+		return Status(handler(srv, stream))
+	}
 }
 
 func recovered(log *slog.Logger, method string, err *error) {

@@ -6,7 +6,13 @@ import (
 	"goosefs/internal/pki"
 
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 )
+
+// ServerCredentials are those of a [NewServer].
+func ServerCredentials() credentials.TransportCredentials {
+	return serverCredentials{insecure.NewCredentials()}
+}
 
 // serverCredentials does the handshakes of a [TLS] network, and tells each call about its connection: see [pki.PeerOf].
 type serverCredentials struct {

@@ -66,6 +66,9 @@ const workerAgent = "goosefs-worker"
 // the same user as its clients, and their reads wait for those that it makes for them. Who claims this falsely gets one more share.
 func AsWorker() grpc.DialOption { return grpc.WithUserAgent(workerAgent) }
 
+// WorkerHeader is the same for calls that go past gRPC's transport.
+func WorkerHeader() metadata.MD { return metadata.Pairs("user-agent", workerAgent) }
+
 func ofWorker(ctx context.Context) bool {
 	agent := metadata.ValueFromIncomingContext(ctx, "user-agent")
 	return len(agent) > 0 && strings.HasPrefix(agent[0], workerAgent)

@@ -15,6 +15,9 @@ import (
 // once the bytes are on their way, which is after Send has returned.
 type frame struct{ data mem.Buffer }
 
+// Data implements [lane.Data].
+func (f frame) Data() mem.Buffer { return f.data }
+
 // frames is the codec of a worker: gRPC's own, but that data which is sent is not copied, and data which is received is copied once.
 type frames struct{ encoding.CodecV2 }
 

@@ -16,6 +16,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/history"
+	"goosefs/internal/lane"
 	"goosefs/internal/limits"
 	"goosefs/roles/inspect"
 	"goosefs/roles/metrics"
@@ -49,6 +50,7 @@ type Worker struct {
 	openWrites      *openWrites
 	writtenBlocks   *writtenBlocks
 	server          *grpc.Server
+	lanes           *lane.Server
 	activeReads     activeStreams
 	activeWrites    activeStreams
 	writesAwaited   atomic.Bool // by [Worker.HandOver]
@@ -122,7 +124,8 @@ func (w *Worker) start() (err error) {
 	}
 	gate := auth.NewGate(o.Auth)
 	pins := history.Guard{Own: w.membership.served}
-	w.server = wire.NewServer(w.log, slices.Concat(w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
+	w.lanes = lane.NewServer(wire.StreamStatus(w.log))
+	w.server = wire.NewServer(w.log, slices.Concat(w.lanes.Options(wire.ServerCredentials()), w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
 		grpc.ForceServerCodecV2(newFrames()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
 	})...)
 	gate.Register(w.server)
@@ -176,6 +179,7 @@ func (w *Worker) Used() (bytes int64) {
 func (w *Worker) Close() error {
 	w.cancel()
 	if w.server != nil {
+		w.lanes.Stop()
 		w.server.Stop()
 	}
 	if w.shortCircuit != nil {

@@ -35,7 +35,7 @@ func workerProcess() []Property {
 			Meaning: "How often a worker reports to every master."},
 		{Name: "goosefs.worker.ufs.timeout", Type: Duration, Default: "12s", Scope: Worker,
 			Meaning: "Not in GooseFS. A read from an under file system fails after it has received no data for this long. The kernel repeats a failed read once, so a program waits up to twice as long."},
-		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "16", Scope: Worker,
+		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "32", Scope: Worker,
 			Meaning: "Not in GooseFS. The number of ranges that a worker fetches from under file systems concurrently."},
 		{Name: "goosefs.worker.fill.range.bytes", Type: Size, Default: "8MB", Scope: Worker,
 			Meaning: "Not in GooseFS. The size of one request to an under file system when a file is read sequentially."},

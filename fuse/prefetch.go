@@ -15,7 +15,7 @@ import (
 
 const (
 	prefetchBatch   = 64                    // files that are asked for together, at most
-	prefetchBatches = 4                     // under way
+	prefetchBatches = 6                     // under way
 	prefetchGather  = 20 * time.Millisecond // between two batches that are not full
 	prefetchTimeout = time.Minute           // of a batch, and of a listing
 	prefetchPause   = 30 * time.Second      // after a failure

@@ -20,7 +20,8 @@ const (
 	throttleWaits = 4
 	throttleLimit = 11 * time.Minute
 
-	keepTries = 5 // how often the cache is offered what somebody wants to be cached
+	keepBatch = 1 << 20 // bytes of a long flight that are written at once
+	keepTries = 5       // how often the cache is offered what somebody wants to be cached
 	keepPause = 50 * time.Millisecond
 )
 
@@ -252,8 +253,11 @@ func (f *fills) keep(src *source, fl *flight) bool {
 		defer cached.Own(fl.off, fl.size()) // what came as a near copy meanwhile
 	}
 	step := int64(chunk)
-	if cached.Packs() && fl.size() == src.GetLength() {
+	switch {
+	case cached.Packs() && fl.size() == src.GetLength():
 		step = fl.size()
+	case fl.size() >= 4*keepBatch:
+		step = keepBatch
 	}
 	for done := int64(0); done < fl.size(); {
 		data, err := fl.follow(f.ctx, min(done+step, fl.size()))

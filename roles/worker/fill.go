@@ -13,6 +13,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/ufs"
+	"goosefs/wire"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -49,6 +50,7 @@ type fills struct {
 	keeping    *semaphore.Weighted // bytes that wait for a disk
 	buffers    chan []byte         // segment long, to be used again: what the collector takes would have to be cleared anew
 	small      chan []byte         // a chunk long
+	medium     wire.Buffers        // up to a frame
 	wg         sync.WaitGroup      // flights
 
 	counts  *counts
@@ -280,6 +282,14 @@ func (f *fills) fetchRange(ctx context.Context, x *file, off, n, ahead int64) er
 // aheadMost is the most readahead in bytes that a reader can ask for.
 const aheadMost = 16 << 20
 
+// aheadFactor is how many times a reader's readahead may be fetched. Who asks for the most has read far enough to get the whole runway.
+func aheadFactor(ahead int64) int64 {
+	if ahead < aheadMost {
+		return 4
+	}
+	return 8
+}
+
 // readahead returns how many bytes to fetch from off on for a reader that asks for ahead bytes. A reader asks for twice
 // what it has read. That is too little for a source with high latency, so up to four times as much is fetched, depending on
 // the source's pace. The range ends at a segment border: sequential readers advance in small steps, and each step would
@@ -287,7 +297,7 @@ const aheadMost = 16 << 20
 func (f *fills) readahead(x *file, off, ahead int64) int64 {
 	src := f.sources.peek(x.info.ID)
 	if src != nil {
-		ahead = max(ahead, min(4*ahead, src.pace.runway(f.share/f.segment)*f.segment))
+		ahead = max(ahead, min(aheadFactor(ahead)*ahead, src.pace.runway(f.share/f.segment)*f.segment))
 	}
 	if off+ahead >= x.info.Length {
 		ahead = x.info.Length - off
@@ -377,6 +387,9 @@ func (f *fills) release(fl *flight) {
 	case f.segment:
 		pool = f.buffers
 	default:
+		if cap(buf) > chunk && cap(buf) <= wire.MaxFrame {
+			f.medium.Put(&buf)
+		}
 		return
 	}
 	select {
@@ -385,12 +398,14 @@ func (f *fills) release(fl *flight) {
 	}
 }
 
-// buffer returns n bytes for a flight. Those of one chunk, and those of about a segment, are used again.
+// buffer returns n bytes for a flight. Those of up to a frame, and those of about a segment, are used again.
 func (f *fills) buffer(n int64) []byte {
 	size, pool := f.segment, f.buffers
 	switch {
 	case n <= chunk:
 		size, pool = chunk, f.small
+	case n <= wire.MaxFrame && n < f.segment/2:
+		return *f.medium.Get(int(n))
 	case n > f.segment || n < f.segment/2:
 		return make([]byte, n)
 	}

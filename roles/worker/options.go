@@ -32,7 +32,7 @@ type Options struct {
 
 	UFSWait         time.Duration // how long a read waits for a silent under file system; its property's default
 	FillRange       int64         // bytes that one request to an under file system asks for when a file is read in order; its property's default
-	FillConcurrency int           // how many such ranges are fetched at once; 16 by default
+	FillConcurrency int           // how many such ranges are fetched at once; its property's default
 	OpenUFS         OpenUFS       // scheme.Open by default
 
 	Auth  auth.Options // how clients say who they are; nobody is asked by default

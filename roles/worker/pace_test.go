@@ -102,3 +102,22 @@ func TestAheadDoesNotGrowByWaiting(t *testing.T) {
 		t.Errorf("%d MiB were fetched for 8 MiB, and 1 MiB ahead", n/mib)
 	}
 }
+
+// A client on another host has only two short requests under way, so the worker fetches behind them. It does not for one who reads at a place.
+func TestStreamsInOrderAreFetchedAhead(t *testing.T) {
+	for _, inOrder := range []bool{true, false} {
+		s := newTestWorker(t, 1, Options{FillRange: mib})
+		req := request(s.put(1, "f", randomBytes(16*mib)), 0, mib)
+		want := int64(mib)
+		if req.PositionShort = new(!inOrder); inOrder {
+			req.PrefetchWindow, want = new(int32(16)), 5*mib
+		}
+		if _, _, err := read(t.Context(), s.client(), req); err != nil {
+			t.Fatal(err)
+		}
+		wait.Until(t, "the fetch ends", func() bool { return !s.worker.fills.busy() })
+		if n := s.worker.counts.fromUFS.Load(); n != want {
+			t.Errorf("in order %v: %d bytes were fetched, want %d", inOrder, n, want)
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	prefetchAtOnce   = 48                    // files of one mount: with its readers' they fit into the pool of idle connections
+	prefetchAtOnce   = 96                    // files of one mount: with its readers' they fit into the pool of idle connections
 	prefetchLargest  = 16 << 20              // bytes; a larger file is skipped
 	prefetchFailures = 4                     // files of one call; then it fails
 	prefetchLook     = 10 * time.Millisecond // between two looks at whether the limits of a mount leave room

@@ -197,6 +197,13 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
 	var sent, prepared int64
 	var missed missed
+	if ahead := s.aheadOf(req, at); ahead > 0 {
+		missed.note(at.cached.Missing(at.off, at.n), at.off+at.n)
+		if err := s.fills.prepare(ctx, at.file, at.off, at.n+ahead); err != nil {
+			return err
+		}
+		prepared = at.n
+	}
 	for at.n > 0 {
 		if sent >= prepared && !s.fills.tight() && at.keep {
 			n := lookahead(sent, at.n, s.fills.segment, exact)
@@ -230,6 +237,16 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 		at.off, at.n = at.off+int64(n), at.n-int64(n)
 	}
 	return nil
+}
+
+// aheadOf returns how many bytes behind a span are fetched along with it. A client that reads on in short requests has two of them under way,
+// which is too little for a distant source. Its requests grow with what it has read, and so does this.
+func (s *blockService) aheadOf(req *pb.ReadRequest, at span) int64 {
+	readsOn := req.GetPrefetchWindow() > 0 && !req.GetPositionShort() && req.GetLength() <= aheadMost
+	if !readsOn || !at.keep || at.held || s.fills.tight() || s.sources.peek(at.info.ID) == nil {
+		return 0
+	}
+	return s.fills.readahead(at.file, at.off+at.n, min(4*at.n, aheadMost))
 }
 
 // sendFrames sends data in messages of what the client takes at once, and gives up its reference. A stream takes the next

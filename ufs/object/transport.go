@@ -70,7 +70,7 @@ func newTransport(opt Options) *transport {
 		},
 		TLSHandshakeTimeout:    opt.DialTimeout,
 		MaxResponseHeaderBytes: 256 << 10,
-		MaxIdleConnsPerHost:    64,
+		MaxIdleConnsPerHost:    128,
 		IdleConnTimeout:        60 * time.Second,
 		DisableCompression:     true, // what is asked for is what is counted
 		ReadBufferSize:         64 << 10,

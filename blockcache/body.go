@@ -74,6 +74,7 @@ type block struct {
 	evicting bool         // the evictor owns it; entry.mu
 	pins     atomic.Int32 // calls under way
 	charge   atomic.Int64 // bytes allocated for its chunks
+	streamed atomic.Int64 // bytes of long reads, see uncached.go
 	near     atomic.Bool  // a near copy, see near.go; set under entry.mu
 	retired  atomic.Bool  // never to be ranked again; set under dir.mu
 	touched  uint64       // as of Cache.touches; dir.mu

@@ -136,7 +136,7 @@ func (e *entry) pin(off int64, n int, records []uint64) (span, bool) {
 // its start are right. The first damaged chunk is invalidated.
 func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool) {
 	d := s.body.dir
-	got, err := files.data.ReadAt(buf, s.first*ChunkSize)
+	got, err := s.block.readData(files.data, buf, s.first*ChunkSize)
 	switch {
 	case got == len(buf):
 		if d.readErrors.Load() != 0 {

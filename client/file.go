@@ -16,6 +16,7 @@ type File struct {
 	cancel       context.CancelFunc
 	shortCircuit shortCircuit // what workers of this host lent
 	checked      bool         // it borrows nothing, see [FS.OpenChecked]
+	readOnce     bool         // see [File.ReadOnce]
 	parts        parts        // of a patched version
 	stale        sync.Once    // the masters have been told to look at the source again
 
@@ -63,6 +64,10 @@ func (f *FS) OpenChecked(info Info) *File {
 	return x
 }
 
+// ReadOnce says that the caller keeps what it reads, as a mount's kernel does. Bytes from the disk of a worker on this host then stay out of the
+// page cache. It is called before the first read.
+func (x *File) ReadOnce() { x.readOnce = true }
+
 // Info is what the file was opened with.
 func (x *File) Info() Info { return x.info }
 
@@ -71,6 +76,9 @@ func (x *File) Info() Info { return x.info }
 func (x *File) Close() error {
 	x.mu.Lock()
 	x.cancel()
+	for _, pg := range x.mu.pages {
+		x.dropLocked(pg)
+	}
 	clear(x.mu.pages)
 	x.fs.ahead.remove(x)
 	from, wanted := x.shouldFillLocked()

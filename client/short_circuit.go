@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/internal/pack"
+	"goosefs/internal/pagecache"
 	"goosefs/wire/clusterpb"
 )
 
@@ -38,6 +40,7 @@ type shortCircuit struct {
 // borrowedFile is a descriptor from one worker. Its fields are guarded by the local's lock, but for reading from f.
 type borrowedFile struct {
 	f       *os.File
+	once    *pagecache.Reader // of f
 	id      uint64
 	ready   byteRanges
 	readers int
@@ -62,7 +65,7 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 		tries = packTries
 	}
 	for end := time.Now().Add(shortCircuitWait); time.Now().Before(end); {
-		if n := l.readReady(at, p, off); n > 0 {
+		if n := l.readReady(at, p, off, x.readOnce); n > 0 {
 			x.fs.CountLocalRead(int64(n))
 			return n
 		}
@@ -92,7 +95,7 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 }
 
 // readReady reads what is known to be ready.
-func (l *shortCircuit) readReady(at string, p []byte, off int64) int {
+func (l *shortCircuit) readReady(at string, p []byte, off int64, once bool) int {
 	l.mu.Lock()
 	d := l.mu.files[at]
 	if d != nil {
@@ -104,7 +107,11 @@ func (l *shortCircuit) readReady(at string, p []byte, off int64) int {
 	}
 	d.readers++
 	l.mu.Unlock()
-	n, _ := d.f.ReadAt(p, off)
+	var from io.ReaderAt = d.f
+	if once {
+		from = d.once
+	}
+	n, _ := from.ReadAt(p, off)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d.readers--
@@ -178,7 +185,7 @@ func (l *shortCircuit) recordLocked(at string, off int64, reply *clusterpb.Hando
 		file.Close()
 	default:
 		l.dropLocked(at)
-		d = &borrowedFile{f: file, id: reply.GetLent()}
+		d = &borrowedFile{f: file, once: pagecache.NewReader(file), id: reply.GetLent()}
 		if l.mu.files == nil {
 			l.mu.files = make(map[string]*borrowedFile)
 		}
@@ -208,6 +215,7 @@ func (l *shortCircuit) dropLocked(at string) {
 
 func (d *borrowedFile) closeLocked() {
 	if d.dropped && d.readers == 0 && d.f != nil {
+		d.once.Close()
 		d.f.Close()
 		d.f = nil
 	}

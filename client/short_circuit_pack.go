@@ -11,14 +11,13 @@ import (
 	"time"
 
 	"goosefs/internal/pack"
+	"goosefs/internal/pagecache"
 	"goosefs/wire/clusterpb"
 )
 
 // A worker keeps small files in packs. When it answers that a file is in one, the client borrows the pack and its index, and from
 // then on finds that worker's small files by itself. Each read is verified, so nothing has to be invalidated. Once a second the
 // client tells the worker which files were read, and so hears that the pack is still that of its cluster.
-//
-// Packs are read through the page cache: O_DIRECT saves a tenth of a cold read at most, and slows down the first epoch.
 
 const (
 	packReportEvery = time.Second
@@ -44,7 +43,8 @@ type borrowedPack struct {
 	worker, socket string
 	records, index *os.File
 	indexSize      int64
-	reader         *pack.Reader
+	uncached       *pagecache.Reader         // of records
+	reader, once   *pack.Reader              // through the page cache, and by uncached
 	until          atomic.Pointer[time.Time] // the end of the lease
 
 	mu struct {
@@ -59,8 +59,12 @@ func (x *File) readPacked(worker string, p []byte, off int64) bool {
 		return false
 	}
 	for _, b := range x.fs.packs.of(worker) {
+		reader := b.reader
+		if x.readOnce {
+			reader = b.once
+		}
 		at, err := b.findFile(x.info)
-		if err != nil || at == 0 || b.reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
+		if err != nil || at == 0 || reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
 			continue
 		}
 		if !x.shortCircuit.told.Swap(true) {
@@ -161,6 +165,8 @@ func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
 	if b.reader, err = pack.NewReader(b.records); err != nil {
 		return err
 	}
+	b.uncached = pagecache.NewReader(b.records)
+	b.once = b.reader.By(b.uncached)
 	if b.index, err = f.askPack(ctx, b, &clusterpb.PackRequest{Open: clusterpb.PackRequest_INDEX}); err != nil {
 		return err
 	}
@@ -259,6 +265,9 @@ func (s *packs) remove(b *borrowedPack) {
 }
 
 func (b *borrowedPack) close() {
+	if b.uncached != nil {
+		b.uncached.Close()
+	}
 	b.records.Close() // nil is fine
 	b.index.Close()
 }

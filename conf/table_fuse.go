@@ -23,6 +23,8 @@ func fuseProperties() []Property {
 			Meaning: "Not in GooseFS. The minimum size of a file for passthrough. Smaller files are read through the mount, so their pages stay in the kernel's cache, which is faster for them."},
 		{Name: "goosefs.fuse.no.open.enabled", Type: Bool, Default: "false", Scope: Client,
 			Meaning: "Not in GooseFS. Whether the kernel opens and closes files without a request to the mount. This about doubles the speed of reads of small cached files. The mount is then read-only, and no file is passed through."},
+		{Name: "goosefs.fuse.no.open.after.files", Type: Int, Sign: ZeroToo, Default: "0", Scope: Client,
+			Meaning: "Not in GooseFS. A read-only mount goes on as with goosefs.fuse.no.open.enabled when so many small files in a row were read from the kernel's pages, and no large one was opened. Its locks hold on this host only. 0: never. For a source that goosefs mount serves by itself the default is 5000."},
 		{Name: "goosefs.fuse.prefetch.enabled", Type: Bool, Default: "true", Scope: Client,
 			Meaning: "Not in GooseFS. Whether workers prefetch the files of up to 4MB in a tree that a program reads through the mount, in any order. Each file that is read from the source lets them fetch at most four more."},
 		{Name: "goosefs.fuse.memory.bytes.max", Type: Size, Default: "256MB", Scope: Client,

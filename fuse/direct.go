@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/pagecache"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -31,13 +32,14 @@ type directer interface {
 type openMode struct {
 	mu struct {
 		sync.Mutex
-		descriptor    *os.File // of all direct opens
-		revision      int64    // of its bytes
-		seen          stamp    // of the descriptor, when its worker vouched for it last
-		direct        int      // open handles
-		streams       int      // open handles
-		noPassthrough bool     // the kernel did not take the descriptor, or may not: we read from it until the last handle is closed
-		why           error    // streams are not direct
+		descriptor    *os.File          // of all direct opens
+		uncached      *pagecache.Reader // of descriptor
+		revision      int64             // of its bytes
+		seen          stamp             // of the descriptor, when its worker vouched for it last
+		direct        int               // open handles
+		streams       int               // open handles
+		noPassthrough bool              // the kernel did not take the descriptor, or may not: we read from it until the last handle is closed
+		why           error             // streams are not direct
 	}
 }
 
@@ -59,6 +61,7 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	}
 	if f != nil {
 		w.mu.descriptor, w.mu.revision, w.mu.seen, w.mu.noPassthrough = f, revision, now, !passed
+		w.mu.uncached = pagecache.NewReader(f)
 	}
 	if w.mu.descriptor == nil {
 		if w.mu.streams++; w.mu.streams == 1 {
@@ -108,6 +111,7 @@ func (w *openMode) rejoin(ctx context.Context, file File, ours *os.File) (*os.Fi
 // dropLocked ends a direct handle.
 func (w *openMode) dropLocked() {
 	if w.mu.direct--; w.mu.direct == 0 {
+		w.mu.uncached.Close()
 		w.mu.descriptor.Close()
 		w.mu.descriptor = nil
 	}
@@ -134,6 +138,13 @@ func (w *openMode) close(direct bool) {
 	} else {
 		w.mu.streams--
 	}
+}
+
+// reader reads the descriptor, for a handle that is open by it.
+func (w *openMode) reader() *pagecache.Reader {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.uncached
 }
 
 // has says whether the descriptor is of a revision.
@@ -222,7 +233,7 @@ func (n node) hasDescriptor() bool {
 
 // readDirect reads from the descriptor.
 func (h *handle) readDirect(want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	n, err := h.direct.ReadAt(want, off)
+	n, err := h.inode.mode.reader().ReadAt(want, off)
 	if n < len(want) {
 		return nil, h.n.m.failed("read", h.n.path(), err)
 	}
@@ -256,6 +267,8 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 		return "mount: it was written through this mount"
 	case n.m.opts.NoOpen:
 		return "mount: the mount option no_open is set"
+	case n.m.withoutOpen():
+		return "mount: small files were read so often that the kernel opens all files by itself, see goosefs.fuse.no.open.after.files"
 	case n.m.opts.Passthrough < 0 || n.m.opts.DirectIO:
 		return "mount: passthrough is disabled"
 	case info.Length < n.m.opts.Passthrough:

@@ -156,7 +156,7 @@ func (n node) outlivesName(thread uint32) bool {
 // version, and the kernel drop the pages of another. It must not be called for a request during which the kernel holds pages or writes back.
 func (n node) show(info client.Info) client.Info {
 	o := n.m.openNodes.find(n.id)
-	if o == nil && n.m.opts.NoOpen && info.Revision > 0 {
+	if o == nil && n.m.withoutOpen() && info.Revision > 0 {
 		o = &n.m.unopened.any
 	}
 	if o == nil {
@@ -189,7 +189,7 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 		return info
 	}
 	first := o.version.Load() == nil && f == nil // so nothing is being written
-	if !n.m.opts.NoOpen {
+	if o != &n.m.unopened.any {
 		n.use(o, info, false)
 	}
 	if o.misplaced.Swap(false) || outdated {

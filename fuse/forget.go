@@ -75,6 +75,9 @@ func (m *view) askToForget(nodes []uint64) {
 	dirs := make(map[uint64]bool)
 	for _, node := range nodes {
 		known, _ := m.nodes.get(node)
+		if known.used {
+			m.crowded.Store(true)
+		}
 		if dirs[known.dir] = true; m.nodes.forget(node, 0) { // the kernel was never told of it, see [node.moveTo]
 			m.forgotten(node)
 		}

@@ -46,6 +46,9 @@ type kept struct {
 
 	histories atomic.Uint32 // that have ended
 	history   [64]byte      // the name of the present one, padded with zeros; empty: not known yet
+
+	noOpenAfter atomic.Int32 // see [openSwitch]
+	noOpen      atomic.Bool
 }
 
 // presentHistory returns the number and the name of the history that the mount is in.

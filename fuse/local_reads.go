@@ -35,9 +35,9 @@ func pagesHeld(f *os.File, otherwise int64) int64 {
 // useNoter is the ability of a [Tree] to tell workers of reads that they did not see.
 type useNoter interface{ NoteUse(info client.Info) }
 
-// noteUse is for a file that is being closed. If neither a worker nor the mount gave any bytes, they came from the kernel's pages.
+// noteUse is for a file that is being closed.
 func (h *handle) noteUse() {
-	if tree, able := h.n.m.tree.(useNoter); able && h.direct == nil && !h.looked && h.taken.Load() == 0 {
+	if tree, able := h.n.m.tree.(useNoter); able && h.warm() {
 		tree.NoteUse(*h.opened)
 	}
 }

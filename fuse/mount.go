@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"goosefs/fuse/mountinfo"
@@ -24,6 +25,7 @@ type Mounted struct {
 	log         *slog.Logger
 	maxListed   int // nodes, see forget.go
 	maxUsed     int
+	crowded     atomic.Bool // programs have read more files than that
 	at          attachment
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
@@ -32,6 +34,7 @@ type Mounted struct {
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation
 	passthrough passthrough
+	opens       openSwitch
 	views       views
 	outlives    bool // the mount outlives this process
 
@@ -115,6 +118,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		kept: k, open: newOpenFiles(k, uint64(process)), nodes: nodes,
 	}
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
+	m.prepareOpenSwitch(process)
 	m.views.source = tree
 	m.views.current.Store(m.newView(process))
 	return m, nil

@@ -11,7 +11,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// A mount whose first OPEN is answered with ENOSYS (Options.NoOpen) is asked for no other: the kernel opens and closes
+// A mount whose first OPEN is answered with ENOSYS (Options.NoOpen, or [openSwitch]) is asked for no other: the kernel opens and closes
 // files by itself, so a small file whose pages it keeps costs no request at all. Reads then come without a handle. They
 // need none: what an open file would hold is kept with the inode from the first read until a
 // while after the last one.
@@ -52,7 +52,7 @@ func (n node) readUnopened(ctx context.Context, info *client.Info, want []byte, 
 	fresh := false
 	k := n.m.unopened.acquire(n, info.ID, func() File {
 		fresh = true
-		return n.m.tree.OpenInfo(*info)
+		return n.m.openVersion(*info)
 	})
 	if fresh {
 		n.m.nodes.use(n.id)

@@ -17,8 +17,9 @@ type handle struct {
 	inode  *openNode
 	direct *os.File // of the inode; nil: it has none
 	opened *client.Info
-	looked bool         // see [handle.firstRead]
-	taken  atomic.Int64 // bytes that the kernel has asked for
+	looked bool            // see [handle.firstRead]
+	closed func(warm bool) // see [node.admitOpen]
+	taken  atomic.Int64    // bytes that the kernel has asked for
 
 	mu      sync.RWMutex // held for reading while file is read
 	version *client.Info // of file
@@ -31,7 +32,21 @@ func (h *handle) openFile(version *client.Info) {
 		h.n.m.prefetcher.opened(h.n)
 	}
 	h.closeFile()
-	h.version, h.file = version, h.n.m.tree.OpenInfo(*version)
+	h.version, h.file = version, h.n.m.openVersion(*version)
+}
+
+// openVersion opens a file to read it for the kernel.
+func (m *view) openVersion(info client.Info) File {
+	file := m.tree.OpenInfo(info)
+	if once, able := file.(interface{ ReadOnce() }); able && m.kernelKeeps(info) {
+		once.ReadOnce()
+	}
+	return file
+}
+
+// kernelKeeps reports whether the kernel is expected to keep the pages of a file. It does not keep those of nodes that it is asked to forget.
+func (m *view) kernelKeeps(info client.Info) bool {
+	return !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load())
 }
 
 // closeFile reports no error: what was read is right.
@@ -47,20 +62,24 @@ func (h *handle) closeFile() {
 // Open opens the file that a node stands for. If the name means another one by now, or the inode is stale, it says
 // ESTALE, and the kernel looks the name up and opens that.
 func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
-	if s.m.opts.NoOpen {
+	n := node{s.m, in.NodeId}
+	done, admitted := n.admitOpen()
+	if !admitted {
 		return gofuse.ENOSYS // the kernel does not ask again, on this mount
 	}
 	const writing = syscall.O_TRUNC | syscall.O_APPEND | syscall.O_CREAT
 	if in.Flags&syscall.O_ACCMODE != syscall.O_RDONLY || in.Flags&writing != 0 {
+		done(false)
 		ctx, stop := s.m.change(cancel, &in.InHeader)
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}
-	n := node{s.m, in.NodeId}
 	h, err := n.open(request(cancel, &in.InHeader), in)
 	if err != nil {
+		done(false)
 		return status(n.refuse("open", in.Pid, err))
 	}
+	h.closed = done
 	s.m.retries.end(in.Pid)
 	// Nothing is ever written, so close needs no FLUSH request.
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
@@ -154,6 +173,9 @@ func (n node) givenUp() bool {
 	return !n.m.inodes.current(n.id)
 }
 
+// warm reports whether neither a worker nor the mount has given any bytes, so that they came from the kernel's pages.
+func (h *handle) warm() bool { return h.direct == nil && !h.looked && h.taken.Load() == 0 }
+
 // end is for a handle that is closed, but for its file.
 func (h *handle) end() {
 	h.n.release()
@@ -185,5 +207,6 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	if h != nil {
 		h.inode.mode.close(h.direct != nil)
 		h.end() // now the next open is the first
+		h.closed(h.warm())
 	}
 }

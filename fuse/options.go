@@ -33,6 +33,10 @@ type Options struct {
 	ACL        bool // the kernel obeys access control lists; costs a request for each file that not its owner uses
 	XAttrs     bool // show user.goosefs.* attributes; costs ls -l a request per file
 
+	// NoOpenAfter, if above 0, lets a read-only mount go on as with NoOpen when so many small files in a row were read from the kernel's pages.
+	// Its locks hold on this host only. See open_switch.go.
+	NoOpenAfter int
+
 	UID, GID int    // the shown owner and group; -1: those of this host with the same name, else root
 	Umask    uint32 // permission bits to hide
 

@@ -167,7 +167,7 @@ func (f *invalidator) follow(ctx context.Context, nodes []uint64) {
 		n := node{f.m, id}
 		known, _ := f.m.nodes.get(id)
 		f.m.notifier.attributes(id, known.kind)
-		if known.kind == syscall.S_IFDIR || n.isOpen() || f.m.opts.NoOpen && known.used {
+		if known.kind == syscall.S_IFDIR || n.isOpen() || f.m.withoutOpen() && known.used {
 			followed = append(followed, n)
 		}
 	}

@@ -67,7 +67,7 @@ func (m *Mounted) newView(process uint32) *view {
 	v.quotas.tree, _ = tree.(quotaTeller)
 	v.sharer, _ = tree.(sharer)
 	v.prefetcher = newPrefetcher(tree, m.opts)
-	if masters, able := tree.(locker); able && !m.opts.NoOpen { // without OPEN there is no RELEASE either, which ends a lock
+	if masters, able := tree.(locker); able && !m.opts.NoOpen && m.opens.after == 0 { // without OPEN there is no RELEASE either, which ends a lock
 		v.locks = newFileLocks(v, masters)
 	}
 	if !m.opts.ReadOnly {

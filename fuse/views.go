@@ -73,7 +73,7 @@ func (m *Mounted) retiredView(node uint64) *view {
 func (m *Mounted) dropIdle() {
 	m.views.mu.Lock()
 	defer m.views.mu.Unlock()
-	if !m.opts.NoOpen {
+	if !m.withoutOpen() {
 		m.dropIdleLocked()
 	}
 }

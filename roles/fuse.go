@@ -175,7 +175,10 @@ func statsOnSignal(log *slog.Logger, stats func() fuse.Stats) (stop func()) {
 	return onSignal(func() { log.Info("statistics", "mount", stats()) }, syscall.SIGUSR1)
 }
 
-const spaceProperty = "goosefs.fuse.statfs.source"
+const (
+	spaceProperty  = "goosefs.fuse.statfs.source"
+	noOpenProperty = "goosefs.fuse.no.open.after.files"
+)
 
 // mountOptions are the configured options. Those in raw, from the command line, take precedence.
 func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fuse.Options {
@@ -190,6 +193,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		Prefetch:      c.Bool("goosefs.fuse.prefetch.enabled"),
 		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),
 		NoOpen:        c.Bool("goosefs.fuse.no.open.enabled"),
+		NoOpenAfter:   c.Int(noOpenProperty),
 		WriteType:     configuredWrites(c),
 		DraftDir:      c.String("goosefs.fuse.drafts.folder"),
 		Space:         c.String(spaceProperty),

@@ -146,10 +146,12 @@ func checksum(before uint32, p []byte) uint32 {
 }
 
 // readFull fills p. A pack that ends before is ErrMismatch.
-func readFull(from io.ReaderAt, p []byte, off int64) error {
+func readFull(from io.ReaderAt, p []byte, off int64) error { return readAtLeast(from, p, off, len(p)) }
+
+func readAtLeast(from io.ReaderAt, p []byte, off int64, least int) error {
 	n, err := from.ReadAt(p, off)
 	switch {
-	case n == len(p):
+	case n >= least:
 		return nil
 	case err == io.EOF:
 		return ErrMismatch

@@ -21,6 +21,9 @@ func NewReader(pack io.ReaderAt) (*Reader, error) {
 	return &Reader{pack: pack, header: h}, nil
 }
 
+// By returns a reader of the same pack that reads it by other means.
+func (r *Reader) By(pack io.ReaderAt) *Reader { return &Reader{pack: pack, header: r.header} }
+
 // Read fills p with the bytes from off on of the file with an id and a length, whose record is expected at an offset. If it fails, p
 // is untouched.
 func (r *Reader) Read(at, id, length int64, p []byte, off int64) error {
@@ -29,12 +32,12 @@ func (r *Reader) Read(at, id, length int64, p []byte, off int64) error {
 		return ErrMismatch
 	}
 	from, to := off/Chunk*Chunk, min((end+Chunk-1)/Chunk*Chunk, length)
-	buf := r.buffer(DataOffset + to - from)
+	buf := r.buffer(Size(to - from)) // whole pages can be read straight from the disk
 	defer r.buffers.Put(buf)
-	head, data := (*buf)[:DataOffset], (*buf)[DataOffset:]
+	head, data := (*buf)[:DataOffset], (*buf)[DataOffset:][:to-from]
 	var err error
 	if from == 0 {
-		err = readFull(r.pack, *buf, at)
+		err = readAtLeast(r.pack, *buf, at, DataOffset+len(data))
 	} else if err = readFull(r.pack, head, at); err == nil {
 		err = readFull(r.pack, data, at+DataOffset+from)
 	}

@@ -1,0 +1,116 @@
+// Package pagecache reads and writes the files of a cache without leaving their bytes in the kernel's page cache.
+//
+// A mount hands each byte to the kernel, which keeps it. A second copy, that of the worker's file, would halve the memory for warm data,
+// and allocating it is a large part of the cost of a cold read. Where the kernel or the file system lacks the means, all is buffered as usual.
+package pagecache
+
+import (
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Page is the unit of direct reads.
+const Page = 4096
+
+// Reader reads a file from the page cache if that has the bytes, and else straight from the disk. It needs Linux 6.5. It is safe for
+// concurrent use.
+type Reader struct {
+	file   *os.File
+	unable atomic.Bool
+
+	open   sync.Once
+	direct *os.File // the same file with O_DIRECT; nil: it cannot be opened so
+}
+
+// NewReader returns a reader of a file, which stays the caller's.
+func NewReader(file *os.File) *Reader { return &Reader{file: file} }
+
+// ReadAt implements [io.ReaderAt]. Only whole pages, read into aligned memory, bypass the page cache.
+func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
+	whole := len(p) / Page * Page
+	if whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.lacks(off, whole) {
+		n = r.readDirect(p[:whole], off)
+	}
+	if n == len(p) {
+		return n, nil
+	}
+	rest, err := r.file.ReadAt(p[n:], off+int64(n))
+	return n + rest, err
+}
+
+// lacks reports whether the page cache is known to lack some of a range.
+func (r *Reader) lacks(off int64, n int) bool {
+	if r.unable.Load() {
+		return false
+	}
+	var stat unix.Cachestat_t
+	err := control(r.file, func(fd int) error {
+		return unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
+	})
+	if err != nil {
+		r.unable.Store(true)
+	}
+	return err == nil && stat.Cache*uint64(os.Getpagesize()) < uint64(n)
+}
+
+// readDirect returns how many bytes it has read. After a failure the buffered read finds out what is wrong.
+func (r *Reader) readDirect(p []byte, off int64) int {
+	r.open.Do(func() {
+		_ = control(r.file, func(fd int) error { // direct stays nil
+			name := "/proc/self/fd/" + strconv.Itoa(fd)
+			again, err := unix.Open(name, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+			if err == nil {
+				r.direct = os.NewFile(uintptr(again), name)
+			}
+			return err
+		})
+	})
+	n := 0
+	err := control(r.direct, func(fd int) (err error) {
+		n, err = unix.Pread(fd, p, off)
+		return err
+	})
+	if err != nil && err != unix.EINTR {
+		r.unable.Store(true)
+	}
+	return max(n, 0)
+}
+
+// Close closes what the reader has opened.
+func (r *Reader) Close() {
+	r.open.Do(func() {})
+	if r.direct != nil {
+		r.direct.Close()
+	}
+}
+
+// WriteAt is [os.File.WriteAt] for bytes that leave the page cache when the disk has them. It does not wait for that. It needs Linux 6.14,
+// on ext4 6.17.
+func WriteAt(f *os.File, p []byte, off int64) (n int, err error) {
+	_ = control(f, func(fd int) (err error) { // the plain write meets the same error, unless it is one about the flag
+		n, err = unix.Pwritev2(fd, [][]byte{p}, off, unix.RWF_DONTCACHE)
+		return err
+	})
+	if n = max(n, 0); n == len(p) {
+		return n, nil
+	}
+	rest, err := f.WriteAt(p[n:], off+int64(n))
+	return n + rest, err
+}
+
+// control calls do with the descriptor of a file, which is not closed meanwhile.
+func control(f *os.File, do func(fd int) error) error {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if failed := raw.Control(func(fd uintptr) { err = do(int(fd)) }); failed != nil {
+		return failed
+	}
+	return err
+}

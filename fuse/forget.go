@@ -16,7 +16,7 @@ import (
 // dir_cache.go.
 
 const (
-	nodesShare    = 8                      // nodes take at most so much of the mount's memory, an eighth
+	nodesShare    = 5                      // nodes take at most so much of the mount's memory, a fifth
 	listingsShare = 10                     // and listings
 	draftsShare   = 16                     // and files that were written, which the next process has to read about, too
 	draftBytes    = 1000                   // of such a file, about

@@ -37,7 +37,7 @@ type useNoter interface{ NoteUse(info client.Info) }
 
 // noteUse is for a file that is being closed.
 func (h *handle) noteUse() {
-	if tree, able := h.n.m.tree.(useNoter); able && h.warm() {
-		tree.NoteUse(*h.opened)
+	if h.n.m.uses != nil && h.warm() {
+		h.n.m.uses.NoteUse(*h.opened)
 	}
 }

@@ -2,9 +2,11 @@ package fuse
 
 import (
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"goosefs/client"
 	"goosefs/test/wait"
 
 	"golang.org/x/sys/unix"
@@ -89,5 +91,22 @@ func TestColdFilesAreAlwaysOpened(t *testing.T) {
 	}
 	if m.withoutOpen() {
 		t.Error("the mount has switched")
+	}
+}
+
+// notingTree counts the uses that workers are to be told of.
+type notingTree struct {
+	*memTree
+	uses atomic.Int64
+}
+
+func (t *notingTree) NoteUse(client.Info) { t.uses.Add(1) }
+
+func TestReadsFromTheKernelsPagesAreNoted(t *testing.T) {
+	tree := &notingTree{memTree: newMemTree()}
+	tree.put("/small", []byte("x"))
+	dir, m := mounted(t, tree, Options{})
+	if reread(t, dir, m, 3); tree.uses.Load() != 2 {
+		t.Errorf("%d uses were noted, want those after the first", tree.uses.Load())
 	}
 }

@@ -45,6 +45,7 @@ type view struct {
 	prefetcher  *prefetcher
 	outage      *outageTree      // nil: the mount waits for a leader
 	localReads  localReadCounter // nil if the tree counts none
+	uses        useNoter         // the same
 
 	serving context.Context // ends with the history, or when the kernel has let go of the mount
 	cancel  context.CancelFunc
@@ -64,6 +65,7 @@ func (m *Mounted) newView(process uint32) *view {
 		tree = b.bind(v.binding)
 	}
 	v.localReads, _ = tree.(localReadCounter) // of the tree itself: wrappers have only its own methods
+	v.uses, _ = tree.(useNoter)
 	v.quotas.tree, _ = tree.(quotaTeller)
 	v.sharer, _ = tree.(sharer)
 	v.prefetcher = newPrefetcher(tree, m.opts)

@@ -30,9 +30,9 @@ func Command(d Deps) *cli.Command {
 	return &cli.Command{
 		Name:        "bench",
 		Usage:       "measure a cluster, or files in a folder",
-		UsageText:   "goosefs bench namespace [options]\ngoosefs bench files DIR [options]",
-		Description: "Examples:\n  goosefs bench namespace --files 100000\n  goosefs bench files /mnt/goosefs/bench",
-		Subcommands: []*cli.Command{namespaceCommand(d), filesCommand(d)},
+		UsageText:   "goosefs bench namespace [options]\ngoosefs bench files DIR [options]\ngoosefs bench train DIR [options]",
+		Description: "Examples:\n  goosefs bench namespace --files 100000\n  goosefs bench files /mnt/goosefs/bench\n  goosefs bench train /mnt/data/images",
+		Subcommands: []*cli.Command{namespaceCommand(d), filesCommand(d), trainCommand(d)},
 	}
 }
 

@@ -28,4 +28,9 @@
 //	open     the folders: what is there, can it be written
 //	run      drop or warm, then one trial in each folder; again, until all runs are done; then the next trial
 //	close    remove what was laid
+//
+// # Training
+//
+// `goosefs bench train` (train*.go) knows no cluster either. It imitates the readers of MLPerf Storage on the files of any folder: see
+// trainer.
 package bench

@@ -244,7 +244,7 @@ eviction:
 # its old table, and is named at the end. PARTS="Cached Epoch" chooses parts. QUICK=1 runs a small share of each, and MOUNT=rclone one mount:
 # both only print. It needs root, nginx and curl, and installs JuiceFS below bin. It uses rclone and redis-server if they are installed.
 PARTS ?= Workday Secured Cached Epoch First Writes Proxy Spark
-PART_LIMIT ?= 7m
+PART_LIMIT ?= 30m
 bench: build
 	-tools/prepare
 	-$(if $(filter Spark,$(PARTS)),tools/jar && tools/hadoop engines)
@@ -252,13 +252,13 @@ bench: build
 	$(GO) test -vet=off -c -o $(TOOLS)/speed.test ./test/speed
 	@cd test/speed; for part in $(PARTS); do \
 		$(TOOLS)/speed.test -test.timeout $(PART_LIMIT) -test.v -test.run "^Test$$part\$$" -- -program $(CURDIR)/goosefs \
-			$(if $(QUICK),-quick,$(if $(MOUNT),,-docs $(CURDIR)/docs)) $(if $(MOUNT),-mount "$(MOUNT)") 2>&1 | tee $(TOOLS)/bench-$$part.log; \
+			$(if $(QUICK),-quick,$(if $(MOUNT),,-docs $(CURDIR)/docs)) $(if $(MOUNT),-mount "$(MOUNT)") $(if $(ROUNDS),-rounds $(ROUNDS)) 2>&1 | tee $(TOOLS)/bench-$$part.log; \
 		grep -q "^--- PASS: Test$$part " $(TOOLS)/bench-$$part.log || failed="$$failed $$part"; \
 	done; [ -z "$$failed" ] || { echo "failed or skipped:$$failed (see bin/bench-PART.log)"; exit 1; }
 
 # bench-long runs the parts about scale, which take some twenty minutes more.
 bench-long:
-	$(MAKE) bench PARTS="Hosts Frozen Names Crowd Mapped Memory" PART_LIMIT=15m
+	$(MAKE) bench PARTS="Hosts Frozen Names Crowd Mapped Memory"
 
 # bench-clients has GooseFS's own Python clients write and read files of 64 MiB and 1 GiB through goosefs local, beside plain copies,
 # and prints the table of docs/performance.md: some three minutes. The disk of DIR=/tmp needs 10 GB.

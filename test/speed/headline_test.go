@@ -16,6 +16,7 @@ import (
 
 // The columns that several tables share.
 const (
+	goosefsRemote    = "goosefs, remote"
 	localDisk        = "local disk"
 	juicefsWriteBack = "JuiceFS, write-back"
 )

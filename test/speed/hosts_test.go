@@ -20,6 +20,7 @@ type cluster struct {
 	shared        []string // properties of all
 	master        string   // its address
 	workers       int
+	pids          []string // of the master and the workers
 }
 
 func startCluster(t *testing.T, program, source string, properties ...string) *cluster {
@@ -31,11 +32,12 @@ func startCluster(t *testing.T, program, source string, properties ...string) *c
 		"-Dgoosefs.logs.dir=" + filepath.Join(c.home, "logs"),
 	}
 	c.shared = append(c.shared, properties...)
-	serve(t, func() bool { return c.runs("fs", "ls", "/") }, program, append([]string{"master",
+	pid := serve(t, func() bool { return c.runs("fs", "ls", "/") }, program, append([]string{"master",
 		"-Dgoosefs.master.embedded.journal.addresses=127.0.0.1:" + journal, "-Dgoosefs.master.embedded.journal.port=" + journal,
 		"-Dgoosefs.master.web.port=" + web, "-Dgoosefs.work.dir=" + filepath.Join(c.home, "master"),
 		"-Dgoosefs.master.journal.folder=" + filepath.Join(c.home, "master", "journal"), "-Dgoosefs.master.metastore.dir=" + filepath.Join(c.home, "master", "metastore"),
 		"-Dgoosefs.master.mount.table.root.ufs=" + source, "-Dgoosefs.master.mount.table.root.readonly=true"}, c.shared...)...)
+	c.pids = append(c.pids, pid)
 	return c
 }
 
@@ -55,12 +57,13 @@ func (c *cluster) runs(args ...string) bool {
 func (c *cluster) worker(t *testing.T, name, host string) {
 	at, dir := port(t), filepath.Join(c.home, name)
 	c.workers++
-	serve(t, func() bool {
+	pid := serve(t, func() bool {
 		return strings.Contains(string(command(t, c.program, append([]string{"fsadmin", "report"}, c.shared...)...)), fmt.Sprintf("Live Workers: %d\n", c.workers))
 	}, c.program, append([]string{"worker",
 		"-Dgoosefs.locality.node=" + host, "-Dgoosefs.worker.hostname=127.0.0.1", "-Dgoosefs.worker.rpc.port=" + at, "-Dgoosefs.worker.web.port=" + port(t),
 		"-Dgoosefs.work.dir=" + dir, "-Dgoosefs.worker.data.folder=" + dir, "-Dgoosefs.worker.tieredstore.level0.alias=SSD",
 		"-Dgoosefs.worker.tieredstore.level0.dirs.path=" + filepath.Join(dir, "tier"), "-Dgoosefs.worker.tieredstore.level0.dirs.quota=12GB"}, c.shared...)...)
+	c.pids = append(c.pids, pid)
 }
 
 // mount mounts the namespace on a host.

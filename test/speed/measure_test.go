@@ -19,6 +19,7 @@ type settings struct {
 	docs    string
 	quick   bool
 	only    string // the mount to measure; "": all
+	rounds  int    // of [TestTraining]; 0: its default
 	objects int    // in the bucket of [TestBucket]
 }
 
@@ -30,6 +31,7 @@ func said(t *testing.T) (s settings) {
 	flags.StringVar(&s.docs, "docs", "", "")
 	flags.StringVar(&s.only, "mount", "", "")
 	flags.BoolVar(&s.quick, "quick", false, "")
+	flags.IntVar(&s.rounds, "rounds", 0, "")
 	flags.IntVar(&s.objects, "objects", 0, "")
 	if err := flags.Parse(flag.Args()); err != nil {
 		t.Fatal(err)

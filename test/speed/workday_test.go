@@ -16,7 +16,7 @@ import (
 	"goosefs/ufs/s3/s3test"
 )
 
-// bucketDistance is how much later each request gets to the bucket of [TestWorkday].
+// bucketDistance is how much later each request gets to the buckets of [TestWorkday] and [TestTraining].
 const bucketDistance = 20 * time.Millisecond
 
 // workplace is a mount over a distant bucket of its own.
@@ -77,7 +77,7 @@ func workplaces(t *testing.T, program string) (places []workplace, names string)
 		name, sync string
 		options    []string
 	}{{"JuiceFS", "always", nil}, {juicefsWriteBack, "everysec", []string{"--writeback"}}} {
-		database := redisOrSqlite(t, way.sync)
+		database, _ := redisOrSqlite(t, way.sync)
 		names, _, _ = strings.Cut(database, ":")
 		url, requests := distant()
 		storage := []string{"--storage", "minio", "--bucket", url + "/" + g.Bucket(t), "--access-key", g.Key, "--secret-key", g.Secret, "--trash-days", "0"}
@@ -86,15 +86,15 @@ func workplaces(t *testing.T, program string) (places []workplace, names string)
 	return places, names
 }
 
-// redisOrSqlite is a new database for JuiceFS. Redis is the faster one; sync says when it syncs its log.
-func redisOrSqlite(t *testing.T, sync string) string {
+// redisOrSqlite is a new database for JuiceFS, and its processes. Redis is the faster one; sync says when it syncs its log.
+func redisOrSqlite(t *testing.T, sync string) (url string, pids []string) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
-		return sqlite(t)
+		return sqlite(t), nil
 	}
 	port := freePort(t)
-	serve(t, func() bool { return try("redis-cli", "-h", "127.0.0.1", "-p", port, "ping") == nil },
+	pid := serve(t, func() bool { return try("redis-cli", "-h", "127.0.0.1", "-p", port, "ping") == nil },
 		"redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", publicDir(t), "--appendonly", "yes", "--appendfsync", sync)
-	return "redis://127.0.0.1:" + port + "/1"
+	return "redis://127.0.0.1:" + port + "/1", []string{pid}
 }
 
 // measure does a chore in a directory, and waits until the bucket has all of it.

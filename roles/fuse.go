@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -25,7 +26,7 @@ func (e Env) fuseCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "fuse",
 		Usage:     "mount the namespace, or a part of it, and serve it in the foreground",
-		UsageText: "goosefs fuse [-o OPTIONS] [--frozen NAME] MOUNTPOINT [PATH]",
+		UsageText: "goosefs fuse [-o OPTIONS] [--snapshot NAME] [--frozen NAME] MOUNTPOINT [PATH]",
 		Description: "The mount is read-only, unless the option rw is given. PATH is / unless given. Options are those of other FUSE file systems: allow_other (the default\n" +
 			"for root; no_allow_other keeps a mount to root), acl (obey access control lists),\n" +
 			"uid=, gid=,\n" +
@@ -37,24 +38,48 @@ func (e Env) fuseCommand() *cli.Command {
 			"Examples:\n" +
 			"  goosefs fuse /mnt/goosefs\n" +
 			"  goosefs fuse -o allow_other,ro /mnt/hbase /hbase\n" +
+			"  goosefs fuse --snapshot v3 /mnt/v3\n" +
 			"  goosefs fuse --frozen train /mnt/train",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "o", Usage: "mount options, separated by commas"},
 			&cli.StringFlag{Name: "driver", Usage: "serve the mount NAMESPACE/NAME, given for MOUNTPOINT, of the goosefs csi that has its mounts in `FOLDER`; needs no rights"},
+			&cli.StringFlag{Name: "snapshot", Usage: "mount the snapshot `NAME`, or its part PATH; from its image, if it has one and this host can mount that"},
 			&cli.StringFlag{Name: "frozen", Usage: "mount the frozen state `NAME`, see goosefs fs freeze; needs root and Linux 6.12. Otherwise the directory that it is of is mounted as usual"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() < 1 || c.NArg() > 2 {
-				return cli.Exit("usage: goosefs fuse [-o OPTIONS] [--frozen NAME] MOUNTPOINT [PATH]", 2)
+				return cli.Exit("usage: goosefs fuse [-o OPTIONS] [--snapshot NAME] [--frozen NAME] MOUNTPOINT [PATH]", 2)
 			}
 			state := c.String("frozen")
+			if c.IsSet("snapshot") && (c.IsSet("frozen") || c.IsSet("driver")) {
+				return cli.Exit("goosefs fuse: --snapshot cannot be combined with --frozen or --driver", 2)
+			}
 			if driver := c.String("driver"); driver != "" {
 				return exit(e.holdMount(c.Context, driversMount(driver, c.Args().Get(0), c.Args().Get(1), c.StringSlice("o"))))
 			}
 			if state != "" && c.NArg() > 1 {
 				return cli.Exit("goosefs fuse: --frozen takes no PATH: the state has one", 2)
 			}
-			return exit(e.runFuse(c.Context, c.Args().Get(0), c.Args().Get(1), state, c.StringSlice("o")))
+			root, special := c.Args().Get(1), mounter(nil)
+			if state != "" {
+				special = func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error) {
+					return mount(ctx, fs, mountpoint, state, o)
+				}
+			}
+			if c.IsSet("snapshot") {
+				cfg, err := e.load(conf.RoleFuse, io.Discard) // the mount prints the warnings
+				if err != nil {
+					return exit(err)
+				}
+				shown, err := askForSnapshot(c.Context, cfg, c.String("snapshot"), root)
+				if err != nil {
+					return exit(err)
+				}
+				if root = shown.root; shown.image != "" {
+					special = shown.mount
+				}
+			}
+			return exit(e.runFuse(c.Context, c.Args().Get(0), root, special, c.StringSlice("o")))
 		},
 	}
 }
@@ -62,7 +87,11 @@ func (e Env) fuseCommand() *cli.Command {
 // masterSilent is how long a mount waits for a master before it logs that it waits.
 const masterSilent = 3 * time.Second
 
-func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []string) error {
+// mounter mounts something other than a directory through FUSE.
+type mounter func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error)
+
+// runFuse mounts root, or by special if that is not nil.
+func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mounter, raw []string) error {
 	mountpoint, err := filepath.Abs(mountpoint)
 	if err != nil {
 		return err
@@ -71,13 +100,18 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root, state string, raw []
 	if err := makeMountPoint(mountpoint); err != nil {
 		return err
 	}
-	if state == "" && fuse.CanOutlive() {
+	if special == nil && fuse.CanOutlive() {
 		return e.holdMount(ctx, ownMount(mountpoint, root, raw))
+	}
+	if special == nil {
+		special = func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error) {
+			return mount(ctx, fs, mountpoint, "", o)
+		}
 	}
 	return e.run(ctx, conf.RoleFuse, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		return withClient(ctx, cfg, log, func(fs *client.FS) (service, error) {
 			fs.Introduce(mountpoint, e.build())
-			m, err := mount(ctx, fs, mountpoint, state, mountOptions(cfg, log, root, raw))
+			m, err := special(ctx, fs, mountpoint, mountOptions(cfg, log, root, raw))
 			if err != nil {
 				return service{}, err
 			}

@@ -57,7 +57,7 @@ func TestStoppedWhileItWaits(t *testing.T) {
 	}}
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
-	if err := e.runFuse(ctx, t.TempDir(), "/", "", nil); err == nil || err.Error() != "stopped before a master of 127.0.0.1:1 answered" {
+	if err := e.runFuse(ctx, t.TempDir(), "/", nil, nil); err == nil || err.Error() != "stopped before a master of 127.0.0.1:1 answered" {
 		t.Errorf("ended with %v", err)
 	}
 }

@@ -23,6 +23,7 @@ func optionFlags() []optionFlag {
 		{names: []string{"cache", "cache-dir"}, option: "cache=", byDefault: "~/.cache/goosefs, for root /var/cache/goosefs", usage: "keep cache, state and log in a folder below `DIR`"},
 		{names: []string{"size"}, option: "size=", byDefault: "half of the free space, 100G at most", usage: "the `SIZE` of the cache"},
 		{names: []string{"refresh"}, option: "refresh=", byDefault: "1m", usage: "changes in the source show within this `TIME`; never: the source does not change"},
+		{names: []string{"snapshot"}, option: "snapshot=", usage: "show the source as the snapshot `NAME` has it, whose list is stored there"},
 		{names: []string{"endpoint-url", "s3-endpoint"}, option: "endpoint=", usage: "the `URL` of the store"},
 		{names: []string{"region", "s3-region"}, option: "region=", usage: "the `REGION` of the bucket"},
 		{names: []string{"profile", "s3-profile"}, option: "profile=", usage: "take keys and settings from this `PROFILE` in ~/.aws"},

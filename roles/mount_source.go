@@ -30,6 +30,7 @@ import (
 type sourceMount struct {
 	standalone.Request
 	folder  *standalone.Folder
+	root    string                           // what it shows of its own cluster
 	say     func(format string, args ...any) // to the user
 	starter *standalone.Starter              // nil in the foreground
 }
@@ -69,6 +70,13 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 		if err := s.folder.TakeOutput(); err != nil {
 			return err
 		}
+	}
+	if cluster && r.Snapshot != "" {
+		shown, err := askForSnapshot(ctx, cfg, r.Snapshot, path)
+		if err != nil {
+			return err
+		}
+		path = shown.root
 	}
 	if cluster {
 		return s.hold(ctx, e, path, nil, func() {})
@@ -171,6 +179,9 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		if err = awaitWorkers(ctx, masters, 1); err == nil {
 			err = s.setAccess(ctx, masters)
 		}
+		if s.root = "/"; err == nil && s.Snapshot != "" {
+			s.root, err = s.importSnapshot(ctx, masters)
+		}
 		if err != nil {
 			return service{}, errors.Join(err, stop())
 		}
@@ -260,7 +271,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	if _, local := master.LocalFolder(s.Source); !local { // the store decides what this user may do, by the credentials
 		defaults = append(defaults, fmt.Sprintf("uid=%d,gid=%d", os.Geteuid(), os.Getegid()))
 	}
-	held := s.hold(holding, holder, "/", defaults, ready)
+	held := s.hold(holding, holder, s.root, defaults, ready)
 	record, manager := &s.folder.Record, newManager(log)
 	if record.Dev == "" || errors.Is(held, errSecondSignal) {
 		return held

@@ -68,7 +68,7 @@ type env struct {
 	failingFor   time.Duration // how long changes may fail before an unmount refuses
 }
 
-// Commands are the commands of a user: fs, fsadmin, ns, job, getConf and version. Their errors are cli.ExitCoders whose text,
+// Commands are the commands of a user: fs, fsadmin, ns, job, snapshot, getConf and version. Their errors are cli.ExitCoders whose text,
 // which may be empty, has not been printed yet.
 func Commands(d Deps) []*cli.Command {
 	return commands(env{
@@ -121,6 +121,8 @@ func commands(e env) []*cli.Command {
 		group(e, "goosefs", "job", "watch and cancel what the masters do in the background", []entry{
 			jobCancelVerb(), jobLeaderVerb(), jobLsVerb(), jobStatVerb(),
 		}, "goosefs job ls"),
+		group(e, "goosefs", "snapshot", "keep named versions of directories", snapshotVerbs(),
+			"goosefs snapshot create /data/train v3", "goosefs snapshot ls"),
 		getConfVerb().command(e, "goosefs"),
 		versionVerb().command(e, "goosefs"),
 	}...)

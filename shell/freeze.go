@@ -148,7 +148,7 @@ func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o
 	groups := accountNumbers{of: accounts.GroupID, known: make(map[string]uint32)}
 	add := func(i client.Info) {
 		switch {
-		case i.Path == frozen.Dir || strings.HasPrefix(i.Path, frozen.Dir+"/"):
+		case i.Path == frozen.Dir || strings.HasPrefix(i.Path, frozen.Dir+"/"), tree == "/" && strings.HasPrefix(i.Path+"/", frozen.SnapshotDir+"/"):
 			return
 		case !i.Dir && i.Symlink == "" && !i.Completed:
 			skipped = append(skipped, i.Path)

@@ -83,7 +83,9 @@ func (c config) mount(ctx context.Context, fs *client.FS, out io.Writer) error {
 	}
 	var ours []apply.Record
 	for _, m := range have {
-		ours = append(ours, apply.Record{Path: m.Path, UFS: apply.WithoutPassword(m.UFS)})
+		if m.Type != "snapshot" { // which no manifest names
+			ours = append(ours, apply.Record{Path: m.Path, UFS: apply.WithoutPassword(m.UFS)})
+		}
 	}
 	_, mounts := properties.OfRoot(all)
 	if err := apply.Perform(ctx, fs, apply.Decide(have, mounts, ours), func(string, ...any) {}); err != nil {

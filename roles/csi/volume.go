@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	"goosefs/ufs/frozen"
+
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,6 +28,7 @@ const (
 	ofDataset   = "dataset"
 	ofNamespace = "namespace" // of the dataset; pods that describe a volume themselves get only what their own namespace has
 	ofPath      = "path"      // the folder or file that is shown; all of the dataset by default
+	ofSnapshot  = "snapshot"  // is shown instead of the dataset; path is then one in the snapshot
 	ofReference = "reference" // the Dataset of another namespace for which the volume was made; it may only read
 )
 
@@ -54,8 +57,15 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 	if !mountName.MatchString(v.mount) {
 		return refuse("there can be no dataset " + v.mount)
 	}
+	if name, named := about[ofSnapshot]; named {
+		at, err := frozen.SnapshotPath(name)
+		if err != nil {
+			return refuse(err.Error())
+		}
+		v.path, v.readOnly = path.Join(at, v.path), true
+	}
 	v.needsReadOnlyMount = about[ofReference] != "" && !r.Readonly
-	v.readOnly = r.Readonly || about[ofReference] != "" || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
+	v.readOnly = v.readOnly || r.Readonly || about[ofReference] != "" || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
 	if group := r.VolumeCapability.GetMount().GetVolumeMountGroup(); group != "" && !v.readOnly {
 		if _, err := strconv.ParseUint(group, 10, 32); err != nil {
 			return refuse("the group " + group + " is not a number")

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/wire/pb"
 )
 
@@ -62,7 +63,7 @@ func (c *consistencyCheck) add(p string) error {
 }
 
 func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) error {
-	if notInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending {
+	if notInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending || frozen.IsSnapshot(r.Mount.UFS) {
 		return nil
 	}
 	src, err := c.sources.get(r.Mount)
@@ -94,6 +95,9 @@ func isCopy(ctx context.Context, u ufs.UFS, r metastore.Resolution, now ufs.Info
 
 // directory compares what is known of a directory with its listing, and then what is below it.
 func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution) error {
+	if frozen.IsSnapshot(r.Mount.UFS) { // it is meant to differ
+		return nil
+	}
 	listed, known, err := c.list(ctx, r)
 	if err != nil {
 		return err

@@ -208,6 +208,7 @@ func (m *Master) serveClients() error {
 	objects := m.newObjects()
 	clusterpb.RegisterObjectsServer(services, objects)
 	clusterpb.RegisterDescriptionsServer(services, objects)
+	clusterpb.RegisterSnapshotsServer(services, m.newSnapshots())
 	clusterpb.RegisterHealthServer(services, m.health)
 	pb.RegisterBlockWorkerServer(services, m.readThrough)
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})

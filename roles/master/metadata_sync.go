@@ -40,7 +40,7 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 			return r, err
 		}
 		what := l.needOf(r, max)
-		if what == upToDate && max > 0 && l.atStart.unchecked(r) {
+		if what == upToDate && max.in(r.Mount) > 0 && l.atStart.unchecked(r) {
 			what = syncInode
 		}
 		target := what.target(r)

@@ -13,9 +13,11 @@ import (
 	"goosefs/conf"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sealing"
+	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/scheme"
 	"goosefs/ufs/web"
@@ -38,6 +40,9 @@ func (s *fileService) Mount(ctx context.Context, req *pb.MountPRequest) (*pb.Mou
 }
 
 func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error {
+	if err := cmp.Or(snapshots.Refuse(s.store.MountAt(clean(mount.Path)), mount.Path), snapshots.Refuse(metastore.Mount{UFS: mount.UFS}, mount.Path)); err != nil {
+		return err
+	}
 	if err := sealing.CheckGiven(metastore.Mount{Path: mount.Path, UFS: mount.UFS, Options: mount.Options}); err != nil {
 		return err
 	}
@@ -131,6 +136,9 @@ func (m *Master) unmount(ctx context.Context, c metastore.RemoveMount, discard b
 	})
 	if err == nil && mount.Path == c.Path {
 		m.sources.drop(mount.ID)
+		if frozen.IsSnapshot(mount.UFS) { // or the next one of that name would get its pin
+			m.settings.follow(ctx, c.Path, "")
+		}
 	}
 	return lost, err
 }
@@ -147,6 +155,9 @@ func (s *fileService) UpdateMount(ctx context.Context, req *pb.UpdateMountPReque
 		Options: o.GetProperties(), Secrets: o.GetSecrets(),
 	}
 	at := clean(update.Path)
+	if err := snapshots.Refuse(s.store.MountAt(at), at); err != nil {
+		return nil, err
+	}
 	if err := sealing.CheckGiven(metastore.Mount{Path: at, Options: update.Options}); err != nil {
 		return nil, err
 	}

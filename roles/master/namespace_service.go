@@ -212,7 +212,7 @@ func (s *fileService) ListNamespace(_ *pb.ListNamespacePRequest, stream grpc.Ser
 	}
 	var infos []*pb.FileInfo
 	for _, m := range s.store.Mounts() {
-		if _, ok := m.Namespace(); !ok || frozen.Is(m.UFS) {
+		if _, ok := m.Namespace(); !ok || frozen.Is(m.UFS) || frozen.IsSnapshot(m.UFS) {
 			continue
 		}
 		info, err := s.namespaceInfo(m)

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/snapshots"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
 	"goosefs/ufs/frozen"
@@ -49,8 +50,13 @@ func (m *Master) newChecker() *access.Checker {
 		PinOf: func(path string) string { return m.settings.now().Of(path).PinnedAt },
 		SourceAt: func(path string) access.Source {
 			mount := m.store.MountAt(path)
+			source, dir := snapshots.SourceOf(m.store, mount, "")
+			folder := scheme.Folder(source.UFS)
+			if folder != "" && dir != "" {
+				folder += "/" + dir
+			}
 			return access.Source{
-				At: mount.Path, Folder: scheme.Folder(mount.UFS), Frozen: frozen.Is(mount.UFS),
+				At: mount.Path, Folder: folder, Frozen: frozen.Is(mount.UFS),
 				InodeOf: func(version string) (uint64, bool) { return file.InodeOf(ufs.Version(version)) },
 			}
 		},

@@ -18,6 +18,7 @@ func (m *Master) newRefresher() *refresh.Refresher {
 
 // needOf is [decideStat] with what the background refresh knows, to which it counts as a use.
 func (l *metadataSync) needOf(r metastore.Resolution, max maxAge) syncNeed {
+	max = max.in(r.Mount)
 	r, now := l.atStart.outdate(r), l.now()
 	if t := l.refreshing(max); t != nil {
 		r = t.refresher.UseName(r, time.Duration(max), now)
@@ -27,6 +28,7 @@ func (l *metadataSync) needOf(r metastore.Resolution, max maxAge) syncNeed {
 
 // mustList is the same for [decideList].
 func (l *metadataSync) mustList(r metastore.Resolution, max maxAge) bool {
+	max = max.in(r.Mount)
 	r, now := l.atStart.outdate(r), l.now()
 	if t := l.refreshing(max); t != nil {
 		r = t.refresher.UseListing(r, time.Duration(max), now)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/ufs/frozen"
 )
 
 // maxAge is how old what is known of the under file system may be. Negative: any age; asKnown: it is not even asked
@@ -23,6 +24,14 @@ const (
 func (f maxAge) stale(ms int64, now time.Time) bool {
 	age := now.UnixMilli() - ms
 	return f >= 0 && max(age, -age) >= time.Duration(f).Milliseconds()
+}
+
+// in is the age that holds in a mount: a snapshot is never compared with a source.
+func (f maxAge) in(m metastore.Mount) maxAge {
+	if frozen.IsSnapshot(m.UFS) {
+		return min(f, anyAge)
+	}
+	return f
 }
 
 // since is the moment that an answer must not be older than.

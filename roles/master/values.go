@@ -57,7 +57,9 @@ func isGone(err error) bool {
 }
 
 // readOnlyKind says whether no under file system of the kind can be written.
-func readOnlyKind(kind string) bool { return kind == scheme.KindWeb || kind == scheme.KindHub }
+func readOnlyKind(kind string) bool {
+	return kind == scheme.KindWeb || kind == scheme.KindHub || kind == scheme.KindSnapshot
+}
 
 // nameable refuses to make what other file systems, or the wire, cannot name.
 func nameable(op, p string) error {

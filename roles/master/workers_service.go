@@ -9,6 +9,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -211,6 +212,7 @@ func (m *Master) unnamedSource(ctx context.Context, file int64, content []byte) 
 
 // sourceOf describes a file to a worker. name is its place in the under file system.
 func (m *Master) sourceOf(n *metastore.Inode, path string, mount metastore.Mount, name string) *clusterpb.FileSource {
+	mount, name = snapshots.SourceOf(m.store, mount, name)
 	uri, options, locked := m.sources.forWorkers(mount)
 	source := &clusterpb.FileSource{
 		FileId: n.ID, Path: path, Ufs: uri, Options: options, Name: name, MountId: mount.ID,

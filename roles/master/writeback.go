@@ -8,6 +8,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sessions"
+	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire"
@@ -92,7 +93,7 @@ func (m *Master) change(ctx context.Context, c writeback.Change) (result *metast
 		return nil, err
 	}
 	c.Path, c.Client = clean(c.Path), cmp.Or(c.Client, wire.ClientOf(ctx))
-	if err := m.checkUnlocked(c); err != nil {
+	if err := cmp.Or(snapshots.Refuse(m.store.MountAt(c.Path), c.Path), m.checkUnlocked(c)); err != nil {
 		return nil, err
 	}
 	done, err := m.admitChange(c)

@@ -77,7 +77,7 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 			say("warning: these keys cannot write at the top of %s, so writes may fail: %v", r.Shown(), err)
 		}
 	}
-	return Identity{identity(r.Source, u, options, pins), pins}, nil
+	return Identity{identity(r.named(), u, options, pins), pins}, nil
 }
 
 // mountedBefore finds the state of the source that was mounted last.
@@ -86,7 +86,7 @@ func (r Request) mountedBefore(u ufs.UFS, options map[string]string) (last Ident
 	for _, c := range candidates(r.Cache, "") {
 		pinned := maps.Clone(options)
 		maps.Copy(pinned, c.Pins)
-		id := Identity{identity(r.Source, u, pinned, c.Pins), c.Pins}
+		id := Identity{identity(r.named(), u, pinned, c.Pins), c.Pins}
 		record, err := os.Stat(filepath.Join(c.dir, recordFile))
 		if err == nil && strings.HasPrefix(c.dir, r.stem(id)+".") && record.ModTime().After(latest) {
 			last, found, latest = id, true, record.ModTime()

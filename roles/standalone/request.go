@@ -13,6 +13,7 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/secrets"
+	"goosefs/ufs/frozen"
 )
 
 const (
@@ -30,6 +31,7 @@ type Request struct {
 	Cache         string            // the folder below which the mount has its own; empty: the user's default
 	Size          int64             // of the cache; 0: see [Folder.Size]
 	Refresh       time.Duration     // see [DefaultRefresh]
+	Snapshot      string            // its name; empty: the source as it is
 	Writable      bool              // what Fuse comes to
 	Fuse          []string          // options of the mount, one each
 	Options       map[string]string // of the source
@@ -55,7 +57,9 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 		}
 	}
 	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
-	r.Writable = o.Writable
+	if r.Writable = o.Writable; err == nil && r.Writable && r.Snapshot != "" {
+		err = errors.New("a snapshot cannot be written; leave out rw")
+	}
 	return r, err
 }
 
@@ -75,6 +79,9 @@ func (r *Request) set(name, value string, cluster bool) (err error) {
 		r.Fuse = slices.Insert(r.Fuse, 0, "rw") // an ro in any place wins
 	case cluster && (name == "size" || name == "refresh"):
 		return errors.New("a cluster has its own setting for that; leave it out")
+	case name == "snapshot":
+		r.Snapshot = value
+		_, err = frozen.SnapshotPath(value)
 	case name == "cache":
 		r.Cache = value
 	case name == "size":
@@ -136,6 +143,14 @@ func Escape(option string) string { return strings.NewReplacer(`\`, `\\`, `,`, `
 
 // Shown is the source as everybody may see it.
 func (r Request) Shown() string { return secrets.MaskURI(r.Source) }
+
+// named is the source with its snapshot, which has a folder of its own.
+func (r Request) named() string {
+	if r.Snapshot == "" {
+		return r.Source
+	}
+	return strings.TrimRight(r.Source, "/") + "\x00" + r.Snapshot
+}
 
 // Cluster reads a source that is a directory of a cluster: goosefs://m1:9200,m2:9200/path. Without masters the configured ones count.
 func (r Request) Cluster() (masters, path string, ok bool) {

@@ -27,6 +27,8 @@ func TestParse(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	for _, c := range []struct{ source, options, says string }{
 		{"", "", "must not be empty"},
+		{"s3://b", "snapshot=v3,rw", "a snapshot cannot be written"},
+		{"s3://b", "snapshot=../v3", "the name of a snapshot"},
 		{"s3://b", "wr", "option wr: there is no such option"},
 		{"s3://b", "size=100", "too small"},
 		{"s3://b", "size=much", "invalid size"},

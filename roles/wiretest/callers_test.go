@@ -111,6 +111,7 @@ func admitted() map[string]string {
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},
 		{"Standby", masters, "Vouch"},
+		{"Snapshots", superusers, "CreateSnapshot ExportSnapshot VerifySnapshot RestoreFile"},
 		{"Workers", workers, "Report Source Destination Persisted Loaded Whereabouts"},
 		{"Writeback", trusted, "Backlog"},
 		{"Writeback", superusers, "Resolve DiscardMount"},

@@ -7,6 +7,8 @@
 //
 // Files are named by their ids, which stand for versions. Bytes of a file that has changed are an error, never those of
 // another version.
+//
+// A [Snapshot] is a named version of a tree that outlives changes of its source. A state of a snapshot is its image.
 package frozen
 
 import (

@@ -18,6 +18,8 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
+const isArchived = "the object is archived: restore it first"
+
 // do runs one operation on the store until it succeeds, fails for good, or takes too long.
 func (u *UFS) do(ctx context.Context, op, name string, f func(context.Context, *call) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
@@ -91,7 +93,7 @@ func (u *UFS) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 			u.expireKeys()
 		}
 	case "InvalidObjectState":
-		reason.Errno, reason.Text = syscall.EACCES, "the object is archived: restore it first"
+		reason.Errno, reason.Text = syscall.EACCES, isArchived
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "SecurityTokenExpired":
 		reason.Errno, reason.Temporary, reason.Source = syscall.EACCES, true, true
 		u.expireKeys()

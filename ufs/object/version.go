@@ -143,7 +143,7 @@ func (p pin) differs(h http.Header) (text string, missing bool) {
 		return "the answer has no ETag that would prove the version", true
 	case p.etag != "" && etag != p.etag:
 		return "the object changed: its ETag is " + etag + " now", false
-	case p.id != "" && h.Get("X-Amz-Version-Id") != p.id:
+	case p.id != "" && cmp.Or(h.Get("X-Amz-Version-Id"), nullID) != p.id:
 		return "the answer is of another version of the object", false
 	case p.etag == "":
 		modified, err := http.ParseTime(h.Get("Last-Modified"))

@@ -9,6 +9,7 @@
 //	hdfs://nameservice/dir  hdfs://host:port/  a folder in HDFS      kind "hdfs"
 //	hf://owner/model  hf://datasets/owner/name a commit on the hub   kind "hf"
 //	frozen:///dir                              a state of a tree     kind "frozen"
+//	snapshot:///dir                            a version of a tree   kind "snapshot"
 //
 // and turns mount options, which are properties of GooseFS's names, into the kind's own.
 package scheme
@@ -46,7 +47,8 @@ const (
 	KindGS    = "gs"
 	KindHub   = "hf"
 
-	KindFrozen = "frozen" // see package frozen; "fs freeze" mounts them, not people
+	KindFrozen   = "frozen"   // see package frozen; "fs freeze" mounts them, not people
+	KindSnapshot = "snapshot" // the same for "snapshot create"
 )
 
 // The options of web directories. Open ignores others; see Check.
@@ -114,6 +116,8 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 	case found && scheme == frozen.Scheme:
 		u, err = frozen.New(uri, options, nil)
 		kind = KindFrozen
+	case found && scheme == frozen.SnapshotScheme:
+		u, kind = frozen.NewSnapshot(uri, options), KindSnapshot
 	case found && (scheme == "ofs" || scheme == "chdfs"):
 		return nil, "", refused(uri, scheme+" is not supported: mount its bucket as cosn://bucket-appid/, or a folder where its own client is mounted")
 	case found:

@@ -12,6 +12,7 @@ import (
 	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
@@ -46,6 +47,7 @@ func fetchable(f foundFile) bool {
 }
 
 func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
+	mount, name := snapshots.SourceOf(t.Store, f.dir.Mount, path.Join(f.dir.Rel, path.Base(f.path)))
 	n := &f.inode
 	if !fetchable(f) {
 		return &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again}, nil
@@ -54,7 +56,7 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		t.planned.newest = max(t.planned.newest, n.ID)
 	}
 	file := &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again, Info: &clusterpb.FileSource{
-		FileId: n.ID, Path: f.path, Name: path.Join(f.dir.Rel, path.Base(f.path)), MountId: f.dir.Mount.ID,
+		FileId: n.ID, Path: f.path, Name: name, MountId: mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
 	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
@@ -75,7 +77,8 @@ func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loa
 		src := p.File.Info.(*clusterpb.FileSource)
 		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Offset: p.Range.Off, Length: p.Range.Len})
 		if !slices.ContainsFunc(m.Mounts, func(known *clusterpb.FileSource) bool { return known.GetMountId() == src.GetMountId() }) {
-			uri, options := t.Paths.Source(t.Store.MountAt(p.File.Path))
+			mount, _ := snapshots.SourceOf(t.Store, t.Store.MountAt(p.File.Path), "")
+			uri, options := t.Paths.Source(mount)
 			m.Mounts = append(m.Mounts, &clusterpb.FileSource{MountId: src.GetMountId(), Ufs: uri, Options: options})
 		}
 	}

@@ -1,0 +1,65 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"io"
+	"strings"
+
+	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
+)
+
+// SnapshotOptions say how a snapshot is made.
+type SnapshotOptions struct {
+	Sync   bool // compare the tree with its source first
+	Stored bool // take the list that the directory has under this name, instead of the directory as it is
+}
+
+// CreateSnapshot makes a named version of a directory appear at /.snapshots/NAME, as a read-only mount. [FS.Unmount] removes it.
+func (f *FS) CreateSnapshot(ctx context.Context, path, name string, o SnapshotOptions) (*clusterpb.CreatedSnapshot, error) {
+	req := &clusterpb.CreateSnapshotRequest{Path: path, Name: name, Id: strings.ToLower(rand.Text()[:16]), Stored: o.Stored, Sync: o.Sync}
+	return callLeader(ctx, f, "snapshot", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.CreatedSnapshot, error) {
+		return clusterpb.NewSnapshotsClient(conn).CreateSnapshot(ctx, req)
+	})
+}
+
+// SnapshotList returns the list of a snapshot, as it is stored.
+func (f *FS) SnapshotList(ctx context.Context, name string) ([]byte, error) {
+	return callLeader(ctx, f, "snapshot", name, func(ctx context.Context, conn *grpc.ClientConn) ([]byte, error) {
+		stream, err := clusterpb.NewSnapshotsClient(conn).ExportSnapshot(ctx, &clusterpb.SnapshotName{Name: name})
+		if err != nil {
+			return nil, err
+		}
+		var list bytes.Buffer
+		for {
+			part, err := stream.Recv()
+			if err == io.EOF {
+				return list.Bytes(), nil
+			}
+			if err != nil {
+				return nil, err
+			}
+			list.Write(part.GetData())
+		}
+	})
+}
+
+// VerifySnapshot says which files of a snapshot its source does not have any more.
+func (f *FS) VerifySnapshot(ctx context.Context, name string) (*clusterpb.VerifiedSnapshot, error) {
+	return callLeader(ctx, f, "verify", name, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.VerifiedSnapshot, error) {
+		return clusterpb.NewSnapshotsClient(conn).VerifySnapshot(ctx, &clusterpb.SnapshotName{Name: name})
+	})
+}
+
+// RestoreFile has the store copy a file of a snapshot to target, in place of the file with the id replaces, if that is not 0. ENOTSUP says
+// that the caller has to copy it.
+func (f *FS) RestoreFile(ctx context.Context, path, target string, replaces int64) error {
+	req := &clusterpb.RestoreFileRequest{Path: path, Target: target, Replaces: replaces}
+	_, err := callLeader(ctx, f, "restore", target, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.RestoredFile, error) {
+		return clusterpb.NewSnapshotsClient(conn).RestoreFile(ctx, req)
+	})
+	return err
+}

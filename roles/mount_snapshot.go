@@ -1,0 +1,110 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"goosefs/client"
+	"goosefs/conf"
+	"goosefs/fuse"
+	"goosefs/ufs/frozen"
+)
+
+// shownSnapshot is what a mount shows of a snapshot.
+type shownSnapshot struct {
+	root  string // in the namespace
+	image string // the path of the frozen state that shows the same; empty: there is none
+}
+
+// findSnapshot looks up the snapshot of a name among the mounts. dir is empty or /, for all of it, or else a directory of its tree.
+func findSnapshot(mounts []client.MountPoint, name, dir string) (s shownSnapshot, err error) {
+	if s.root, err = frozen.SnapshotPath(name); err != nil {
+		return s, err
+	}
+	i := slices.IndexFunc(mounts, func(m client.MountPoint) bool { return m.Path == s.root && frozen.IsSnapshot(m.UFS) })
+	switch {
+	case i < 0:
+		return s, fmt.Errorf("there is no snapshot %s: goosefs snapshot ls lists those that there are", name)
+	case !mounts[i].ReadOnly:
+		return s, fmt.Errorf("the snapshot %s is incomplete", name)
+	}
+	of := frozen.SnapshotOf(mounts[i].UFS, mounts[i].Options)
+	if dir = path.Clean("/" + dir); dir != "/" && dir != of.Tree {
+		rel, inside := strings.CutPrefix(dir, strings.TrimSuffix(of.Tree, "/")+"/")
+		if !inside {
+			return s, fmt.Errorf("the snapshot %s is of %s, and %s is not in that", name, of.Tree, dir)
+		}
+		return shownSnapshot{root: s.root + "/" + rel}, nil
+	}
+	image := frozen.Dir + "/" + of.StateName(name)
+	if slices.ContainsFunc(mounts, func(m client.MountPoint) bool { return m.Path == image }) {
+		s.image = image
+	}
+	return s, nil
+}
+
+// askForSnapshot is findSnapshot in the cluster of a configuration.
+func askForSnapshot(ctx context.Context, cfg *conf.Conf, name, dir string) (shownSnapshot, error) {
+	return withClient(ctx, cfg, slog.New(slog.DiscardHandler), func(fs *client.FS) (shownSnapshot, error) {
+		defer fs.Close()
+		mounts, err := fs.Mounts(ctx)
+		if err != nil {
+			return shownSnapshot{}, err
+		}
+		return findSnapshot(mounts, name, dir)
+	})
+}
+
+// mount mounts the image if this host can, and the snapshot through FUSE if not.
+func (s shownSnapshot) mount(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error) {
+	o.Root = s.image
+	m, err := fuse.MountFrozen(ctx, fuse.FromClient(fs), mountpoint, o)
+	if err == nil || ctx.Err() != nil {
+		return m, err
+	}
+	o.Root = s.root
+	o.Log.Warn("mounting the snapshot through FUSE, because its image cannot be mounted", "path", o.Root, "reason", err)
+	return fuse.Mount(ctx, fuse.FromClient(fs), mountpoint, o)
+}
+
+// importSnapshot gives the cluster of a mount the snapshot whose list its source has now, and returns its path.
+func (s *sourceMount) importSnapshot(ctx context.Context, masters *client.FS) (string, error) {
+	at, err := frozen.SnapshotPath(s.Snapshot)
+	if err != nil {
+		return "", err
+	}
+	_, err = masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
+	if errors.Is(err, syscall.EEXIST) || errors.Is(err, syscall.EBUSY) { // an earlier mount has read another list
+		if masters.Unmount(ctx, at) == nil {
+			_, err = masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
+		}
+	}
+	if err != nil && !errors.Is(err, syscall.EIO) {
+		return "", err
+	}
+	mounts, failed := masters.Mounts(ctx)
+	if failed == nil {
+		_, failed = findSnapshot(mounts, s.Snapshot, "/")
+	}
+	switch {
+	case failed != nil && err != nil:
+		return "", err
+	case err != nil:
+		s.say("warning: the list of the snapshot cannot be read, so the mount has the one that it read last: %v", err)
+	}
+	for _, m := range mounts {
+		if m.Path != at {
+			continue
+		}
+		if flaws := frozen.SnapshotOf(m.UFS, m.Options).Flaws; flaws > 0 {
+			s.say("warning: the snapshot is not one moment of its directory: %s", counted(int(flaws), "path")+" differed when it was made")
+		}
+	}
+	return at, failed
+}

@@ -1,0 +1,130 @@
+package shell
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+
+	"goosefs/client"
+	"goosefs/ufs/frozen"
+
+	"github.com/urfave/cli/v2"
+)
+
+func snapshotCreateVerb() verb {
+	return verb{
+		name: "create", args: "[--store] [--pin] [--image] [--sync] <path> <name>",
+		summary: "keep the present version of a directory under a name",
+		about: "The snapshot appears at " + frozen.SnapshotDir + "/<name>. It copies no data: in a bucket with versioning it names the objects' versions, " +
+			"and elsewhere a file that is changed stays readable only while it is cached. Pending writes below the path are waited for.\n\n" +
+			"If the snapshot is not one moment of the directory, it is kept, the paths that differ are named, and the command fails.",
+		examples: []string{"goosefs snapshot create /data/train v3", "goosefs snapshot create --store --pin /data/train v3"},
+		flags: func() []cli.Flag {
+			return []cli.Flag{
+				toggle("store", "also write its list into the source: see goosefs snapshot store"), pinFlag(), imageFlag(),
+				toggle("sync", "compare the directory with its source first"),
+			}
+		},
+		min: 2, max: 2,
+		run: func(ctx context.Context, s *session) error {
+			fresh, err := s.fresh(s.flags.Bool("sync"))
+			if err != nil {
+				return err
+			}
+			return s.createSnapshot(ctx, client.SnapshotOptions{Sync: fresh.Sync})
+		},
+	}
+}
+
+func snapshotImportVerb() verb {
+	return verb{
+		name: "import", args: "[--pin] [--image] <path> <name>",
+		summary:  "make a snapshot from the list that is stored in a directory",
+		about:    "The list is the one that goosefs snapshot store has written, in this cluster or in another one.",
+		examples: []string{"goosefs snapshot import /data/train v3"},
+		flags:    func() []cli.Flag { return []cli.Flag{pinFlag(), imageFlag()} },
+		min:      2, max: 2,
+		run: func(ctx context.Context, s *session) error {
+			return s.createSnapshot(ctx, client.SnapshotOptions{Stored: true})
+		},
+	}
+}
+
+func (s *session) createSnapshot(ctx context.Context, o client.SnapshotOptions) error {
+	tree, err := cleanPath(s.arg(0))
+	if err != nil {
+		return err
+	}
+	name := s.arg(1)
+	if _, err := frozen.SnapshotPath(name); err != nil {
+		return usagef("%v", err)
+	}
+	opened, err := s.cluster()
+	if err != nil {
+		return err
+	}
+	c := opened.(clientCluster)
+	if !o.Stored {
+		if _, err := s.drain(ctx, c, tree, s.env.failingFor); err != nil {
+			return err
+		}
+	}
+	made, err := c.CreateSnapshot(ctx, tree, name, o)
+	if err != nil {
+		return err
+	}
+	one, err := findSnapshot(ctx, c, name)
+	if err != nil {
+		return err
+	}
+	s.printf("The snapshot %s of %s is at %s: %d files, %s\n", name, s.name(tree), one.At, one.Files, humanSize(one.Bytes))
+	if made.GetPrivate() {
+		s.printf("Only you can enter it, because not all users can reach %s\n", s.name(tree))
+	}
+	if one.Unversioned > 0 {
+		why, remedy := "", " With --pin they stay cached."
+		if made.GetUnversioned() != "" {
+			why = ", because " + oneLine(made.GetUnversioned())
+		}
+		if s.flags.Bool("pin") {
+			remedy = ""
+		}
+		s.printf("%d of its files are safe from changes only while they are cached%s.%s\n", one.Unversioned, why, remedy)
+	}
+	for _, flaw := range made.GetFlaws() {
+		s.report(fmt.Errorf("%s", join(tree, flaw)))
+	}
+	if one.Flaws > 0 {
+		s.report(faultf("snapshot", tree, syscall.EAGAIN, "%s is not one moment of %s: %d path(s) differ", name, tree, one.Flaws))
+	}
+	for _, step := range []struct {
+		flag string
+		do   func(context.Context, *session, clientCluster, snapshot) error
+	}{{"pin", pinSnapshot}, {"store", storeList}, {"image", makeImage}} {
+		if !s.flags.Bool(step.flag) {
+			continue
+		}
+		if err := step.do(ctx, s, c, one); stops(err) {
+			return err
+		} else if err != nil {
+			s.report(fmt.Errorf("the snapshot is made, but --%s has failed: %w", step.flag, err))
+		}
+	}
+	return s.result()
+}
+
+// pinSnapshot loads a snapshot, and has workers keep it.
+func pinSnapshot(ctx context.Context, s *session, c clientCluster, one snapshot) error {
+	if err := c.ChangeSettings(ctx, one.At, client.SettingsChange{Pinned: new(true)}); err != nil {
+		return err
+	}
+	m := s.startMeter("Loading "+one.At, one.Bytes, inBytes)
+	err := eachLoadable(ctx, c, one.At, func(ctx context.Context, i client.Info) error { return c.Load(ctx, i, m.add) }, func(client.Info) {})
+	if m.stop(err == nil); err == nil {
+		err = checkLoaded(ctx, s, []string{one.At}, true)
+	}
+	if err != nil {
+		return err
+	}
+	return s.sayf("Its files are cached and pinned\n")
+}

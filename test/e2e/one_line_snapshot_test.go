@@ -1,0 +1,44 @@
+package e2e_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/md5"
+	"fmt"
+	"os"
+	"testing"
+)
+
+// A list as docs/snapshots.md describes it is mounted without a cluster. The mount keeps to it, and reads it anew at each start.
+func TestOneLineSnapshot(t *testing.T) {
+	t.Parallel()
+	o := newOneLine(t)
+	storeList := func(id, text string) {
+		var list bytes.Buffer
+		w := gzip.NewWriter(&list)
+		fmt.Fprintf(w, `{"goosefsSnapshot":1,"id":%q,"files":1,"bytes":3}
+{"path":"","dir":true,"mode":493}
+{"path":"file","size":3,"version":"e3:%x","mode":420}
+`, id, md5.Sum([]byte(text)))
+		must(t, w.Close())
+		o.put(".goosefs-snapshots/v3.jsonl.gz", list.Bytes())
+	}
+	shows := func(want string) {
+		t.Helper()
+		o.expect(o.mounting("a", "--snapshot", "v3"), 0, "is mounted at")
+		entries, err := os.ReadDir(o.path("a"))
+		must(t, err)
+		if got, err := os.ReadFile(o.path("a", "file")); string(got) != want || len(entries) != 1 {
+			t.Errorf("the mount has %v, and its file %q, want %q: %v", entries, got, want, err)
+		}
+		o.expect(o.command("umount", "a"), 0, "")
+	}
+	o.expect(o.mounting("a", "--snapshot", "v3"), 1, "no list of a snapshot v3")
+	storeList("first", "old")
+	o.put("later", []byte("x"))
+	shows("old")
+	o.put("file", []byte("new"))
+	shows("old") // from the cache
+	storeList("second", "new")
+	shows("new")
+}

@@ -1,0 +1,96 @@
+package object
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"syscall"
+
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// CopyVersion implements [ufs.Versioner]. The copy has the metadata of that version, unless it is too large for one request.
+func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.Info, err error) {
+	const op = "copy"
+	want, _ := parsePin(from.Version)
+	if want.id == "" {
+		return u.MoveFile(ctx, from, to) // which keeps the old name
+	}
+	if from.Name, err = u.enterTarget(ctx, op, from.Name); err != nil {
+		return info, err
+	}
+	if to.Name, err = u.enterNew(ctx, op, to.Name); err != nil {
+		return info, err
+	}
+	if want.size > u.opt.MostCopy {
+		return u.spliceVersion(ctx, from, to, want.size)
+	}
+	var source minio.ObjectInfo
+	look := func(ctx context.Context) error {
+		return u.do(ctx, op, from.Name, func(ctx context.Context, _ *call) (err error) {
+			source, err = u.store.StatObject(ctx, u.opt.Bucket, u.key(from.Name), minio.StatObjectOptions{VersionID: want.id, ServerSideEncryption: u.ownKey()})
+			if err == nil && !want.sameBytes(u.pinOf(source)) {
+				return &ufs.Reason{Errno: syscall.ESTALE, Text: "the store has another object under the version's id"}
+			}
+			return err
+		})
+	}
+	if err := look(ctx); err != nil {
+		return info, err
+	}
+	if u.KeepsAttributes() && s3fs.Decode(source.UserMetadata) != nil {
+		if err := u.markParent(ctx, to.Name, u.clock.now(), false); err != nil {
+			return info, err
+		}
+	}
+	o, err := u.apply(ctx, change{
+		op: op, name: to.Name, over: to.Version, request: copying, possible: look,
+		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
+			header := u.sourceHeader(source)
+			header.Set("X-Amz-Metadata-Directive", "REPLACE")
+			maps.Copy(header, u.copyOf(source, to.Name).Header())
+			made, err := u.store.CopyObject(ctx, u.opt.Bucket, u.key(from.Name), u.opt.Bucket, u.key(to.Name), flatten(header),
+				minio.CopySrcOptions{VersionID: want.id}, minio.PutObjectOptions{})
+			if err == nil && made.ETag == "" {
+				err = errHalfCopied()
+			}
+			return c.made(made.ETag, source.Size), err
+		},
+		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return u.twins(source, o), nil },
+	})
+	if err != nil {
+		return info, err
+	}
+	return u.info(to.Name, o), nil
+}
+
+// spliceVersion copies a version part by part.
+func (u *UFS) spliceVersion(ctx context.Context, from, to ufs.Object, size int64) (info ufs.Info, err error) {
+	d := ufs.Draft{Name: to.Name, Over: to.Version, Token: rand.Text(), Size: size}
+	upload, err := u.Begin(ctx, d)
+	if err != nil {
+		return info, err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, u.Cancel(context.WithoutCancel(ctx), d, upload))
+		}
+	}()
+	parts, err := u.Fill(ctx, d.Name, upload)
+	if err != nil {
+		return info, err
+	}
+	if err := parts.(ufs.Splicer).Splice(ctx, from, 0, size); err != nil {
+		parts.Abort()
+		return info, err
+	}
+	receipt, err := parts.Finish(ctx)
+	if err != nil {
+		return info, err
+	}
+	return u.Complete(ctx, d, upload, receipt)
+}

@@ -20,7 +20,7 @@ func everyCommand() []command {
 		Rename{h, "/f", "/g", 9, "v2", true, true, Retention{true, 4}},
 		SetAttribute{h, "/f", 9, new(uint32(0)), new(""), new("g"), new(int64(0)), new(int64(-1)), 3, 4, new(NotPersisted),
 			new("v"), true, map[string][]byte{"a": []byte("1"), "b": {0xff}}, []string{"c", "d"}, true},
-		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent},
+		AddMount{h, "/m", "mem://m", true, true, map[string]string{"k": "v", "l": ""}, []string{"k"}, WriteThrough, ReadConsistent, true},
 		RemoveMount{h, "/m", true},
 		UpdateMount{h, "/m", true, true, map[string]string{"k": "v"}, []string{"k"}},
 		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true, 6,

@@ -51,6 +51,7 @@ func (s *Store) Apply(last uint64, cmds [][]byte) []any {
 	}
 	s.mu.Lock()
 	s.mu.state.applied = max(last, applied)
+	s.mu.feed.wake()
 	enough := s.mu.active.len() >= s.options.FlushChanges
 	s.mu.Unlock()
 	if enough {
@@ -112,6 +113,8 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	t.begin(c.head())
 	defer s.keepHashLocked(c.head().Time)
 	s.mu.state.commands++
+	s.mu.feed.begin(s.mu.state.commands, c)
+	defer s.mu.feed.end()
 	if result, err, known := t.recall(c); known {
 		return result, err
 	}

@@ -30,6 +30,7 @@ func (t *tree) newID() int64 {
 
 // insert adds a new inode. The parent's record is the caller's to update.
 func (t *tree) insert(n *Inode) {
+	t.recordChange(nil, n)
 	t.account(n, 1)
 	t.add(entryKey(n.ParentID, n.Name), encodeInode(n))
 	t.s.cache.put(n)
@@ -39,6 +40,7 @@ func (t *tree) insert(n *Inode) {
 // update replaces the inode of the same place; its id may be another one.
 func (t *tree) update(n *Inode) {
 	old := t.child(n.ParentID, n.Name)
+	t.recordChange(old, n)
 	t.account(old, -1)
 	t.account(n, 1)
 	if old.ID != n.ID || n.Persistence == Persisted {
@@ -57,6 +59,7 @@ func (t *tree) update(n *Inode) {
 // remove takes an inode away. The parent's record is the caller's to update, and
 // so are children that it has.
 func (t *tree) remove(n *Inode) {
+	t.recordChange(n, nil)
 	t.account(n, -1)
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.put(idKey(n.ID), nil)
@@ -76,6 +79,7 @@ func (t *tree) move(n *Inode, parent int64, name string) *Inode {
 	t.s.cache.drop(n.ParentID, n.Name)
 	moved := *n
 	moved.ParentID, moved.Name = parent, name
+	t.recordChange(n, &moved)
 	t.account(&moved, 1)
 	t.add(entryKey(parent, name), encodeInode(&moved))
 	t.s.cache.put(&moved)

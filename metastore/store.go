@@ -27,6 +27,8 @@ type Options struct {
 	// HashEvery is after how many commands a hash is kept (1,024 if 0), the same
 	// on all members.
 	HashEvery int
+	// ChangesKept is how many of the latest changes [Store.Changes] can return.
+	ChangesKept int
 	// Program is the version of this program, for messages of older ones that cannot read what it writes.
 	Program string
 	// Owner and Group of "/" until it is mounted.
@@ -115,6 +117,7 @@ type Store struct {
 		mounts      mountTable
 		jobs        jobTable
 		watches     watches // of listings under way
+		feed        feed
 		ops         opIndex
 		unfinished  unfinished
 		log         *logIndex
@@ -171,6 +174,7 @@ func Open(dir string, o Options) (*Store, error) {
 		stopped: make(chan struct{}),
 		failed:  make(chan struct{}),
 	}
+	s.mu.feed.most = max(0, o.ChangesKept)
 	if err := removeLeftovers(dir); err != nil {
 		return nil, err
 	}
@@ -181,6 +185,7 @@ func Open(dir string, o Options) (*Store, error) {
 	if err := s.start(db); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+	s.loadFeed()
 	go s.flushLoop()
 	return s, nil
 }
@@ -217,6 +222,7 @@ func (s *Store) Close() error {
 	<-s.stopped
 	err := errors.Join(s.flush(), s.mu.db.Close())
 	s.closing.Wait()
+	s.saveFeed()
 	return err
 }
 
@@ -275,6 +281,7 @@ func (s *Store) load(db *bbolt.DB) error {
 	defer s.mu.Unlock()
 	s.mu.db = db
 	s.mu.active, s.mu.frozen, s.mu.full = newOverlay(), nil, false
+	s.mu.feed.replaceState(s.mu.state, stateOf(&record))
 	s.mu.state = stateOf(&record)
 	s.mu.durable, s.mu.purged = record.Applied, purged
 	s.mu.mounts, s.mu.jobs = table, work

@@ -72,6 +72,7 @@ func Options() options.Table {
 		{Name: stsRegion, Aliases: []string{"fs.s3a.assumed.role.sts.endpoint.region"}, Default: "the mount's, or $AWS_REGION", Meaning: "region of that endpoint"},
 		{Name: requesterPays, Aliases: []string{"fs.s3a.requester.pays.enabled"}, Default: "false", Meaning: "pay for requests to a requester-pays bucket"},
 		{Name: versioned, Default: "false", Meaning: "pin reads by version id, so that a file that is replaced can be read to its end; listings go through old versions, too"},
+		{Name: QueueOption, Meaning: "URL of the SQS queue that gets the bucket's notifications; the leading master reads it with the mount's keys"},
 		{Name: listV1, Aliases: []string{"alluxio.underfs.s3.list.objects.v1"}, Default: "false", Meaning: "list with ListObjects, for stores without ListObjectsV2"},
 		{Name: encryption, Aliases: []string{"fs.s3a.encryption.algorithm", "fs.s3a.server-side-encryption-algorithm"}, Meaning: "SSE-S3 (or AES256), SSE-KMS or SSE-C for new files; without it the bucket decides"},
 		{Name: encryptionKey, Aliases: []string{"fs.s3a.encryption.key", "fs.s3a.server-side-encryption.key"}, Secret: true, Meaning: "id of the KMS key, or with SSE-C the key, 32 bytes in base64"},

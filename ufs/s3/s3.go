@@ -61,6 +61,11 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if opt.Limits, err = limit.Read(v, connections); err != nil {
 		return opt, err
 	}
+	if v[QueueOption] != "" {
+		if _, err := parseQueue(v[QueueOption]); err != nil {
+			return opt, err
+		}
+	}
 	opt.Region, opt.Storage = v[region], v[storageClass]
 	if err := protection(&opt, v); err != nil {
 		return opt, err

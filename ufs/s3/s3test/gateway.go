@@ -55,6 +55,16 @@ func Start(t testing.TB, versioned bool) *Gateway {
 	return g
 }
 
+// StartNotifying is [Start] for a server that posts its events to a URL, which must be served already.
+func StartNotifying(t testing.TB, webhook string) *Gateway {
+	t.Helper()
+	program, g := find(t, "versitygw", "make prepare"), newGateway(t)
+	server := exec.Command(program, "--port", g.Endpoint, "--quiet", "--event-webhook-url", webhook, "posix", t.TempDir())
+	server.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+g.Key, "ROOT_SECRET_KEY="+g.Secret)
+	g.serve(t, server)
+	return g
+}
+
 // StartMoto starts moto, which keeps buckets in memory, knows versions, and takes any key. It needs some seconds.
 func StartMoto(t testing.TB) *Gateway {
 	t.Helper()

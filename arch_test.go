@@ -25,6 +25,8 @@ var mayImport = map[string][]string{
 	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots"},
 	"roles/master/internal/snapshots": {"metastore", "ufs", "wire", "secrets", "roles/master/internal/writeback"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
+	"roles/master/internal/events":    {"metastore", "ufs"},
+	"roles/master/internal/feed":      {"metastore", "wire", "roles/master/access", "roles/master/internal/refresh"},
 	"roles/master/internal/sessions":  {"metastore", "wire", "internal/coherence"},
 	"roles/master/internal/health":    {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares"},

@@ -91,6 +91,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 				s.pages.Metrics = withCertificates(s.pages.Metrics, cfg, role)
 				if s.master != nil && pages != nil {
 					s.pages.Console, s.pages.Hosts = e.console(ctx, s.master, cfg, log), consoleHosts(cfg)
+					s.pages.Events = s.master.Events()
 				}
 			}
 			return s, err

@@ -16,6 +16,7 @@ type cluster interface {
 	Stat(ctx context.Context, path string, o client.StatOptions) (client.Info, error)
 	List(ctx context.Context, path string, o client.StatOptions) iter.Seq2[client.Info, error]
 	LoadTree(ctx context.Context, path string, o client.StatOptions) (loaded bool, err error)
+	Feed(ctx context.Context, path string, o client.FeedOptions) iter.Seq2[client.FeedBatch, error]
 	Open(ctx context.Context, path string) (file, error)
 	Directly(ctx context.Context, info client.Info) error
 

@@ -137,6 +137,6 @@ func fsVerbs() []entry {
 		unmountVerb(), updateMountVerb(),
 		checkConsistencyVerb(), chgrpVerb(), chmodVerb(), chownVerb(),
 		decompressVerb(), explainVerb(), pinVerb(), setQuotaVerb(), setReplicationVerb(), setTTLVerb(), unpinVerb(), unsetTTLVerb(),
-		startSyncVerb(), stopSyncVerb(), getSyncPathListVerb(),
+		startSyncVerb(), stopSyncVerb(), getSyncPathListVerb(), watchVerb(),
 	}
 }

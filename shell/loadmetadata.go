@@ -43,9 +43,8 @@ func runLoadMetadata(ctx context.Context, s *session) error {
 		}
 		return s.sayf("Loaded metadata of %s: %d files, %d directories, %s\n", s.name(path), t.files, t.dirs, humanSize(t.bytes))
 	})
-	if err == nil && !o.Sync && o.MaxAge == 0 {
-		fmt.Fprintln(s.errOut, "Directories that were read before were not read again. To see what changed in the source, add -F, "+
-			"or set goosefs.user.file.metadata.sync.interval")
+	if err == nil && !o.Sync && o.MaxAge <= 0 {
+		fmt.Fprintln(s.errOut, "Directories that were read before were read again only if their sync interval had passed. To see what changed in the source until now, add -F")
 	}
 	return err
 }

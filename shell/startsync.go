@@ -16,7 +16,7 @@ func startSyncVerb() verb {
 	return verb{
 		name: "startSync", args: "<path>",
 		summary: "show what changes in the under file system within " + syncInterval,
-		about: "Directories below the path are compared with the under file system when they are used and were last read longer ago. " +
+		about: "Directories below the path are compared with the under file system while they are in use. " +
 			"It sets " + syncProperty + " for the path, for which goosefs fsadmin pathConf takes other intervals.",
 		examples: []string{"goosefs fs startSync /data"},
 		min:      1, max: 1,
@@ -30,6 +30,7 @@ func stopSyncVerb() verb {
 	return verb{
 		name: "stopSync", args: "<path>",
 		summary:  "end what startSync began",
+		about:    "The path gets the interval of its source again.",
 		examples: []string{"goosefs fs stopSync /data"},
 		min:      1, max: 1,
 		run: func(ctx context.Context, s *session) error {

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -113,4 +114,11 @@ func (f *flights) next(key string) *flight {
 	next.began = time.Now()
 	f.mu.running[key] = next
 	return next
+}
+
+// underWay reports whether a flight of any of the keys is running.
+func (f *flights) underWay(keys ...string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(keys, func(key string) bool { return f.mu.running[key] != nil })
 }

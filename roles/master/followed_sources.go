@@ -19,9 +19,9 @@ func followInterval(c *conf.Conf) time.Duration {
 	return defaultFollowInterval
 }
 
-// followsNew reports whether a source that is mounted now is to be followed. Frozen trees and commits of the hub never change.
+// followsNew reports whether a source that is mounted now is to be followed. Frozen trees, snapshots and commits of the hub never change.
 func (m *Master) followsNew(ctx context.Context, path, kind string) bool {
-	if m.options.FollowInterval == 0 || kind == scheme.KindFrozen || kind == scheme.KindHub {
+	if m.options.FollowInterval == 0 || kind == scheme.KindFrozen || kind == scheme.KindSnapshot || kind == scheme.KindHub {
 		return false
 	}
 	step := m.meetFormat(ctx, metastore.FollowedFormat)

@@ -9,6 +9,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/events"
 	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/roles/master/internal/writeback"
@@ -41,6 +42,7 @@ type term struct {
 	writeback *writeback.Log
 	keeper    *sessions.Keeper
 	refresher *refresh.Refresher
+	hints     *events.Hints
 }
 
 // leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not
@@ -109,7 +111,7 @@ func (m *Master) beginTerm(number uint64) *term {
 	t.ctx, t.end = context.WithCancel(m.ctx)
 	t.claims = sync.OnceValue(func() *claims.Table { return m.claimsOf(t) })
 	t.keeper = m.newKeeper()
-	t.refresher = m.newRefresher()
+	t.refresher, t.hints = m.newRefresher(), m.newHints()
 	t.writeback = m.newWriteback(t.ctx, t.keeper)
 	m.leadership.mu.Lock()
 	defer m.leadership.mu.Unlock()
@@ -176,6 +178,8 @@ func (m *Master) runLeader(t *term) {
 	m.wg.Go(m.checkLocalFolders)
 	m.wg.Go(t.writeback.Run)
 	m.wg.Go(func() { t.refresher.Run(t.ctx) })
+	m.wg.Go(func() { t.hints.Run(t.ctx) })
+	m.wg.Go(func() { m.eventQueues(t).Run(t.ctx) })
 	m.wg.Go(func() { t.keeper.Table.Run(t.ctx) })
 	m.wg.Go(func() { t.keeper.Run(t.ctx) })
 	m.wg.Go(func() { m.jobs.Run(t.ctx) })

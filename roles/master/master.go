@@ -209,6 +209,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterObjectsServer(services, objects)
 	clusterpb.RegisterDescriptionsServer(services, objects)
 	clusterpb.RegisterSnapshotsServer(services, m.newSnapshots())
+	clusterpb.RegisterFeedServer(services, m.newFeed())
 	clusterpb.RegisterHealthServer(services, m.health)
 	pb.RegisterBlockWorkerServer(services, m.readThrough)
 	clusterpb.RegisterLocksServer(services, &locksService{Master: m})

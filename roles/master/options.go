@@ -47,6 +47,8 @@ type Options struct {
 
 	// FollowInterval takes the place of SyncInterval in the sources that were mounted while it was not 0.
 	FollowInterval time.Duration
+	EventsToken    string // that senders of bucket events have to give; empty: none are taken over HTTP
+	ChangesKept    int    // of the namespace, for watchers; its property's default
 
 	ReadThroughRate int64 // bytes a second that clients without a worker may read by way of this master; 0: none
 
@@ -130,6 +132,7 @@ func (o Options) WithDefaults() Options {
 	o.UFSCalls = cmp.Or(o.UFSCalls, d.UFSCalls)
 	o.BlockSize = cmp.Or(o.BlockSize, d.BlockSize)
 	o.ContentBytes = cmp.Or(o.ContentBytes, d.ContentBytes)
+	o.ChangesKept = cmp.Or(o.ChangesKept, d.ChangesKept)
 	o.StripeSize = cmp.Or(o.StripeSize, d.StripeSize)
 	o.VirtualNodes = cmp.Or(o.VirtualNodes, d.VirtualNodes)
 	o.WorkerTimeout = cmp.Or(o.WorkerTimeout, d.WorkerTimeout)
@@ -173,7 +176,7 @@ func (o Options) WithDefaults() Options {
 
 // storeOptions are those of the metastore.
 func (o Options) storeOptions() metastore.Options {
-	return metastore.Options{BlockSize: o.BlockSize, FlushInterval: o.FlushInterval, HashEvery: o.HashEvery, Program: o.Release, Log: o.Log}
+	return metastore.Options{BlockSize: o.BlockSize, FlushInterval: o.FlushInterval, HashEvery: o.HashEvery, ChangesKept: o.ChangesKept, Program: o.Release, Log: o.Log}
 }
 
 // stateMachine is the store, or, in tests, one that gets other commands than the others'.
@@ -244,6 +247,8 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		StripeSize:      c.Bytes("goosefs.user.file.stripe.size"),
 		SyncInterval:    c.Duration("goosefs.user.file.metadata.sync.interval"),
 		FollowInterval:  followInterval(c),
+		EventsToken:     c.String("goosefs.master.events.token"),
+		ChangesKept:     c.Int("goosefs.master.watch.changes.max"),
 		VirtualNodes:    c.Int("goosefs.master.consistent.hash.virtual.node.num.per.worker"),
 		WorkerTimeout:   c.Duration("goosefs.master.worker.timeout"),
 		LostCheck:       c.Duration("goosefs.master.lost.worker.detection.interval"),

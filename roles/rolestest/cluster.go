@@ -44,6 +44,8 @@ type Options struct {
 	StripeSize       int64
 	SyncInterval     time.Duration // -1: what is known is believed for ever, the default
 	FollowInterval   time.Duration // of the sources that are mounted; none by default
+	EventsToken      string        // of the masters' endpoint for bucket events; none by default
+	ChangesKept      int           // for watchers; as in production by default
 	UFSWait          time.Duration
 	AbandonedAfter   time.Duration  // as in production by default
 	MultipartAfter   time.Duration  // the same
@@ -160,7 +162,8 @@ func (c *Cluster) StartMaster(i int) {
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
-		FollowInterval: c.options.FollowInterval, NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
+		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
+		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second

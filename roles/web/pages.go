@@ -23,6 +23,7 @@ func (s *Server) pages() http.Handler {
 	mux.Handle("GET /metrics/prometheus/", numbers)
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) { answer(w, s.healthy(r.Context())) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { answer(w, s.ready(r.Context())) })
+	mux.HandleFunc("POST /events", s.events)
 	mux.HandleFunc("/", s.others)
 	if s.options.Profiles {
 		Profiles(mux)
@@ -44,6 +45,17 @@ func (s *Server) metrics(p *metrics.Page) {
 		"role", s.options.Role, "version", s.options.Version, "release", s.options.Release)
 	if service := s.service.Load(); service != nil && service.Metrics != nil {
 		service.Metrics(p)
+	}
+}
+
+func (s *Server) events(w http.ResponseWriter, r *http.Request) {
+	switch service := s.service.Load(); {
+	case service == nil:
+		answer(w, s.ready(r.Context()))
+	case service.Events == nil:
+		http.NotFound(w, r)
+	default:
+		service.Events.ServeHTTP(w, r)
 	}
 }
 

@@ -30,6 +30,7 @@ type Service struct {
 	Leader  func(context.Context) string // the address of the leading master
 	Metrics func(*metrics.Page)          // tells what the service counts
 	Console http.Handler                 // gets the front page, and all paths that have no page here
+	Events  http.Handler                 // gets the notifications of buckets
 	Hosts   []string                     // the names that the console answers to, besides localhost and IP addresses
 }
 

@@ -171,6 +171,138 @@ func (x *VouchReply) GetFresh() []bool {
 	return nil
 }
 
+type ForwardEventsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keys          []*BucketKey           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardEventsRequest) Reset() {
+	*x = ForwardEventsRequest{}
+	mi := &file_cluster_standby_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardEventsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardEventsRequest) ProtoMessage() {}
+
+func (x *ForwardEventsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_standby_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardEventsRequest.ProtoReflect.Descriptor instead.
+func (*ForwardEventsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_standby_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ForwardEventsRequest) GetKeys() []*BucketKey {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+type BucketKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        string                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketKey) Reset() {
+	*x = BucketKey{}
+	mi := &file_cluster_standby_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketKey) ProtoMessage() {}
+
+func (x *BucketKey) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_standby_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketKey.ProtoReflect.Descriptor instead.
+func (*BucketKey) Descriptor() ([]byte, []int) {
+	return file_cluster_standby_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BucketKey) GetBucket() string {
+	if x != nil {
+		return x.Bucket
+	}
+	return ""
+}
+
+func (x *BucketKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ForwardEventsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardEventsReply) Reset() {
+	*x = ForwardEventsReply{}
+	mi := &file_cluster_standby_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardEventsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardEventsReply) ProtoMessage() {}
+
+func (x *ForwardEventsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_standby_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardEventsReply.ProtoReflect.Descriptor instead.
+func (*ForwardEventsReply) Descriptor() ([]byte, []int) {
+	return file_cluster_standby_proto_rawDescGZIP(), []int{5}
+}
+
 var File_cluster_standby_proto protoreflect.FileDescriptor
 
 const file_cluster_standby_proto_rawDesc = "" +
@@ -185,9 +317,16 @@ const file_cluster_standby_proto_rawDesc = "" +
 	"max_age_ms\x18\x02 \x01(\x03R\bmaxAgeMs\"\"\n" +
 	"\n" +
 	"VouchReply\x12\x14\n" +
-	"\x05fresh\x18\x01 \x03(\bR\x05fresh2T\n" +
+	"\x05fresh\x18\x01 \x03(\bR\x05fresh\"I\n" +
+	"\x14ForwardEventsRequest\x121\n" +
+	"\x04keys\x18\x01 \x03(\v2\x1d.goosefs.cluster.v1.BucketKeyR\x04keys\"7\n" +
+	"\tBucketKey\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x14\n" +
+	"\x12ForwardEventsReply2\xb7\x01\n" +
 	"\aStandby\x12I\n" +
-	"\x05Vouch\x12 .goosefs.cluster.v1.VouchRequest\x1a\x1e.goosefs.cluster.v1.VouchReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x05Vouch\x12 .goosefs.cluster.v1.VouchRequest\x1a\x1e.goosefs.cluster.v1.VouchReply\x12a\n" +
+	"\rForwardEvents\x12(.goosefs.cluster.v1.ForwardEventsRequest\x1a&.goosefs.cluster.v1.ForwardEventsReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_standby_proto_rawDescOnce sync.Once
@@ -201,21 +340,27 @@ func file_cluster_standby_proto_rawDescGZIP() []byte {
 	return file_cluster_standby_proto_rawDescData
 }
 
-var file_cluster_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_cluster_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_cluster_standby_proto_goTypes = []any{
-	(*VouchRequest)(nil), // 0: goosefs.cluster.v1.VouchRequest
-	(*AgedPath)(nil),     // 1: goosefs.cluster.v1.AgedPath
-	(*VouchReply)(nil),   // 2: goosefs.cluster.v1.VouchReply
+	(*VouchRequest)(nil),         // 0: goosefs.cluster.v1.VouchRequest
+	(*AgedPath)(nil),             // 1: goosefs.cluster.v1.AgedPath
+	(*VouchReply)(nil),           // 2: goosefs.cluster.v1.VouchReply
+	(*ForwardEventsRequest)(nil), // 3: goosefs.cluster.v1.ForwardEventsRequest
+	(*BucketKey)(nil),            // 4: goosefs.cluster.v1.BucketKey
+	(*ForwardEventsReply)(nil),   // 5: goosefs.cluster.v1.ForwardEventsReply
 }
 var file_cluster_standby_proto_depIdxs = []int32{
 	1, // 0: goosefs.cluster.v1.VouchRequest.lookups:type_name -> goosefs.cluster.v1.AgedPath
-	0, // 1: goosefs.cluster.v1.Standby.Vouch:input_type -> goosefs.cluster.v1.VouchRequest
-	2, // 2: goosefs.cluster.v1.Standby.Vouch:output_type -> goosefs.cluster.v1.VouchReply
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 1: goosefs.cluster.v1.ForwardEventsRequest.keys:type_name -> goosefs.cluster.v1.BucketKey
+	0, // 2: goosefs.cluster.v1.Standby.Vouch:input_type -> goosefs.cluster.v1.VouchRequest
+	3, // 3: goosefs.cluster.v1.Standby.ForwardEvents:input_type -> goosefs.cluster.v1.ForwardEventsRequest
+	2, // 4: goosefs.cluster.v1.Standby.Vouch:output_type -> goosefs.cluster.v1.VouchReply
+	5, // 5: goosefs.cluster.v1.Standby.ForwardEvents:output_type -> goosefs.cluster.v1.ForwardEventsReply
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_standby_proto_init() }
@@ -229,7 +374,7 @@ func file_cluster_standby_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_standby_proto_rawDesc), len(file_cluster_standby_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

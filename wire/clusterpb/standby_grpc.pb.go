@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Standby_Vouch_FullMethodName = "/goosefs.cluster.v1.Standby/Vouch"
+	Standby_Vouch_FullMethodName         = "/goosefs.cluster.v1.Standby/Vouch"
+	Standby_ForwardEvents_FullMethodName = "/goosefs.cluster.v1.Standby/ForwardEvents"
 )
 
 // StandbyClient is the client API for Standby service.
@@ -30,6 +31,8 @@ const (
 type StandbyClient interface {
 	// Vouch reports of each lookup whether the namespace is fresh enough to answer it. The lookups count as uses for the background refresh.
 	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchReply, error)
+	// ForwardEvents passes on the keys of a bucket's notification.
+	ForwardEvents(ctx context.Context, in *ForwardEventsRequest, opts ...grpc.CallOption) (*ForwardEventsReply, error)
 }
 
 type standbyClient struct {
@@ -50,12 +53,24 @@ func (c *standbyClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grp
 	return out, nil
 }
 
+func (c *standbyClient) ForwardEvents(ctx context.Context, in *ForwardEventsRequest, opts ...grpc.CallOption) (*ForwardEventsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForwardEventsReply)
+	err := c.cc.Invoke(ctx, Standby_ForwardEvents_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StandbyServer is the server API for Standby service.
 // All implementations must embed UnimplementedStandbyServer
 // for forward compatibility.
 type StandbyServer interface {
 	// Vouch reports of each lookup whether the namespace is fresh enough to answer it. The lookups count as uses for the background refresh.
 	Vouch(context.Context, *VouchRequest) (*VouchReply, error)
+	// ForwardEvents passes on the keys of a bucket's notification.
+	ForwardEvents(context.Context, *ForwardEventsRequest) (*ForwardEventsReply, error)
 	mustEmbedUnimplementedStandbyServer()
 }
 
@@ -68,6 +83,9 @@ type UnimplementedStandbyServer struct{}
 
 func (UnimplementedStandbyServer) Vouch(context.Context, *VouchRequest) (*VouchReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
+}
+func (UnimplementedStandbyServer) ForwardEvents(context.Context, *ForwardEventsRequest) (*ForwardEventsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForwardEvents not implemented")
 }
 func (UnimplementedStandbyServer) mustEmbedUnimplementedStandbyServer() {}
 func (UnimplementedStandbyServer) testEmbeddedByValue()                 {}
@@ -108,6 +126,24 @@ func _Standby_Vouch_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Standby_ForwardEvents_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForwardEventsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StandbyServer).ForwardEvents(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Standby_ForwardEvents_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StandbyServer).ForwardEvents(ctx, req.(*ForwardEventsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Standby_ServiceDesc is the grpc.ServiceDesc for Standby service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -118,6 +154,10 @@ var Standby_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Vouch",
 			Handler:    _Standby_Vouch_Handler,
+		},
+		{
+			MethodName: "ForwardEvents",
+			Handler:    _Standby_ForwardEvents_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -194,9 +194,10 @@ func open(method string) bool {
 		clusterpb.Cluster_ListWorkers_FullMethodName,
 		clusterpb.Cluster_Sources_FullMethodName,
 		clusterpb.Health_CheckHealth_FullMethodName,
-		pb.BlockWorker_ReadBlock_FullMethodName,   // its handler checks the file
-		clusterpb.Console_Login_FullMethodName,    // the link gives the caller's own rights
-		clusterpb.Process_Describe_FullMethodName, // without secrets
+		pb.BlockWorker_ReadBlock_FullMethodName,    // its handler checks the file
+		clusterpb.Feed_WatchChanges_FullMethodName, // its handler checks the path, and each change
+		clusterpb.Console_Login_FullMethodName,     // the link gives the caller's own rights
+		clusterpb.Process_Describe_FullMethodName,  // without secrets
 		clusterpb.Process_HotFiles_FullMethodName,
 		clusterpb.Paths_ListSettings_FullMethodName,
 		clusterpb.Cluster_Invalidations_FullMethodName,

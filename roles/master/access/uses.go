@@ -3,6 +3,8 @@ package access
 import (
 	"context"
 	"syscall"
+
+	"goosefs/metastore"
 )
 
 // Use is what a master does with one path in a user's name, while it goes through a tree for a call, a job or a time to live.
@@ -40,6 +42,12 @@ func (k *Checker) Check(ctx context.Context, use Use, p string) error {
 		return k.checkPath(c, requirement{op: "delete", path: p, action: toRemove})
 	}
 	return k.checkPath(c, requirement{op: "set", path: p, action: toOwn})
+}
+
+// MayListBoth reports whether the user of ctx could list a directory at the time of a change, and is not barred from its path now.
+func (k *Checker) MayListBoth(ctx context.Context, then *metastore.Directory) bool {
+	c, r := k.callerOf(ctx), requirement{op: "list", path: then.Path, action: toRead}
+	return k.exempt(c) || k.checkChain(c, r, then.Chain(), true) == nil && k.checkPath(c, r) == nil
 }
 
 // checkFree lets those drop a pinned file who could unpin it: its owner, and the owner of the pinned path.

@@ -1,0 +1,92 @@
+// Package events takes the notifications of buckets, from an HTTP endpoint and from queues.
+//
+// An event is only a hint that a key may have changed. The leader then asks the bucket about that key, so events that are lost, late,
+// repeated or forged cannot make the namespace wrong.
+//
+// endpoint.go and queues.go receive notifications, parse.go finds their keys, and hints.go has their paths looked at.
+package events
+
+import (
+	"encoding/json"
+	"errors"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// Key names an object.
+type Key struct{ Bucket, Name string }
+
+// notification has the fields of all forms.
+type notification struct {
+	Records []record
+	Detail  *object // EventBridge
+	Type    string  // SNS
+	Message json.RawMessage
+	Event   json.RawMessage // the test message of S3
+}
+
+type record struct {
+	EventSource string
+	S3          *object
+	COS         *struct {
+		COSBucket struct{ Name, AppID string }
+		COSObject struct{ Key string }
+	}
+}
+
+type object struct {
+	Bucket struct{ Name string }
+	Object struct{ Key string }
+}
+
+var errUnknownForm = errors.New("not a bucket notification of S3, MinIO or COS")
+
+// Parse returns the keys that a notification may be about. It takes the forms of S3, MinIO, COS and EventBridge, also inside a message of SNS.
+func Parse(body []byte) ([]Key, error) {
+	var n notification
+	if json.Unmarshal(body, &n) != nil {
+		return nil, errUnknownForm
+	}
+	var inner string
+	switch {
+	case n.Type == "Notification" && json.Unmarshal(n.Message, &inner) == nil:
+		return Parse([]byte(inner))
+	case n.Detail != nil && n.Detail.Bucket.Name != "":
+		return spellings(n.Detail.Bucket.Name, n.Detail.Object.Key), nil
+	case string(n.Event) == `"s3:TestEvent"`:
+		return nil, nil
+	case len(n.Records) == 0:
+		return nil, errUnknownForm
+	}
+	var keys []Key
+	for _, r := range n.Records {
+		switch {
+		case r.S3 != nil && r.EventSource == "minio:s3": // it always escapes, slashes included
+			keys = append(keys, spellings(r.S3.Bucket.Name, r.S3.Object.Key)[0])
+		case r.S3 != nil:
+			keys = append(keys, spellings(r.S3.Bucket.Name, r.S3.Object.Key)...)
+		case r.COS != nil:
+			name, app := r.COS.COSBucket.Name, r.COS.COSBucket.AppID
+			key := strings.TrimPrefix(r.COS.COSObject.Key, "/"+app+"/"+name+"/")
+			keys = append(keys, spellings(strings.TrimSuffix(name, "-"+app)+"-"+app, strings.TrimPrefix(key, "/"))...)
+		default:
+			return nil, errUnknownForm
+		}
+	}
+	return slices.DeleteFunc(keys, func(k Key) bool { return k.Bucket == "" || k.Name == "" }), nil
+}
+
+// spellings returns what a key in a notification may stand for, the likeliest first. S3 escapes keys as in a query, others as in a path or not
+// at all. A wrong guess costs one request at most.
+func spellings(bucket, written string) (keys []Key) {
+	inQuery, _ := url.QueryUnescape(written) // empty if it is not escaped so
+	inPath, _ := url.PathUnescape(written)
+	for _, name := range []string{inQuery, inPath} {
+		if k := (Key{bucket, name}); name != "" && name != written && utf8.ValidString(name) && !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+	}
+	return append(keys, Key{bucket, written})
+}

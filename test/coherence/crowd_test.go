@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,11 +82,13 @@ func (f *frames) count(b []byte) {
 
 // crowded is a cluster with a writer in /job. Its other mounts are writable, show the same root, and use other directories.
 type crowded struct {
-	*rolestest.Cluster
-	t        testing.TB
-	admin    *client.FS
-	writer   *mount
-	messages atomic.Int64
+	*rolestest.Cluster // nil in the benchmark
+	t                  testing.TB
+	masters            []string
+	network            func(host string) wire.Network
+	admin              *client.FS
+	writer             *mount
+	messages           atomic.Int64
 }
 
 func succeed(t testing.TB, errs ...error) {
@@ -97,19 +98,23 @@ func succeed(t testing.TB, errs ...error) {
 	}
 }
 
-func startCrowded(t testing.TB, simulated bool) *crowded {
-	c := &crowded{Cluster: rolestest.Start(t, rolestest.Options{Simulated: simulated, Masters: 1, Workers: 1}), t: t}
-	c.admin = c.Client()
-	for _, dir := range []string{"/job", "/other"} {
-		succeed(t, c.admin.Mkdir(t.Context(), dir, client.MkdirOptions{}))
-	}
-	succeed(t, c.admin.Touch(t.Context(), "/other/data"))
-	c.writer = c.mount("writer")
+func startCrowded(t *testing.T) *crowded {
+	cluster := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+	c := &crowded{Cluster: cluster, t: t, masters: cluster.Addresses(), network: cluster.Net.Host, admin: cluster.Client()}
+	c.prepare()
 	return c
 }
 
+func (c *crowded) prepare() {
+	for _, dir := range []string{"/job", "/other"} {
+		succeed(c.t, c.admin.Mkdir(c.t.Context(), dir, client.MkdirOptions{}))
+	}
+	succeed(c.t, c.admin.Touch(c.t.Context(), "/other/data"))
+	c.writer = c.mount("writer")
+}
+
 func (c *crowded) mount(host string) *mount {
-	m := startMount(c.t, c.Cluster, mountOptions{host: host, root: "/", network: counted{c.Net.Host(host), &c.messages}})
+	m := startMount(c.t, mountOptions{host: host, root: "/", masters: c.masters, network: counted{c.network(host), &c.messages}})
 	c.t.Cleanup(m.stop)
 	return m
 }
@@ -140,7 +145,7 @@ func (c *crowded) fsync(f *draft.File) {
 func TestCrowdOfMounts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := startCrowded(t, true)
+		c := startCrowded(t)
 		const syncs = 20
 		measure := func(name string) int64 {
 			time.Sleep(100 * time.Millisecond) // all leases are renewed at other moments
@@ -177,7 +182,7 @@ func TestCrowdOfMounts(t *testing.T) {
 func TestSlowMountIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx, master := startCrowded(t, true), t.Context(), rolestest.MasterName(0)
+		c, ctx, master := startCrowded(t), t.Context(), rolestest.MasterName(0)
 		c.gather(2)
 		expect := func(when string, want ...string) {
 			t.Helper()
@@ -212,26 +217,4 @@ func TestSlowMountIsNamed(t *testing.T) {
 		time.Sleep(time.Minute)
 		expect("a minute later")
 	})
-}
-
-// BenchmarkFsync reports the processor time of this whole process for an fsync. That includes the leases of all mounts, on both sides, so
-// the difference between the two results bounds that of the leader.
-func BenchmarkFsync(b *testing.B) {
-	used := func() time.Duration {
-		var u syscall.Rusage
-		succeed(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-	}
-	for _, others := range []int{0, crowdSize} {
-		b.Run(fmt.Sprint("others=", others), func(b *testing.B) {
-			c := startCrowded(b, false)
-			c.gather(others)
-			f := c.create("f")
-			before := used()
-			for b.Loop() {
-				c.fsync(f)
-			}
-			b.ReportMetric(float64(used()-before)/float64(b.N), "cpu-ns/op")
-		})
-	}
 }

@@ -14,7 +14,6 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/internal/coherence"
-	"goosefs/roles/rolestest"
 	"goosefs/wire"
 )
 
@@ -44,21 +43,19 @@ type answer struct {
 type mountOptions struct {
 	host, root string
 	undeclared bool
-	network    wire.Network // that of the host by default
+	masters    []string
+	network    wire.Network
 }
 
 var sessionIDs atomic.Uint64
 
-func startMount(t testing.TB, c *rolestest.Cluster, o mountOptions) *mount {
-	if o.network == nil {
-		o.network = c.Net.Host(o.host)
-	}
-	fs, err := client.New(client.Config{Masters: c.Addresses(), Network: o.network, Login: c.Login(""), Host: o.host, RetryFor: 2 * time.Minute})
+func startMount(t testing.TB, o mountOptions) *mount {
+	fs, err := client.New(client.Config{Masters: o.masters, Network: o.network, Host: o.host, RetryFor: 2 * time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
 	fs.Introduce("/mnt", "test")
-	m := &mount{host: o.host, root: o.root, fs: fs, files: draft.New(fs, draft.Options{Dir: c.Dir()})}
+	m := &mount{host: o.host, root: o.root, fs: fs, files: draft.New(fs, draft.Options{})}
 	m.session = fs.NewSession(sessionIDs.Add(1), m)
 	if !o.undeclared {
 		m.session.Declare(client.Interest{Root: o.root})

@@ -92,7 +92,10 @@ func (w *world) play() {
 		w.must(w.admin.Mkdir(w.ctx, w.top+dir, client.MkdirOptions{}))
 	}
 	for i, root := range []string{"", "", "/a", "/b", "/idle"} {
-		m := startMount(w.t, w.cluster, mountOptions{host: fmt.Sprint("mount-", i), root: w.top + root, undeclared: i < 4 && w.random.IntN(6) == 0})
+		host := fmt.Sprint("mount-", i)
+		m := startMount(w.t, mountOptions{
+			host: host, root: w.top + root, undeclared: i < 4 && w.random.IntN(6) == 0, masters: w.cluster.Addresses(), network: w.cluster.Net.Host(host),
+		})
 		defer m.stop()
 		_, err := m.fs.Reserve(w.ctx) // now, because simulated time stands still while a goroutine waits for its mutex
 		w.must(err)

@@ -175,6 +175,11 @@ func (r restoration) file(ctx context.Context, i client.Info) error {
 			return copyRange(ctx, w, from, 0, i.Length, 1<<20)
 		})
 	}
+	if errors.Is(err, fs.ErrExist) { // perhaps by a try whose answer was lost
+		if now, failed := r.c.Stat(ctx, to, client.StatOptions{Sync: true}); failed == nil && contentOf(now) == contentOf(i) {
+			err = nil
+		}
+	}
 	if err != nil {
 		return faultf("restore", to, errnoOf(err), "%s was not restored: %v", to, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"syscall"
 
 	"goosefs/client"
@@ -53,6 +54,9 @@ func (f frozenFiles) ReadFile(ctx context.Context, id int64, p []byte, off int64
 	err = readSource(ctx, src, p, off)
 	if errno := errnoOf(err); errno != syscall.ENOENT && errno != syscall.ESTALE && errno != syscall.EACCES && err != errRetired {
 		return err
+	}
+	if strings.HasPrefix(src.GetPath(), frozen.SnapshotDir+"/") { // another worker may have pinned it
+		return f.readWritten(ctx, src, p, off)
 	}
 	fresh, different, askErr := f.sources.refresh(ctx, src)
 	switch {

@@ -2,14 +2,21 @@ package snapshots
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
 	"goosefs/client"
+	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
+	"goosefs/test/program"
 	"goosefs/test/wait"
 	"goosefs/wire/auth"
 )
@@ -165,6 +172,51 @@ func TestRights(t *testing.T) {
 	if _, err := bob.read("/.snapshots/hidden/a"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a file behind a closed directory: %v", err)
 	}
+}
+
+// The worker that puts an image's data together takes a changed file from the worker that has pinned it.
+func TestImageOfFilesOnOtherWorkers(t *testing.T) {
+	s, put, _ := overFolder(t, rolestest.Options{Workers: 3})
+	const count = 20
+	for i := range count {
+		put(fmt.Sprint("d/f", i), "kept")
+	}
+	s.says(0, "snapshot create --pin --image /m/d v")
+	for i := range count {
+		put(fmt.Sprint("d/f", i), "lost")
+	}
+	if data, err := s.read(s.imageOf("v") + "/data"); strings.Count(data, "kept") != count {
+		t.Errorf("the image has %d of the files: %v", strings.Count(data, "kept"), err)
+	}
+}
+
+func (s *site) imageOf(name string) string {
+	mounts, err := s.fs.Mounts(s.t.Context())
+	must(s.t, err)
+	return mounts[slices.IndexFunc(mounts, func(m client.MountPoint) bool { return strings.HasPrefix(m.Path, "/.frozen/"+name+"@") })].Path
+}
+
+// A mount shows the image of a snapshot, also of files that only its pin has kept.
+func TestImage(t *testing.T) {
+	need.Root(t)
+	need.Mount(t)
+	s, put, _ := overFolder(t, rolestest.Options{})
+	s.says(0, "snapshot create --pin --image /m/d v")
+	put("d/a", "ONE")
+	point := t.TempDir()
+	m, err := fuse.MountFrozen(t.Context(), fuse.FromClient(s.fs), point, fuse.Options{Root: s.imageOf("v")})
+	if reason, cannot := errors.AsType[*fuse.NoImageError](err); cannot {
+		program.Need(t, reason)
+	}
+	must(t, err)
+	if text, err := exec.Command("cat", point+"/a", point+"/sub/b").CombinedOutput(); string(text) != "onetwo" {
+		t.Errorf("the image has %q, %v", text, err)
+	}
+	must(t, m.Unmount(t.Context()))
+	<-m.Ended()
+	s.says(0, "snapshot image v")
+	s.says(0, "snapshot rm v")
+	s.says(0, "fs freeze", "Nothing is frozen")
 }
 
 func TestBackupAndRestart(t *testing.T) {

@@ -36,7 +36,7 @@ type site struct {
 }
 
 func start(t *testing.T, o rolestest.Options, uri string, options map[string]string) *site {
-	o.Masters, o.Workers, o.NoRoot = max(1, o.Masters), 1, true
+	o.Masters, o.Workers, o.NoRoot = max(1, o.Masters), max(1, o.Workers), true
 	s := &site{Cluster: rolestest.Start(t, o), t: t}
 	s.fs = s.Client()
 	must(t, s.fs.Mount(t.Context(), "/m", uri, client.MountOptions{Options: options}))

@@ -17,7 +17,7 @@ import (
 //
 // Calls at the same time share messages, and are spread over the masters, see [statBatcher].
 func (f *FS) Stat(ctx context.Context, path string, o StatOptions) (Info, error) {
-	if !o.acceptsCached() {
+	if o != (StatOptions{}) { // shared messages carry no options
 		return f.statAlone(ctx, path, o)
 	}
 	return f.stats.do(ctx, path)

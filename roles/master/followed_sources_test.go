@@ -92,3 +92,28 @@ func TestExistingSourcesAreNotFollowed(t *testing.T) {
 		wantNames(t, m.FS, "/new", false, "f")
 	})
 }
+
+func TestKnownFilesDoNotWaitForASilentSource(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, 1, 200, nil)
+		below(t, f.FS, "/set", client.StatOptions{})
+		time.Sleep(time.Hour)
+		f.bucket.delay.Store(int64(time.Hour))
+		stat(t, f.FS, f.files[0]) // it finds out
+		for _, p := range f.files {
+			began := time.Now()
+			stat(t, f.FS, p)
+			if waited := time.Since(began); waited > time.Second {
+				t.Fatalf("%s has waited %s", p, waited)
+			}
+			time.Sleep(time.Second)
+		}
+		f.bucket.delay.Store(0)
+		f.bucket.Put("set/d0/f0", []byte("longer"))
+		time.Sleep(time.Hour)
+		if info := stat(t, f.FS, f.files[0]); info.Length != 6 {
+			t.Errorf("after the outage: %d bytes", info.Length)
+		}
+	})
+}

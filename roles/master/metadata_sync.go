@@ -50,7 +50,7 @@ func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastor
 		}
 		asked = target
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, anyAge, l.now()) == upToDate }
-		err = waitOutOutage(ctx, func() bool { return !enough(r) }, func() error {
+		err = l.awaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 			return l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.syncPath(ctx, target) })
 		})
 		if max > 0 && outOfReach(err) {
@@ -131,7 +131,7 @@ func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max max
 		return r, nil
 	}
 	enough := func(r metastore.Resolution) bool { return max > 0 && l.listingFresh(r, anyAge) }
-	err := waitOutOutage(ctx, func() bool { return !enough(r) }, func() error {
+	err := l.awaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
 	})
 	if max > 0 && outOfReach(err) {

@@ -5,10 +5,17 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"goosefs/metastore"
 )
 
 // outagePause is the time between two tries of a lookup that waits for its source.
 const outagePause = 200 * time.Millisecond
+
+const (
+	failingWait = time.Second // how long a lookup that can do with what is known waits for a source that is failing
+	failingFor  = time.Minute // how long a source counts as failing after its last call has failed
+)
 
 // outageClock measures for how long a source has been out of reach. Lookups that need the source wait while that is less than the
 // limit. All share the clock, so during a long outage they fail at once.
@@ -31,6 +38,13 @@ func (c *outageClock) note(began time.Time, failed bool) {
 		c.first = began
 	}
 	c.last = time.Now()
+}
+
+// failing reports whether the last call has failed, not long ago.
+func (c *outageClock) failing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.last.IsZero() && time.Since(c.last) < failingFor
 }
 
 // mark returns err, as a [shortOutageError] if the source has been failing for less than the limit.
@@ -56,4 +70,20 @@ func waitOutOutage(ctx context.Context, needed func() bool, lookUp func() error)
 			return err
 		}
 	}
+}
+
+// awaitSource runs a lookup in the source of a mount. One that is optional is given up soon if the source is failing, so that cached files
+// stay fast while it is silent.
+func (l *metadataSync) awaitSource(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
+	src := l.sources.entry(m)
+	if !optional || !src.outage.failing() {
+		return waitOutOutage(ctx, func() bool { return !optional }, func() error { return lookUp(ctx) })
+	}
+	brief, cancel := context.WithTimeout(ctx, failingWait)
+	defer cancel()
+	err := lookUp(brief)
+	if err != nil && brief.Err() != nil && ctx.Err() == nil {
+		return src.failure(err)
+	}
+	return err
 }

@@ -34,7 +34,7 @@ func (b *meteredBucket) request(ctx context.Context, count *atomic.Int64) error 
 	select {
 	case <-time.After(time.Duration(b.delay.Load())):
 	case <-ctx.Done():
-		return ctx.Err()
+		return ufs.Ended("request", "", ctx.Err())
 	}
 	if b.down.Load() {
 		return &ufs.Reason{Errno: syscall.ECONNREFUSED, Text: "down", Temporary: true}

@@ -77,6 +77,29 @@ func TestEventsShowWithoutListing(t *testing.T) {
 	})
 }
 
+func TestEventDuringAListing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(t, rolestest.Options{Masters: 1})
+		s.bucket.Put("d/f", []byte("1"))
+		lengthOf(t, s.fs, "/d")
+		s.slowListings.Store(true)
+		for _, length := range []int64{2, 3} { // during the first listing, and during a later one
+			time.AfterFunc(time.Second, func() {
+				s.bucket.Put("d/f", make([]byte, length))
+				s.notify(0, "d/f")
+			})
+			for _, err := range s.fs.List(t.Context(), "/d", client.StatOptions{Sync: true}) {
+				must(t, err)
+			}
+			time.Sleep(time.Second)
+			if got := lengthOf(t, s.fs, "/d/f"); got != length {
+				t.Errorf("%d bytes, want %d", got, length)
+			}
+		}
+	})
+}
+
 func TestEventShowsAnotherClustersLink(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"goosefs/client"
 	"goosefs/roles/rolestest"
@@ -29,6 +31,17 @@ type stage struct {
 	t      *testing.T
 	bucket *standin.Bucket
 	fs     *client.FS
+
+	slowListings atomic.Bool
+}
+
+// RoundTrip asks the bucket. A slow listing is some seconds old when it arrives.
+func (s *stage) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer, err := s.bucket.RoundTrip(r)
+	if s.slowListings.Load() && r.URL.Query().Has("prefix") {
+		time.Sleep(5 * time.Second)
+	}
+	return answer, err
 }
 
 func newStage(t *testing.T, o rolestest.Options) *stage {
@@ -36,7 +49,7 @@ func newStage(t *testing.T, o rolestest.Options) *stage {
 	o.Simulated, o.Workers, o.Root, o.EventsToken = true, 1, "s3://bucket", token
 	o.OpenUFS = func(uri string, _ map[string]string) (ufs.UFS, string, error) {
 		u, err := object.New(object.ProfileNamed("amazon").Apply(object.Options{
-			URI: uri, Bucket: "bucket", Endpoint: "store.invalid", Region: "r", Plain: true, PartSize: standin.LeastPart, Transport: s.bucket,
+			URI: uri, Bucket: "bucket", Endpoint: "store.invalid", Region: "r", Plain: true, PartSize: standin.LeastPart, Transport: s,
 		}))
 		return u, "s3", err
 	}

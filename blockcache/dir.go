@@ -37,6 +37,7 @@ type dir struct {
 
 	packer packer
 	watch  diskWatch
+	pace   readPace
 
 	adaptive *adaptive    // mu.policy, if it is that one; guarded by mu
 	hot      *fileQueue   // gets the files that are used often; nil: there is no faster tier for them

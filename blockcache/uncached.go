@@ -1,16 +1,48 @@
 package blockcache
 
-import "goosefs/internal/pagecache"
+import (
+	"sync/atomic"
+	"time"
 
-// The page cache is for what is read again and again. The bytes of a large file pass it by when they are fetched, and on the block's first
-// two passes: that of the reader who had it fetched, and one more. Otherwise each epoch over a large dataset would displace all that is hot,
-// and a mount on this host would hold each byte twice.
+	"goosefs/internal/pagecache"
+)
+
+// The page cache is for what is read again and again. Otherwise each epoch over a large dataset would displace all that is hot, and a mount
+// on this host would hold each byte twice. So the bytes of a large file pass it by when they are fetched for a reader that keeps them, and
+// on a block's first two passes: that reader's, and one more. None do while the disk is too slow to stand in for memory.
 
 const (
 	uncachedFrom = 16 << 20  // bytes of a file
 	uncachedRead = 256 << 10 // a shorter read gains from the kernel's read-ahead
 	coldPasses   = 2
+
+	leastRate = 100 << 20 // bytes a second, of one read
+	slowReads = 8         // in a row
+	slowFor   = 10 * time.Minute
 )
+
+// FillUncached says whether what is put of the file from now on is for a reader that keeps it in memory.
+func (f *File) FillUncached(on bool) { f.entry.uncached.Store(on) }
+
+// readPace notes whether a disk is slow. The zero value takes it for fast.
+type readPace struct {
+	slow  atomic.Int32 // reads in a row
+	until atomic.Pointer[time.Time]
+}
+
+func (p *readPace) fast() bool {
+	until := p.until.Load()
+	return until == nil || time.Now().After(*until)
+}
+
+func (p *readPace) note(bytes int, took time.Duration) {
+	switch {
+	case took <= time.Duration(bytes)*time.Second/leastRate:
+		p.slow.Store(0)
+	case p.slow.Add(1) >= slowReads:
+		p.until.Store(new(time.Now().Add(slowFor)))
+	}
+}
 
 // uncached is the ability of a diskFile to leave its bytes out of the page cache.
 type uncached interface {
@@ -30,20 +62,23 @@ func (f osFile) writeUncached(p []byte, off int64) (int, error) {
 
 // readData reads from the data file of a pinned block.
 func (k *block) readData(data diskFile, p []byte, off int64) (int, error) {
-	info := k.body.entry.info
+	info, pace := k.body.entry.info, &k.body.dir.pace
 	file, able := data.(uncached)
-	if !able || info.Length < uncachedFrom || len(p) < uncachedRead {
+	if !able || info.Length < uncachedFrom || len(p) < uncachedRead || !pace.fast() {
 		return data.ReadAt(p, off)
 	}
 	if k.streamed.Add(int64(len(p))) > coldPasses*min(info.BlockSize, info.Length-k.index*info.BlockSize) {
 		return data.ReadAt(p, off)
 	}
-	return file.readUncached(p, off)
+	began := time.Now()
+	n, err := file.readUncached(p, off)
+	pace.note(len(p), time.Since(began))
+	return n, err
 }
 
 // writeData writes fetched bytes to the data file.
 func (b *body) writeData(data diskFile, p []byte, off int64) (int, error) {
-	if file, able := data.(uncached); able && b.entry.info.Length >= uncachedFrom {
+	if file, able := data.(uncached); able && b.entry.info.Length >= uncachedFrom && b.entry.uncached.Load() && b.dir.pace.fast() {
 		return file.writeUncached(p, off)
 	}
 	return data.WriteAt(p, off)

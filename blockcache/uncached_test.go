@@ -3,15 +3,19 @@ package blockcache
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // notingFile notes which way each call has taken.
 type notingFile struct {
 	diskFile
-	ways []string
+	ways  []string
+	takes time.Duration
 }
 
 func (f *notingFile) note(way string, p []byte) (int, error) {
+	time.Sleep(f.takes)
 	f.ways = append(f.ways, way)
 	return len(p), nil
 }
@@ -21,14 +25,22 @@ func (f *notingFile) WriteAt(p []byte, _ int64) (int, error)       { return f.no
 func (f *notingFile) readUncached(p []byte, _ int64) (int, error)  { return f.note("uncached", p) }
 func (f *notingFile) writeUncached(p []byte, _ int64) (int, error) { return f.note("uncached", p) }
 
+const testBlock = 2 * uncachedRead
+
+func blockOfLength(length int64) *block {
+	k := &block{body: &body{dir: &dir{}, entry: &entry{info: FileInfo{ID: 1, Length: length, BlockSize: testBlock}}}}
+	(&File{entry: k.body.entry}).FillUncached(true)
+	return k
+}
+
 func TestOnlyHotBlocksOfLargeFilesFillThePageCache(t *testing.T) {
-	const blockSize = 2 * uncachedRead
 	for length, want := range map[int64][]string{
-		uncachedFrom - 1: {"cached", "cached", "cached", "cached", "cached"},
-		uncachedFrom:     {"uncached", "cached", "uncached", "uncached", "cached"},
+		uncachedFrom - 1: {"cached", "cached", "cached", "cached", "cached", "cached"},
+		uncachedFrom:     {"uncached", "cached", "cached", "uncached", "uncached", "cached"},
 	} {
-		k, f := &block{body: &body{entry: &entry{info: FileInfo{ID: 1, Length: length, BlockSize: blockSize}}}}, &notingFile{}
-		p := make([]byte, blockSize)
+		k, f, p := blockOfLength(length), &notingFile{}, make([]byte, testBlock)
+		k.body.writeData(f, p, 0)
+		(&File{entry: k.body.entry}).FillUncached(false)
 		k.body.writeData(f, p, 0)
 		k.readData(f, p[:ChunkSize], 0)
 		for range coldPasses + 1 {
@@ -38,4 +50,20 @@ func TestOnlyHotBlocksOfLargeFilesFillThePageCache(t *testing.T) {
 			t.Errorf("a file of %d bytes: %v, want %v", length, f.ways, want)
 		}
 	}
+}
+
+func TestSlowDisksKeepThePageCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, f, p := blockOfLength(uncachedFrom), &notingFile{takes: 10 * time.Millisecond}, make([]byte, testBlock)
+		for range slowReads + 1 {
+			k.streamed.Store(0)
+			k.readData(f, p, 0)
+		}
+		k.body.writeData(f, p, 0)
+		time.Sleep(slowFor)
+		k.body.writeData(f, p, 0)
+		if got, want := f.ways[slowReads-1:], []string{"uncached", "cached", "cached", "uncached"}; !slices.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+	})
 }

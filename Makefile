@@ -135,7 +135,7 @@ RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/in
 	./ufs/internal/keys ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
 RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
 	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands
-RACE_MASTER := Flights.* AnswerIsNotGivenAgain ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
+RACE_MASTER := ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
 	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
 	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \
 	ReadOnlyStopsRunningWork UpdateMount SecretsAreSealed AuditLog

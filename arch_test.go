@@ -24,6 +24,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback"},
 	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots"},
 	"roles/master/internal/snapshots": {"metastore", "ufs", "wire", "secrets", "roles/master/internal/writeback"},
+	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/events":    {"metastore", "ufs"},
 	"roles/master/internal/feed":      {"metastore", "wire", "roles/master/access", "roles/master/internal/refresh"},
@@ -204,8 +205,8 @@ func TestTopLevel(t *testing.T) {
 }
 
 // Types of the master that embed all of it. The list only gets shorter: a new type gets what it needs.
-const embedMaster = `adminService clusterService consistencyCheck fileService journalService locksService metadataSync metricsService
-	pathSettings pathsService treeListing ttlScan versionService workerManagerService workersService writesService`
+const embedMaster = `adminService clusterService consistencyCheck fileService journalService locksService metricsService
+	pathSettings pathsService ttlScan versionService workerManagerService workersService writesService`
 
 // Types of the master that have all of it in a named field. This list only gets shorter too.
 const holdMaster = `accessKeysService accessService filesService logLeader sessionLeader`

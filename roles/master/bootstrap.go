@@ -83,6 +83,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	if m.store, err = metastore.Open(o.MetaDir, o.storeOptions()); err != nil {
 		return err
 	}
+	m.metadata = m.newSyncer()
 	m.history = history.Of(membership.ClusterName(m.identity.ClusterID), m.identity.Recovery.Epoch)
 	m.retryCache.store = m.store
 	m.checker = m.newChecker()

@@ -13,7 +13,7 @@ import (
 )
 
 func (m *Master) newHints() *events.Hints {
-	return events.NewHints(events.Options{Namespace: m.store, Look: m.metadata.syncKey, Log: m.log})
+	return events.NewHints(events.Options{Namespace: m.store, Look: m.metadata.SyncKey, Log: m.log})
 }
 
 func (m *Master) eventQueues(t *term) events.Queues {

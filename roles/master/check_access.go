@@ -12,7 +12,7 @@ func (s *fileService) CheckAccess(ctx context.Context, req *pb.CheckAccessPReque
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetPath(), s.maxAgeFor(req.GetPath(), req.GetOptions().GetCommonOptions()))
+	r, err := s.metadata.Stat(ctx, req.GetPath(), s.maxAgeFor(req.GetPath(), req.GetOptions().GetCommonOptions()))
 	if err == nil && r.Inode == nil {
 		err = r.Absent("access")
 	}

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/pb"
@@ -20,7 +21,7 @@ func (s *fileService) CheckConsistency(ctx context.Context, req *pb.CheckConsist
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetPath(), anyAge)
+	r, err := s.metadata.Stat(ctx, req.GetPath(), metasync.AnyAge)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ type consistencyCheck struct {
 // pending says whether the under file system has yet to follow a change of a path.
 func (c *consistencyCheck) pending(p string) bool {
 	r, err := c.store.Resolve(p)
-	return err == nil && (r.Pending || awaitsKeys(c.store, r))
+	return err == nil && (r.Pending || metasync.AwaitsKeys(c.store, r))
 }
 
 func (c *consistencyCheck) add(p string) error {
@@ -63,7 +64,7 @@ func (c *consistencyCheck) add(p string) error {
 }
 
 func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) error {
-	if notInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending || frozen.IsSnapshot(r.Mount.UFS) {
+	if metasync.NotInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending || frozen.IsSnapshot(r.Mount.UFS) {
 		return nil
 	}
 	src, err := c.sources.get(r.Mount)
@@ -73,7 +74,7 @@ func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) err
 	same := false
 	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		info, err := u.Stat(ctx, r.Rel)
-		same = err == nil && (entryOf(info).Same(r.Inode) || isCopy(ctx, u, r, info))
+		same = err == nil && (metasync.EntryOf(info).Same(r.Inode) || isCopy(ctx, u, r, info))
 		return err
 	})
 	if err != nil && errnoOf(err) != syscall.ENOENT {
@@ -90,7 +91,7 @@ func isCopy(ctx context.Context, u ufs.UFS, r metastore.Resolution, now ufs.Info
 	_, bucket := u.(ufs.Flat)
 	comparer, able := u.(ufs.Comparer)
 	old := ufs.Info{Size: r.Inode.Length, Version: ufs.Version(r.Inode.Version)}
-	return bucket && able && sameButVersion(r.Inode, now) && comparer.Unchanged(ctx, r.Rel, old, now)
+	return bucket && able && metasync.SameButVersion(r.Inode, now) && comparer.Unchanged(ctx, r.Rel, old, now)
 }
 
 // directory compares what is known of a directory with its listing, and then what is below it.
@@ -113,7 +114,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 			p := child(r.Path, n.Name)
 			entry, there := listed[n.Name]
 			delete(listed, n.Name)
-			if known && n.MountID == 0 && !notInUFS(*n) && !(there && (entry == nil || entry.Same(n))) && !c.pending(p) {
+			if known && n.MountID == 0 && !metasync.NotInUFS(*n) && !(there && (entry == nil || entry.Same(n))) && !c.pending(p) {
 				if err := c.differs(ctx, p, n, entry); err != nil {
 					return err
 				}
@@ -161,7 +162,7 @@ func (c *consistencyCheck) differs(ctx context.Context, p string, n *metastore.I
 
 // list is what the under file system has in a directory, with nil for what cannot be shown; known is false if none could have it.
 func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (entries map[string]*metastore.Entry, known bool, err error) {
-	if r.Mount.ID == 0 || notInUFS(*r.Inode) || r.Unstored {
+	if r.Mount.ID == 0 || metasync.NotInUFS(*r.Inode) || r.Unstored {
 		return nil, false, nil
 	}
 	src, err := c.sources.get(r.Mount)
@@ -169,18 +170,18 @@ func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (en
 		return nil, false, err
 	}
 	entries = make(map[string]*metastore.Entry)
-	err = src.callFor(ctx, listLimit, func(ctx context.Context, u ufs.UFS) error {
+	err = src.callFor(ctx, metasync.ListLimit, func(ctx context.Context, u ufs.UFS) error {
 		for info, err := range u.List(ctx, r.Rel) {
 			if err != nil {
 				return err
 			}
 			if entries[info.Name] = nil; info.Omitted == nil {
-				entries[info.Name] = new(entryOf(info))
+				entries[info.Name] = new(metasync.EntryOf(info))
 			}
 		}
 		return nil
 	})
-	if errnoOf(err) == syscall.ENOENT && awaitsKeys(c.store, r) {
+	if errnoOf(err) == syscall.ENOENT && metasync.AwaitsKeys(c.store, r) {
 		return nil, false, nil
 	}
 	return entries, err == nil, err

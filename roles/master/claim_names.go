@@ -83,7 +83,7 @@ func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *
 func (s *writesService) mayLeaseNames(ctx context.Context, dir metastore.Resolution) bool {
 	free := dir
 	free.Inode, free.Path = nil, child(dir.Path, "free")
-	return s.metadata.needOf(free, s.maxAgeFor(free.Path, nil)) == upToDate &&
+	return s.metadata.Fresh(free, s.maxAgeFor(free.Path, nil)) &&
 		s.checker.Allow(ctx, &pb.ListStatusPRequest{Path: &dir.Path}) == nil
 }
 

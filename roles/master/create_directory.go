@@ -5,6 +5,7 @@ import (
 	"path"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -28,11 +29,11 @@ func (s *fileService) CreateDirectory(ctx context.Context, req *pb.CreateDirecto
 		Header: s.headOf(ctx, o.GetCommonOptions()), Path: req.GetPath(), Mode: modeOf(o.GetMode()),
 		Recursive: o.GetRecursive(), AllowExists: o.GetAllowExists(),
 	}
-	max := cachedOnly
+	max := metasync.CachedOnly
 	if !s.retryCache.applied(create.OpID, s.now()) {
 		max = s.maxAgeFor(create.Path, o.GetCommonOptions()) // one that is only in the under file system so far is in the way as well
 	}
-	r, err := s.metadata.stat(ctx, create.Path, max)
+	r, err := s.metadata.Stat(ctx, create.Path, max)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
@@ -43,7 +44,7 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 		return nil, err
 	}
 	defer admitted()
-	max := cachedOnly
+	max := metasync.CachedOnly
 	if !s.retryCache.applied(create.OpID, s.now()) {
 		// A file that is only in the under file system so far is in the way as well. One that will be written there must
 		// not replace it, so then what is known is not enough.
@@ -52,7 +53,7 @@ func (s *fileService) createFile(ctx context.Context, create metastore.CreateFil
 			max = 0
 		}
 	}
-	r, err := s.metadata.stat(ctx, create.Path, max)
+	r, err := s.metadata.Stat(ctx, create.Path, max)
 	if err != nil {
 		return nil, err
 	}

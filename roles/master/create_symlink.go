@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -28,11 +29,11 @@ func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPR
 	create := metastore.CreateSymlink{
 		Header: s.headOf(ctx, o.GetCommonOptions()), Path: req.GetLink(), Target: o.GetTarget(), Mode: modeOf(o.GetMode()), Recursive: o.GetCreateParent(),
 	}
-	max := cachedOnly
+	max := metasync.CachedOnly
 	if !s.retryCache.applied(create.OpID, s.now()) {
 		max = s.maxAgeFor(create.Path, o.GetCommonOptions()) // a file that is only in the under file system so far is in the way as well
 	}
-	r, err := s.metadata.stat(ctx, create.Path, max)
+	r, err := s.metadata.Stat(ctx, create.Path, max)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func (s *fileService) GetLinkTarget(ctx context.Context, req *pb.GetLinkTargetPR
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetLink(), s.maxAgeFor(req.GetLink(), nil))
+	r, err := s.metadata.Stat(ctx, req.GetLink(), s.maxAgeFor(req.GetLink(), nil))
 	switch {
 	case err != nil:
 		return nil, err

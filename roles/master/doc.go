@@ -7,9 +7,9 @@
 // leader adds time, caller and operation id, and all masters apply the commands in the same order. A leader is in safe
 // mode, and refuses calls, until the root is mounted.
 //
-// The leader asks an under file system about a path when a client first asks for that path ([metadataSync]). It holds no
-// lock meanwhile, and adds the answer to the namespace by a command. Concurrent calls for one path share one request
-// ([flights]). The locations of blocks are soft state ([registry]): each worker reports to every master.
+// The leader asks an under file system about a path when a client first asks for that path (internal/metasync). It holds no
+// lock meanwhile, and adds the answer to the namespace by a command. Concurrent calls for one path share one request.
+// The locations of blocks are soft state ([registry]): each worker reports to every master.
 //
 // # Changes of an under file system
 //

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -43,7 +44,7 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	r, err := s.metadata.stat(ctx, p, s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions))
+	r, err := s.metadata.Stat(ctx, p, s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions))
 	if err != nil {
 		return nil, err
 	}
@@ -110,13 +111,13 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 	}
 	max := s.maxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
 	if o.GetLoadMetadataOnly() {
-		_, r, err := s.metadata.refresh(ctx, req.GetPath(), max)
+		_, r, err := s.metadata.Prepare(ctx, req.GetPath(), max)
 		if err == nil && r.Inode == nil {
 			err = r.Absent("list")
 		}
 		return err
 	}
-	l, err := s.metadata.listing(ctx, req.GetPath(), max)
+	l, err := s.metadata.Listing(ctx, req.GetPath(), max)
 	if err != nil {
 		return err
 	}
@@ -174,10 +175,10 @@ func (p *pages) flush() error {
 }
 
 // maxAgeForRead is what the options of a call that reads p demand: load, if it is set, and common.
-func (m *Master) maxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) maxAge {
+func (m *Master) maxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
 	switch {
 	case load != nil && *load == pb.LoadMetadataPType_NEVER:
-		return cachedOnly
+		return metasync.CachedOnly
 	case load != nil && *load == pb.LoadMetadataPType_ALWAYS:
 		return 0
 	}
@@ -185,7 +186,7 @@ func (m *Master) maxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.
 }
 
 // maxAgeFor is what the options of a call about p demand, or else the policy of its namespace, or else the configuration.
-func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) maxAge {
+func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
 	if o == nil || o.SyncIntervalMs == nil {
 		if age, set := m.settings.maxAgeAt(p); set {
 			return age
@@ -198,7 +199,7 @@ func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) maxAg
 	}
 	ms := o.GetSyncIntervalMs()
 	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {
-		return anyAge
+		return metasync.AnyAge
 	}
-	return maxAge(time.Duration(ms) * time.Millisecond)
+	return metasync.MaxAge(time.Duration(ms) * time.Millisecond)
 }

@@ -6,6 +6,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/ufs/scheme"
 )
 
@@ -32,9 +33,9 @@ func (m *Master) followsNew(ctx context.Context, path, kind string) bool {
 }
 
 // defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
-func (m *Master) defaultAge(mount metastore.Mount) maxAge {
+func (m *Master) defaultAge(mount metastore.Mount) metasync.MaxAge {
 	if mount.Followed && m.options.FollowInterval != 0 {
-		return maxAge(m.options.FollowInterval)
+		return metasync.MaxAge(m.options.FollowInterval)
 	}
-	return maxAge(m.options.SyncInterval)
+	return metasync.MaxAge(m.options.SyncInterval)
 }

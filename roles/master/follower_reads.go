@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -32,26 +33,26 @@ func (m *Master) catchUp(ctx context.Context) error {
 
 // freshness is how old what is known of each path of a call may be.
 type freshness struct {
-	ageOf   func(path string) maxAge
-	vouched map[string]maxAge // by the leader, for that age
+	ageOf   func(path string) metasync.MaxAge
+	vouched map[string]metasync.MaxAge // by the leader, for that age
 }
 
 // of returns the age by which this master is to judge a path.
-func (f freshness) of(p string) maxAge {
+func (f freshness) of(p string) metasync.MaxAge {
 	max := f.ageOf(p)
 	if age, vouched := f.vouched[p]; vouched && age == max {
-		return anyAge
+		return metasync.AnyAge
 	}
 	return max
 }
 
 // prepareRead has the leader vouch for the paths that need it, and catches up.
 func (s *fileService) prepareRead(ctx context.Context, paths []string, listing bool, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) (freshness, error) {
-	f := freshness{ageOf: func(p string) maxAge { return s.maxAgeForRead(p, load, common) }}
+	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.maxAgeForRead(p, load, common) }}
 	if s.currentTerm() == nil {
 		req := &clusterpb.VouchRequest{Listing: listing}
 		for _, p := range paths {
-			if max := f.ageOf(p); max.refreshed() {
+			if max := f.ageOf(p); max.Refreshed() {
 				req.Lookups = append(req.Lookups, &clusterpb.AgedPath{Path: []byte(p), MaxAgeMs: time.Duration(max).Milliseconds()})
 			}
 		}
@@ -61,7 +62,7 @@ func (s *fileService) prepareRead(ctx context.Context, paths []string, listing b
 }
 
 // askToVouch returns the lookups that the leader finds fresh. One that is out of reach, or of an earlier version, vouches for none.
-func (m *Master) askToVouch(ctx context.Context, req *clusterpb.VouchRequest) map[string]maxAge {
+func (m *Master) askToVouch(ctx context.Context, req *clusterpb.VouchRequest) map[string]metasync.MaxAge {
 	if len(req.Lookups) == 0 {
 		return nil
 	}
@@ -75,10 +76,10 @@ func (m *Master) askToVouch(ctx context.Context, req *clusterpb.VouchRequest) ma
 	if err != nil || len(reply.GetFresh()) != len(req.Lookups) {
 		return nil
 	}
-	vouched := make(map[string]maxAge, len(req.Lookups))
+	vouched := make(map[string]metasync.MaxAge, len(req.Lookups))
 	for i, lookup := range req.Lookups {
 		if reply.Fresh[i] {
-			vouched[string(lookup.Path)] = maxAge(time.Duration(lookup.MaxAgeMs) * time.Millisecond)
+			vouched[string(lookup.Path)] = metasync.MaxAge(time.Duration(lookup.MaxAgeMs) * time.Millisecond)
 		}
 	}
 	return vouched
@@ -98,12 +99,12 @@ func (s *fileService) resolveLocally(p string, f freshness) (r metastore.Resolut
 		return r, true, err
 	}
 	max := f.of(p)
-	return r, s.mayAnswer(r, max) && s.metadata.needOf(r, max) == upToDate, nil
+	return r, s.mayAnswer(r, max) && s.metadata.Fresh(r, max), nil
 }
 
 // mayAnswer reports whether this master may answer for a path that is known well enough.
-func (s *fileService) mayAnswer(r metastore.Resolution, max maxAge) bool {
-	return r.Mount.ID != 0 && (!max.refreshed() || s.currentTerm() != nil)
+func (s *fileService) mayAnswer(r metastore.Resolution, max metasync.MaxAge) bool {
+	return r.Mount.ID != 0 && (!max.Refreshed() || s.currentTerm() != nil)
 }
 
 func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequest) (*pb.GetStatusPResponse, error) {
@@ -158,7 +159,7 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(r, max) || !s.metadata.listingFresh(r, max):
+	case !s.mayAnswer(r, max) || !s.metadata.ListingFresh(r, max):
 		return wire.NotLeader(s.leaderAddress())
 	case r.Inode == nil:
 		return r.Absent("list")
@@ -169,7 +170,7 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(l.Resolution, max) || !s.metadata.listingFresh(l.Resolution, max):
+	case !s.mayAnswer(l.Resolution, max) || !s.metadata.ListingFresh(l.Resolution, max):
 		return wire.NotLeader(s.leaderAddress())
 	}
 	return s.sendList(&l, stream.Send)

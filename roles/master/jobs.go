@@ -7,6 +7,7 @@ import (
 	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/jobs"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -57,24 +58,24 @@ func (l jobsLeader) AgeFor(p string, wantedMs *int64) time.Duration {
 	return max(jobs.AnyAge, time.Duration(l.m.maxAgeFor(p, &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: wantedMs})))
 }
 
-func (jobsLeader) maxAge(age time.Duration) maxAge {
+func (jobsLeader) maxAge(age time.Duration) metasync.MaxAge {
 	if age == jobs.AsKnown {
-		return cachedOnly
+		return metasync.CachedOnly
 	}
-	return max(anyAge, maxAge(age))
+	return max(metasync.AnyAge, metasync.MaxAge(age))
 }
 
 func (l jobsLeader) Stat(ctx context.Context, p string, age time.Duration) (metastore.Resolution, error) {
-	return l.m.metadata.stat(ctx, p, l.maxAge(age))
+	return l.m.metadata.Stat(ctx, p, l.maxAge(age))
 }
 
 func (l jobsLeader) List(ctx context.Context, p string, age time.Duration) (metastore.Resolution, error) {
-	_, r, err := l.m.metadata.refresh(ctx, p, l.maxAge(age))
+	_, r, err := l.m.metadata.Prepare(ctx, p, l.maxAge(age))
 	return r, err
 }
 
 func (l jobsLeader) LoadTree(ctx context.Context, p string, age time.Duration) error {
-	_, err := l.m.metadata.loadTree(ctx, p, l.maxAge(age))
+	_, err := l.m.metadata.LoadTree(ctx, p, l.maxAge(age))
 	return err
 }
 

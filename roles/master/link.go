@@ -68,7 +68,7 @@ func (s *filesService) mayLink(ctx context.Context, from, to string) error {
 
 func (s *filesService) checkLink(ctx context.Context, c metastore.Link, b *clusterpb.NewBytes) error {
 	// What is only in the under file system so far is in the way as well.
-	if _, err := s.m.metadata.stat(ctx, c.Path, s.m.maxAgeFor(c.Path, nil)); err != nil {
+	if _, err := s.m.metadata.Stat(ctx, c.Path, s.m.maxAgeFor(c.Path, nil)); err != nil {
 		return err
 	}
 	if err := s.checkBytes(c.Path, b, c.Persist); err != nil {

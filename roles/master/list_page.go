@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -19,10 +20,10 @@ const sumsOfPage = 50_000
 type pager struct {
 	master interface {
 		linearize(context.Context) error
-		maxAgeFor(string, *pb.FileSystemMasterCommonPOptions) maxAge
+		maxAgeFor(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge
 		fileInfo(n *metastore.Inode, p string, mount metastore.Mount, ufsPath string) *pb.FileInfo
 	}
-	metadata *metadataSync
+	metadata *metasync.Syncer
 	store    *metastore.Store
 	checker  *access.Checker
 	registry *workers.Registry
@@ -73,9 +74,9 @@ func (p pager) resolve(ctx context.Context, req *clusterpb.ListPageRequest) (r m
 	}
 	age := p.master.maxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	if req.GetMost() == 0 {
-		r, err = p.metadata.stat(ctx, req.GetPath(), age)
+		r, err = p.metadata.Stat(ctx, req.GetPath(), age)
 	} else {
-		_, r, err = p.metadata.refresh(ctx, req.GetPath(), age)
+		_, r, err = p.metadata.Prepare(ctx, req.GetPath(), age)
 	}
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")

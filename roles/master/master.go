@@ -26,6 +26,7 @@ import (
 	"goosefs/roles/master/internal/health"
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/readthrough"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/roles/master/internal/writeback"
@@ -67,7 +68,7 @@ type Master struct {
 	keys          *sealing.Keyring
 	purges        purgeState
 	sources       *sources
-	metadata      *metadataSync
+	metadata      *metasync.Syncer
 	registry      *workers.Registry
 	jobs          *jobs.Service
 	invalidations *invalidations
@@ -116,10 +117,6 @@ func Start(o Options) (*Master, error) {
 	m.limiter = limits.New(o.Limits, o.Log)
 	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: o.Permissions, Login: o.ConsoleLogin}, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.metadata = &metadataSync{Master: m, flights: newFlights()}
-	if o.SyncAtStart {
-		m.metadata.atStart.since = m.started
-	}
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
 	m.quorum = m.newQuorum()
 	m.settings = &pathSettings{Master: m}
@@ -174,7 +171,7 @@ func (m *Master) start() error {
 func (m *Master) serveJournal() error {
 	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
 	m.quorum.Register(server)
-	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.leads, metadata: m.metadata})
+	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.leads, isFresh: m.isFresh})
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }
 
@@ -366,7 +363,7 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 	change := changeOf(ctx, m.store, c, result, paths, settled)
 	pending := m.notifyMounts(t, change)
 	if awaited(c) {
-		m.metadata.useChanged(change.Paths)
+		m.useChanged(change.Paths)
 		t.awaitMounts(ctx, pending)
 	}
 	m.registry.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions

@@ -2,382 +2,113 @@ package master
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"path"
-	"slices"
-	"syscall"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire"
 )
 
-// listPage is how many entries of an under file system's directory go into one command.
-const listPage = 1000
-
-// syncTries is how often a look into an under file system is repeated because the namespace changed meanwhile.
-const syncTries = 8
-
-// metadataSync brings what an under file system holds into the namespace: lazily, when a path is first asked for, and again
-// when what is known is older than the caller allows. However many ask for one path, it is looked up once. What is in use does not get that
-// old: see refresh.go.
-type metadataSync struct {
-	*Master
-	flights *flights
-	atStart startSync
+func (m *Master) newSyncer() *metasync.Syncer {
+	o := metasync.Options{Store: m.store, Leader: syncLeader{logLeader{m}}, BlockSize: m.options.BlockSize, Now: m.now, Log: m.log}
+	if m.options.SyncAtStart {
+		o.Since = m.started
+	}
+	return metasync.New(o)
 }
 
-// stat resolves p, after a look into the under file system where that is needed.
-func (l *metadataSync) stat(ctx context.Context, p string, max maxAge) (metastore.Resolution, error) {
-	since := max.since(time.Now())
-	asked := ""
-	for {
-		r, err := l.store.Resolve(p)
-		if err != nil {
-			return r, err
-		}
-		what := l.needOf(r, max)
-		if what == upToDate && max.in(r.Mount) > 0 && l.atStart.unchecked(r) {
-			what = syncInode
-		}
-		target := what.target(r)
-		// Each turn looks up one more component of the path, or learns that it is not there.
-		if what == upToDate || len(target) <= len(asked) {
-			return r, nil
-		}
-		asked = target
-		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, anyAge, l.now()) == upToDate }
-		err = l.awaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
-			return l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.syncPath(ctx, target) })
-		})
-		if max > 0 && outOfReach(err) {
-			return l.lastKnown(p, err, enough)
-		}
-		if err != nil {
-			return r, err
-		}
-		if what == syncInode && l.atStart.unchecked(r) {
-			l.atStart.checked.Store(r.Inode.ID, true)
-		}
-	}
-}
-
-// lastKnown resolves p without its source, which has failed with err, if enough is known of it. A cache is of most use then. Callers that
-// ask for the present state do not come here.
-func (l *metadataSync) lastKnown(p string, err error, enough func(metastore.Resolution) bool) (metastore.Resolution, error) {
-	r, failed := l.store.Resolve(p)
-	if failed != nil || enough(r) {
-		return r, failed
-	}
-	return r, err
-}
-
-// listingFresh says whether a listing of r can be answered without a look into the under file system. Only the listing itself
-// need be fresh: it brings its entries along.
-func (l *metadataSync) listingFresh(r metastore.Resolution, max maxAge) bool {
-	if r.Inode == nil {
-		return l.needOf(r, max) == upToDate
-	}
-	return !l.mustList(r, max)
-}
-
-// listing lists p, known no older than max, as the namespace is at one instant.
-func (l *metadataSync) listing(ctx context.Context, p string, max maxAge) (metastore.Listing, error) {
-	for range syncTries {
-		before, _, err := l.refresh(ctx, p, max)
-		if err != nil {
-			return metastore.Listing{}, err
-		}
-		list, err := l.store.Listing(p)
-		if err != nil || l.listingValid(before, list.Resolution, max) {
-			return list, err
-		}
-	}
-	return metastore.Listing{}, changesTooOften("list", p)
-}
-
-// refresh makes sure that what p is, and the children of a directory, are known, no older than max: what p was before its
-// listing was asked for, and after.
-func (l *metadataSync) refresh(ctx context.Context, p string, max maxAge) (before, after metastore.Resolution, err error) {
-	before, err = l.stat(ctx, p, min(max, anyAge)) // its listing finds out if the directory is gone
-	if err == nil && (before.Inode == nil || !before.Inode.Dir) {
-		before, err = l.stat(ctx, p, max)
-	}
-	if err != nil || before.Inode == nil || !before.Inode.Dir {
-		return before, before, err
-	}
-	after, err = l.list(ctx, before, max)
-	return before, after, err
-}
-
-// listingValid says whether now, after a look at what was r before, r can be listed. Meanwhile it may have become another one,
-// or one of which something was forgotten.
-func (l *metadataSync) listingValid(before, r metastore.Resolution, max maxAge) bool {
-	switch {
-	case l.listingFresh(r, max):
-		return true
-	case before.Inode == nil || r.Inode == nil:
-		return before.Inode == nil && r.Inode == nil
-	}
-	return before.Inode.ID == r.Inode.ID && !l.mustList(r, min(max, anyAge))
-}
-
-// list makes sure that the children of the directory r are known, no older than max. It returns what r is afterwards.
-func (l *metadataSync) list(ctx context.Context, r metastore.Resolution, max maxAge) (metastore.Resolution, error) {
-	if !l.mustList(r, max) {
-		return r, nil
-	}
-	enough := func(r metastore.Resolution) bool { return max > 0 && l.listingFresh(r, anyAge) }
-	err := l.awaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
-		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
-	})
-	if max > 0 && outOfReach(err) {
-		return l.lastKnown(r.Path, err, enough)
-	}
-	if err != nil {
-		return r, err
-	}
-	if r, err = l.store.Resolve(r.Path); err == nil {
-		l.mustList(r, max) // it is in use from now on
-	}
-	return r, err
-}
-
-// share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as
-// long as this master leads.
-func (l *metadataSync) share(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
-	t, err := l.leads()
-	if err != nil {
-		return err
-	}
-	return l.flights.do(ctx, key, since, l.wg.Go, func() error {
-		err := do(t.ctx)
-		if err != nil && t.ctx.Err() != nil {
-			return wire.NotLeader(l.leaderAddress())
-		}
-		return err
+func (m *Master) newRefresher() *refresh.Refresher {
+	return refresh.New(refresh.Options{
+		Namespace: m.store, Loader: m.metadata.Loader(), Log: m.log,
+		Mounted: func() bool { return len(m.store.Sessions()) > 0 || m.invalidations.count() > 0 },
 	})
 }
 
-// syncPath looks up one path in the under file system and tells the namespace what is there.
-func (l *metadataSync) syncPath(ctx context.Context, target string) error {
-	for range syncTries {
-		if err := l.trySyncPath(ctx, target); !outdated(err) {
-			return err
-		}
+// RefreshesInBackground reports whether the leader compares what is in use with its source by itself, at a sync interval.
+func RefreshesInBackground(interval time.Duration) bool { return metasync.MaxAge(interval).Refreshed() }
+
+// useChanged counts the paths that a client has changed as in use: its mount keeps them like any answer.
+func (m *Master) useChanged(paths []string) {
+	for _, p := range paths {
+		m.metadata.Use(p, m.maxAgeFor(p, nil))
 	}
-	return changesTooOften("stat", target)
 }
 
-// look begins a look at entries of a directory.
-func (l *metadataSync) look(ctx context.Context, dir string) (look *writeback.Look, err error) {
-	err = l.withLog(func(log *writeback.Log) (err error) {
+// isFresh reports whether the namespace can answer a lookup or a listing of a path, and counts that as a use.
+func (m *Master) isFresh(p string, listing bool, max metasync.MaxAge) bool {
+	r, err := m.store.Resolve(p)
+	if err == nil && listing {
+		return m.metadata.ListingFresh(r, max)
+	}
+	return err == nil && m.metadata.Fresh(r, max)
+}
+
+// syncLeader is a [metasync.Leader].
+type syncLeader struct{ logLeader }
+
+func (l syncLeader) Push(paths []string)         { l.m.push(paths) }
+func (l syncLeader) Go(run func())               { l.m.wg.Go(run) }
+func (l syncLeader) NotLeader() error            { return wire.NotLeader(l.m.leaderAddress()) }
+func (l syncLeader) KnowsFormat(format int) bool { return l.m.knowFormat(format) }
+func (l syncLeader) DiskFull() bool              { return l.m.checkDiskSpace() != nil }
+func (syncLeader) OutOfReach(err error) bool     { return outOfReach(err) }
+
+func (l syncLeader) AwaitFormat(ctx context.Context, format int) bool {
+	return l.m.meetFormat(ctx, format).refusal == ""
+}
+
+func (l syncLeader) Term() (context.Context, error) {
+	t, err := l.m.leads()
+	if err != nil {
+		return nil, err
+	}
+	return t.ctx, nil
+}
+
+func (l syncLeader) Refresher() *refresh.Refresher {
+	if t := l.m.currentTerm(); t != nil {
+		return t.refresher
+	}
+	return nil
+}
+
+func (l syncLeader) Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error) {
+	return l.m.propose(ctx, c, paths...)
+}
+
+func (l syncLeader) Look(ctx context.Context, dir string) (look *writeback.Look, err error) {
+	err = l.m.withLog(func(log *writeback.Log) (err error) {
 		look, err = log.Look(ctx, dir)
 		return err
 	})
 	return look, err
 }
 
-func (l *metadataSync) trySyncPath(ctx context.Context, target string) error {
-	look, err := l.look(ctx, path.Dir(target))
+func (l syncLeader) Source(m metastore.Mount) (metasync.Source, error) {
+	src, err := l.m.sources.get(m)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer look.End()
-	parent, err := l.store.Resolve(path.Dir(target))
-	if err != nil || parent.Inode == nil {
-		return err
-	}
-	before, err := l.store.Resolve(target)
-	if err != nil {
-		return err
-	}
-	src, err := l.sources.get(parent.Mount)
-	if err != nil {
-		return err
-	}
-	name := path.Base(target)
-	var info ufs.Info
-	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
-		began := time.Now()
-		if info, err = u.Stat(ctx, path.Join(parent.Rel, name)); err != nil {
-			return err
-		}
-		info.Name = name
-		if before.Inode != nil {
-			if err := l.keepUnchanged(ctx, look, u, parent, info, &comparisons{}); err != nil {
-				return err
-			}
-		}
-		found := []ufs.Info{info}
-		err := l.describe(ctx, u, parent, found, began, true)
-		if info = found[0]; err == nil {
-			err = info.Omitted
-		}
-		return err
-	})
-	load := metastore.LoadEntries{Header: l.head(nil)}
-	switch {
-	case err == nil:
-		load.Entries = []metastore.Entry{entryOf(info)}
-	case errnoOf(err) != syscall.ENOENT && errnoOf(err) != syscall.ENOTDIR:
-		return err
-	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
-		load.Gone = []metastore.Gone{{Name: name, ID: before.Inode.ID}}
-	}
-	if len(load.Entries)+len(load.Gone) == 0 {
-		return look.Tell(ctx, func(func(string) bool) error { return nil }) // it may have been looked for under an old name
-	}
-	return l.loadEntries(ctx, look, parent, load, target)
+	return syncSource{src}, nil
 }
 
-// loadEntries brings entries of the directory r into the namespace, and tells mounts what they must forget: paths, if anything
-// changed, and the directory with all its entries, unless all that happened is that names became known of which nobody
-// can have seen a listing.
-func (l *metadataSync) loadEntries(ctx context.Context, look *writeback.Look, r metastore.Resolution, c metastore.LoadEntries, paths ...string) error {
-	c.Dir, c.DirID, c.BlockSize = r.Path, r.Inode.ID, l.options.BlockSize
-	if err := look.Confirm(ctx, r, &c); err != nil {
-		return err
-	}
-	var result *metastore.Result
-	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
-		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(child(r.Path, e.Name)) })
-		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(child(r.Path, g.Name)) })
-		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.knowFormat(metastore.LogFormat)) { // only renames care
-			for i := range c.Entries {
-				c.Entries[i].Archived = false
-			}
-		}
-		result, err = l.propose(ctx, c)
-		return err
-	})
-	if err != nil || result.Changed == 0 {
-		return err
-	}
-	if r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed) > 0 {
-		paths = append(paths, r.Path)
-	}
-	l.push(paths)
-	return nil
+func (l syncLeader) AwaitSource(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
+	return l.m.sources.await(ctx, m, optional, lookUp)
 }
 
-// syncDirectory lists the directory p in the under file system and brings it into the namespace.
-func (l *metadataSync) syncDirectory(ctx context.Context, p string) error {
-	for range syncTries {
-		r, err := l.trySyncDirectory(ctx, p)
-		switch {
-		case err == nil:
-			return nil
-		case outdated(err):
-		case (errnoOf(err) == syscall.ENOENT || errnoOf(err) == syscall.ENOTDIR) && r.Inode != nil && r.Inode.MountID == 0:
-			// It is gone, or no directory any more: that is for its parent's source to say.
-			if err := l.syncPath(ctx, p); err != nil {
-				return err
-			}
-		default:
-			return rootError(r, err)
-		}
-	}
-	return changesTooOften("list", p)
+// syncSource is a [metasync.Source].
+type syncSource struct{ src *source }
+
+func (s syncSource) Flat() bool                { return s.src.isFlat() }
+func (s syncSource) Failure(cause error) error { return s.src.failure(cause) }
+
+func (s syncSource) Call(ctx context.Context, call func(context.Context, ufs.UFS) error) error {
+	return s.src.call(ctx, call)
 }
 
-// rootError: that a mount's own root is not there is a failure of the mount, not an answer about a path.
-func rootError(r metastore.Resolution, err error) error {
-	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
-		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", r.Path, err), Err: pathErr("list", r.Path, syscall.EIO)}
-	}
-	return err
-}
-
-func (l *metadataSync) trySyncDirectory(ctx context.Context, p string) (metastore.Resolution, error) {
-	look, err := l.look(ctx, p)
-	if err != nil {
-		return metastore.Resolution{}, err
-	}
-	defer look.End()
-	r, err := l.store.Resolve(p)
-	if err != nil || r.Inode == nil || !r.Inode.Dir || notInUFS(*r.Inode) || r.Unstored {
-		return r, err
-	}
-	return r, l.readDirectory(ctx, look, r)
-}
-
-// awaitsKeys reports whether a directory has no marker in its bucket, and so may be absent there until a pending change has arrived.
-func awaitsKeys(store *metastore.Store, r metastore.Resolution) bool {
-	return r.Inode != nil && r.Inode.MadeForKeys() && store.LastTouching(r.Mount.ID, r.Rel) != 0
-}
-
-// readDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards.
-func (l *metadataSync) readDirectory(ctx context.Context, look *writeback.Look, r metastore.Resolution) error {
-	src, err := l.sources.get(r.Mount)
-	if err != nil {
-		return err
-	}
-	page := metastore.LoadEntries{Header: l.headAfter(r.Inode)} // of now: what is seen is no older
-	var (
-		refused error // by the namespace: no fault of the source
-		listed  listedPage
-		asked   comparisons
-	)
-	listed.seen.begin(r.Inode)
-	err = src.callFor(ctx, listLimit, func(ctx context.Context, u ufs.UFS) (err error) {
-		began := time.Now()
-		for info, err := range u.List(ctx, r.Rel) {
-			if errnoOf(err) == syscall.ENOENT && awaitsKeys(l.store, r) {
-				break
-			}
-			if err != nil {
-				return err
-			}
-			if info.Omitted != nil {
-				if !l.showsAsLink(r.Path, info.Name) {
-					listed.omit(info)
-				}
-				continue
-			}
-			if listed.seen.before {
-				if refused = l.keepUnchanged(ctx, look, u, r, info, &asked); refused != nil {
-					return nil
-				}
-			}
-			listed.seen.add(info)
-			if listed.infos = append(listed.infos, info); len(listed.infos) < listPage {
-				continue
-			}
-			if page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began); err != nil {
-				return err
-			}
-			listed.infos = listed.infos[:0]
-			if refused = l.loadEntries(ctx, look, r, page); refused != nil {
-				return nil
-			}
-		}
-		page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began)
-		return err
-	})
-	if err = errors.Join(err, refused); err != nil {
-		return err
-	}
-	if err := l.finish(ctx, look, r, page, &listed.seen); err != nil {
-		return err
-	}
-	return l.recordOmitted(ctx, r, &listed.omitted)
-}
-
-// outdated says that the namespace refused what was seen, because the directory is not the one it was any more.
-func outdated(err error) bool {
-	var refused *metastore.Error
-	if !errors.As(err, &refused) {
-		return false
-	}
-	errno := errnoOf(err)
-	return errno == syscall.ESTALE || errno == syscall.ENOENT || errno == syscall.ENOTDIR
-}
-
-// changesTooOften is the error of a look that was overtaken again and again.
-func changesTooOften(op, p string) error {
-	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: pathErr(op, p, syscall.EAGAIN)}
+func (s syncSource) CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error {
+	return s.src.callFor(ctx, limit, call)
 }

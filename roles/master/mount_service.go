@@ -57,9 +57,9 @@ func (s *fileService) mount(ctx context.Context, mount metastore.AddMount) error
 		mount.ReadOnly, mount.Options = mount.ReadOnly || readOnlyKind(kind), options
 		mount.Followed = s.followsNew(ctx, mount.Path, kind)
 		// A mount may hide a directory, if that is empty.
-		r, err := s.metadata.stat(ctx, mount.Path, s.maxAgeFor(mount.Path, nil))
+		r, err := s.metadata.Stat(ctx, mount.Path, s.maxAgeFor(mount.Path, nil))
 		if err == nil {
-			_, err = s.metadata.list(ctx, r, s.maxAgeFor(mount.Path, nil))
+			_, err = s.metadata.List(ctx, r, s.maxAgeFor(mount.Path, nil))
 		}
 		if err != nil {
 			return err

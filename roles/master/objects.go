@@ -7,6 +7,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/objects"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
@@ -50,24 +52,24 @@ func (l objectsLeader) AwaitFile(ctx context.Context, file int64, p string) erro
 
 func (l objectsLeader) WithLog(do func(*writeback.Log) error) error { return l.m.withLog(do) }
 
-func (l objectsLeader) maxAge(p string, age objects.Age) maxAge {
+func (l objectsLeader) maxAge(p string, age objects.Age) metasync.MaxAge {
 	switch age {
 	case objects.Present:
 		return 0
 	case objects.AnyAge:
-		return anyAge
+		return metasync.AnyAge
 	case objects.AsKnown:
-		return cachedOnly
+		return metasync.CachedOnly
 	}
 	return l.m.maxAgeFor(p, nil)
 }
 
 func (l objectsLeader) Stat(ctx context.Context, p string, age objects.Age) (metastore.Resolution, error) {
-	return l.m.metadata.stat(ctx, p, l.maxAge(p, age))
+	return l.m.metadata.Stat(ctx, p, l.maxAge(p, age))
 }
 
 func (l objectsLeader) List(ctx context.Context, p string, age objects.Age) (metastore.Resolution, error) {
-	_, r, err := l.m.metadata.refresh(ctx, p, l.maxAge(p, age))
+	_, r, err := l.m.metadata.Prepare(ctx, p, l.maxAge(p, age))
 	return r, err
 }
 
@@ -95,7 +97,9 @@ func (l objectsLeader) Bucket(ctx context.Context, mount metastore.Mount, read f
 	})
 }
 
-func (l objectsLeader) Omitted(dir *metastore.Inode) string { return string(dir.Xattr[omittedXattr]) }
+func (l objectsLeader) Omitted(dir *metastore.Inode) string {
+	return string(dir.Xattr[access.OmittedXattr])
+}
 
 func (l objectsLeader) HasSettings(p string) bool {
 	return slices.ContainsFunc(l.m.settings.now().List(), func(set *clusterpb.PathSettings) bool { return set.GetPath() == p })

@@ -72,10 +72,10 @@ func waitOutOutage(ctx context.Context, needed func() bool, lookUp func() error)
 	}
 }
 
-// awaitSource runs a lookup in the source of a mount. One that is optional is given up soon if the source is failing, so that cached files
+// await runs a lookup in the source of a mount. One that is optional is given up soon if the source is failing, so that cached files
 // stay fast while it is silent.
-func (l *metadataSync) awaitSource(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
-	src := l.sources.entry(m)
+func (s *sources) await(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
+	src := s.entry(m)
 	if !optional || !src.outage.failing() {
 		return waitOutOutage(ctx, func() bool { return !optional }, func() error { return lookUp(ctx) })
 	}

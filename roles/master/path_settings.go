@@ -15,6 +15,7 @@ import (
 	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pathsettings"
@@ -154,7 +155,7 @@ func (p *pathSettings) policyAt(at string, policy metastore.Policy) metastore.Po
 }
 
 // maxAgeAt is how old what is known of a path may be, if that is set for it.
-func (p *pathSettings) maxAgeAt(at string) (maxAge, bool) {
+func (p *pathSettings) maxAgeAt(at string) (metasync.MaxAge, bool) {
 	settings := p.now()
 	if !settings.Any() {
 		return 0, false
@@ -164,7 +165,7 @@ func (p *pathSettings) maxAgeAt(at string) (maxAge, bool) {
 	if value == "" || err != nil {
 		return 0, false
 	}
-	return max(maxAge(d), anyAge), true
+	return max(metasync.MaxAge(d), metasync.AnyAge), true
 }
 
 // pathsService lets people set something for a path.
@@ -189,7 +190,7 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 	if err := checkProperties(req); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetPath(), anyAge)
+	r, err := s.metadata.Stat(ctx, req.GetPath(), metasync.AnyAge)
 	if err == nil && r.Inode == nil && req.GetSet() != nil {
 		err = r.Absent("set")
 	}

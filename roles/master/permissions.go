@@ -7,6 +7,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/ufs"
 	"goosefs/ufs/file"
@@ -38,14 +39,14 @@ func (m *Master) newChecker() *access.Checker {
 			return err
 		},
 		Lookup: func(ctx context.Context, path string) (metastore.Resolution, error) {
-			return m.metadata.stat(ctx, path, anyAge)
+			return m.metadata.Stat(ctx, path, metasync.AnyAge)
 		},
-		LoadTree: func(ctx context.Context, dir metastore.Resolution) error { return m.metadata.syncTree(ctx, dir, true) },
+		LoadTree: func(ctx context.Context, dir metastore.Resolution) error { return m.metadata.SyncTree(ctx, dir, true) },
 		CompareTree: func(ctx context.Context, dir metastore.Resolution) error {
-			if loaded, err := m.metadata.loadTree(ctx, dir.Path, 0); loaded || err != nil {
+			if loaded, err := m.metadata.LoadTree(ctx, dir.Path, 0); loaded || err != nil {
 				return err
 			}
-			return m.metadata.walkTree(ctx, dir, 0)
+			return m.metadata.WalkTree(ctx, dir, 0)
 		},
 		PinOf: func(path string) string { return m.settings.now().Of(path).PinnedAt },
 		SourceAt: func(path string) access.Source {

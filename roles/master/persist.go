@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
@@ -22,7 +23,7 @@ func (s *fileService) ScheduleAsyncPersistence(ctx context.Context, req *pb.Sche
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.stat(ctx, req.GetPath(), cachedOnly)
+	r, err := s.metadata.Stat(ctx, req.GetPath(), metasync.CachedOnly)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/pb"
 )
 
@@ -15,7 +16,7 @@ const innerReadType = "innerReadType"
 // itself. They are not to be modified.
 func shownXattr(n *metastore.Inode, mount metastore.Mount) map[string][]byte {
 	own := n.Xattr
-	for _, name := range [...]string{settingsXattr, claimsXattr, revokedXattr, revokedKeysXattr, restoredXattr, ownModeXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
+	for _, name := range [...]string{settingsXattr, claimsXattr, revokedXattr, revokedKeysXattr, restoredXattr, metasync.OwnModeXattr, metastore.DescriptionXattr, metastore.ImpliedXattr} { // nobody's but the masters'
 		if _, has := own[name]; has {
 			own = maps.Clone(own)
 			delete(own, name)

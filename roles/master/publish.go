@@ -178,7 +178,7 @@ func (s *writesService) replacedLength(file int64) int64 {
 func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, over clusterpb.PublishRequest_Over) (*metastore.Result, error) {
 	if over != clusterpb.PublishRequest_THIS_FILE && !s.retryCache.applied(c.OpID, s.now()) {
 		// What is only in the under file system so far is in the way as well, or is replaced.
-		r, err := s.metadata.stat(ctx, c.Path, s.maxAgeFor(c.Path, nil))
+		r, err := s.metadata.Stat(ctx, c.Path, s.maxAgeFor(c.Path, nil))
 		if err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -30,9 +31,9 @@ func (s *fileService) Remove(ctx context.Context, req *pb.DeletePRequest) (*pb.D
 
 func (s *fileService) remove(ctx context.Context, c metastore.Delete) error {
 	if !c.GoosefsOnly && !s.retryCache.applied(c.OpID, s.now()) {
-		r, err := s.metadata.stat(ctx, c.Path, anyAge)
+		r, err := s.metadata.Stat(ctx, c.Path, metasync.AnyAge)
 		if err == nil && s.removable(r) {
-			err = s.metadata.syncTree(ctx, r, c.Recursive)
+			err = s.metadata.SyncTree(ctx, r, c.Recursive)
 		}
 		if err != nil {
 			return err
@@ -92,16 +93,4 @@ func (s *fileService) removable(r metastore.Resolution) bool {
 		}
 	}
 	return true
-}
-
-// syncTree makes sure that what is below r is known: one level, or all.
-func (l *metadataSync) syncTree(ctx context.Context, r metastore.Resolution, all bool) error {
-	if !all {
-		_, err := l.list(ctx, r, anyAge)
-		return err
-	}
-	if loaded, err := l.loadTree(ctx, r.Path, anyAge); loaded || err != nil {
-		return err
-	}
-	return l.walkTree(ctx, r, anyAge)
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
@@ -55,7 +56,7 @@ func (s *writesService) RenameFile(ctx context.Context, req *pb.RenamePRequest) 
 func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 	wait := s.waitsForStore(ctx, c.Dst)
 	if !s.retryCache.applied(c.OpID, s.now()) {
-		src, err := s.metadata.stat(ctx, c.Src, anyAge)
+		src, err := s.metadata.Stat(ctx, c.Src, metasync.AnyAge)
 		if err != nil {
 			return err
 		}
@@ -63,9 +64,9 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 		if src.Inode != nil && !src.Inode.Dir && !c.Replace && s.storeGoesFirst(ctx) {
 			look = path.Dir(clean(c.Dst)) // the target may be the work of this call's first try, which the store recognizes
 		}
-		dst, err := s.metadata.stat(ctx, look, anyAge)
+		dst, err := s.metadata.Stat(ctx, look, metasync.AnyAge)
 		if err == nil && c.Replace && src.Inode != nil && src.Inode.Dir {
-			_, err = s.metadata.list(ctx, dst, anyAge) // only an empty directory is replaced
+			_, err = s.metadata.List(ctx, dst, metasync.AnyAge) // only an empty directory is replaced
 		}
 		if err != nil {
 			return err
@@ -123,7 +124,7 @@ func (s *fileService) lookAgain(ctx context.Context, paths ...string) bool {
 		if dir.ID == 0 || dir.ChildrenLoaded {
 			continue
 		}
-		if _, err := s.metadata.stat(ctx, p, 0); err != nil {
+		if _, err := s.metadata.Stat(ctx, p, 0); err != nil {
 			return false
 		}
 	}

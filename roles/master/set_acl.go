@@ -29,7 +29,7 @@ func (s *fileService) SetAcl(ctx context.Context, req *pb.SetAclPRequest) (*pb.S
 		Header: s.head(o.GetCommonOptions()), Path: req.GetPath(), Action: metastore.ACLAction(action), Entries: entries, Recursive: o.GetRecursive(),
 	}
 	if !s.retryCache.applied(set.OpID, s.now()) {
-		if _, err := s.metadata.stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions())); err != nil {
+		if _, err := s.metadata.Stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions())); err != nil {
 			return nil, err
 		}
 	}

@@ -39,7 +39,7 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	var r metastore.Resolution
 	var err error
 	if !s.retryCache.applied(set.OpID, s.now()) {
-		r, err = s.metadata.stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions()))
+		r, err = s.metadata.Stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions()))
 	}
 	if err == nil {
 		err = setXattrs(&set, o)

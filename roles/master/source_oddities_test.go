@@ -155,3 +155,28 @@ func TestFullJournalLeavesSource(t *testing.T) {
 		t.Error("the moved file is not listed")
 	}
 }
+
+// phantomDirectory is a store whose lookups find a directory that its listings do not, as after all its versioned objects were deleted.
+type phantomDirectory struct{ ufs.UFS }
+
+func (p phantomDirectory) Stat(ctx context.Context, name string) (ufs.Info, error) {
+	if name == "dir" {
+		return ufs.Info{Name: name, Dir: true}, nil
+	}
+	return p.UFS.Stat(ctx, name)
+}
+
+func TestDirectoryThatOnlyALookupFindsIsEmpty(t *testing.T) {
+	t.Parallel()
+	store := mem.New()
+	store.Put("dir/f", []byte("x"))
+	m := alone(t, nil, map[string]ufs.UFS{"mem://root": phantomDirectory{store}})
+	if got := below(t, m.FS, "/dir", client.StatOptions{}); len(got) != 1 {
+		t.Fatalf("listed %v", got)
+	}
+	store.Delete("dir/f")
+	store.Delete("dir")
+	if got := below(t, m.FS, "/dir", client.StatOptions{Sync: true}); len(got) != 0 {
+		t.Errorf("listed %v", got)
+	}
+}

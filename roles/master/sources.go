@@ -21,9 +21,8 @@ import (
 )
 
 const (
-	listLimit = 10 * time.Minute // the longest listing or change of one directory
-	tripAfter = 5                // failures in a row
-	tripFor   = 5 * time.Second  // how long a failing under file system is left alone
+	tripAfter = 5               // failures in a row
+	tripFor   = 5 * time.Second // how long a failing under file system is left alone
 )
 
 // OpenUFS opens the under file system at uri and names its kind. What it returns may be an io.Closer.
@@ -274,4 +273,14 @@ func refusesKeys(err error) bool {
 func outOfReach(err error) bool {
 	at, is := errors.AsType[*fs.PathError](err)
 	return is && at.Op == "ufs" && (at.Err == syscall.EIO || at.Err == syscall.EACCES)
+}
+
+// isFlat says whether the under file system lists a tree as fast as a directory.
+func (src *source) isFlat() bool {
+	if !src.shared.Acquire() {
+		return false
+	}
+	defer src.shared.Release()
+	_, flat := src.shared.UFS().(ufs.Flat)
+	return flat
 }

@@ -4,14 +4,15 @@ import (
 	"context"
 	"time"
 
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/clusterpb"
 )
 
 // standbyService is what the leader does for the other masters.
 type standbyService struct {
 	clusterpb.UnimplementedStandbyServer
-	leads    func() (*term, error)
-	metadata *metadataSync
+	leads   func() (*term, error)
+	isFresh func(path string, listing bool, max metasync.MaxAge) bool
 }
 
 // Vouch reports which lookups the namespace can answer, and counts them as uses.
@@ -21,14 +22,8 @@ func (s *standbyService) Vouch(_ context.Context, req *clusterpb.VouchRequest) (
 	}
 	fresh := make([]bool, len(req.GetLookups()))
 	for i, lookup := range req.GetLookups() {
-		max := maxAge(time.Duration(lookup.GetMaxAgeMs()) * time.Millisecond)
-		switch r, err := s.metadata.store.Resolve(string(lookup.GetPath())); {
-		case err != nil:
-		case req.GetListing():
-			fresh[i] = s.metadata.listingFresh(r, max)
-		default:
-			fresh[i] = s.metadata.needOf(r, max) == upToDate
-		}
+		max := metasync.MaxAge(time.Duration(lookup.GetMaxAgeMs()) * time.Millisecond)
+		fresh[i] = s.isFresh(string(lookup.GetPath()), req.GetListing(), max)
 	}
 	return &clusterpb.VouchReply{Fresh: fresh}, nil
 }

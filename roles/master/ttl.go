@@ -227,7 +227,7 @@ func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool,
 		return false, err
 	}
 	if !c.GoosefsOnly {
-		if _, err := x.metadata.stat(ctx, p, 0); err != nil {
+		if _, err := x.metadata.Stat(ctx, p, 0); err != nil {
 			return false, err
 		}
 	}

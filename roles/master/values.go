@@ -97,3 +97,6 @@ func withOperation(h metastore.Header, operation []byte) metastore.Header {
 	copy(h.OpID[:], operation)
 	return h
 }
+
+// listPage is how many entries of a directory are read from the store at once.
+const listPage = 1000

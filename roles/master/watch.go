@@ -6,28 +6,33 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/feed"
+	"goosefs/roles/master/internal/metasync"
+	"goosefs/wire/pb"
 )
 
 func (m *Master) newFeed() *feed.Service {
-	return &feed.Service{History: string(m.history), Store: m.store, Checker: m.checker, Sources: watchedSources{m.metadata}, Linearize: m.linearize}
+	return &feed.Service{History: string(m.history), Store: m.store, Checker: m.checker, Sources: watchedSources{m.metadata, m.maxAgeFor}, Linearize: m.linearize}
 }
 
 // watchedSources is a [feed.Sources].
-type watchedSources struct{ sync *metadataSync }
+type watchedSources struct {
+	sync  *metasync.Syncer
+	ageOf func(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge
+}
 
 func (w watchedSources) Interval(p string) time.Duration {
-	return time.Duration(w.sync.maxAgeFor(p, nil))
+	return time.Duration(w.ageOf(p, nil))
 }
 
 func (w watchedSources) Stat(ctx context.Context, p string, age time.Duration) (metastore.Resolution, error) {
-	return w.sync.stat(ctx, p, maxAge(age))
+	return w.sync.Stat(ctx, p, metasync.MaxAge(age))
 }
 
 func (w watchedSources) List(ctx context.Context, dir metastore.Resolution, age time.Duration) (metastore.Resolution, error) {
-	return w.sync.list(ctx, dir, maxAge(age))
+	return w.sync.List(ctx, dir, metasync.MaxAge(age))
 }
 
 func (w watchedSources) LoadTree(ctx context.Context, p string, age time.Duration) error {
-	_, err := w.sync.loadTree(ctx, p, maxAge(age))
+	_, err := w.sync.LoadTree(ctx, p, metasync.MaxAge(age))
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
@@ -138,12 +139,12 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 	if err := s.linearize(ctx); err != nil {
 		return nil, err
 	}
-	for range syncTries {
+	for range metasync.Tries {
 		if source, err := s.source(ctx, req.GetFileId()); source != nil || err != nil {
 			return source, err
 		}
 	}
-	return nil, changesTooOften("source", fmt.Sprint("file ", req.GetFileId()))
+	return nil, metasync.ChangesTooOften("source", fmt.Sprint("file ", req.GetFileId()))
 }
 
 // source is nil, without an error, if the file was renamed just now.

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 	"goosefs/ufs/scheme"
 )
 
-// ownModeXattr has the mode of a directory, in octal, while its folder on the host gives less.
-const ownModeXattr = "goosefs.mode"
+// OwnModeXattr has the mode of a directory, in octal, while its folder on the host gives less.
+const OwnModeXattr = "goosefs.mode"
 
 // modeBitsOf is the mode of an entry, as the namespace has modes.
 func modeBitsOf(i ufs.Info) uint32 {
@@ -31,7 +31,7 @@ func followedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, ow
 	if own = n.Mode; scheme.Folder(m.UFS) == "" || n.ACL != nil {
 		return own, own
 	}
-	if kept, err := strconv.ParseUint(string(n.Xattr[ownModeXattr]), 8, 32); err == nil {
+	if kept, err := strconv.ParseUint(string(n.Xattr[OwnModeXattr]), 8, 32); err == nil {
 		own |= uint32(kept) & 0o077
 	}
 	return narrowed(own, modeBitsOf(now)), own
@@ -39,27 +39,27 @@ func followedMode(m metastore.Mount, n *metastore.Inode, now ufs.Info) (mode, ow
 
 // followMode closes a known directory as far as its local folder was closed, and opens it again with that. It never gives more than the
 // directory had: somebody may have closed it in the namespace alone.
-func (l *metadataSync) followMode(ctx context.Context, look *writeback.Look, dir metastore.Resolution, now ufs.Info) error {
-	if scheme.Folder(dir.Mount.UFS) == "" || !l.knowFormat(2) {
+func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metastore.Resolution, now ufs.Info) error {
+	if scheme.Folder(dir.Mount.UFS) == "" || !l.leader.KnowsFormat(2) {
 		return nil
 	}
 	at := child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	n := r.Inode
-	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || notInUFS(*n) {
+	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || NotInUFS(*n) {
 		return err
 	}
 	mode, own := followedMode(dir.Mount, n, now)
 	if mode == n.Mode {
 		return nil
 	}
-	set := metastore.SetAttribute{Header: l.head(nil), Path: at, IfID: n.ID, Mode: &mode, FromSource: true, RemoveXattr: []string{ownModeXattr}}
+	set := metastore.SetAttribute{Header: l.leader.Header(), Path: at, IfID: n.ID, Mode: &mode, FromSource: true, RemoveXattr: []string{OwnModeXattr}}
 	if own&^mode != 0 {
-		set.SetXattr, set.RemoveXattr = map[string][]byte{ownModeXattr: strconv.AppendUint(nil, uint64(own), 8)}, nil
+		set.SetXattr, set.RemoveXattr = map[string][]byte{OwnModeXattr: strconv.AppendUint(nil, uint64(own), 8)}, nil
 	}
 	return look.Tell(ctx, func(settled func(string) bool) (err error) {
 		if !settled(at) {
-			_, err = l.propose(ctx, set, at)
+			_, err = l.leader.Propose(ctx, set, at)
 		}
 		return err
 	})

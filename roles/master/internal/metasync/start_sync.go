@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"sync"
@@ -7,7 +7,7 @@ import (
 	"goosefs/metastore"
 )
 
-// startSync implements [Options.SyncAtStart]: what the namespace had before the master started is compared with its source on first use.
+// startSync implements [Options.Since]: what the namespace had before the master started is compared with its source on first use.
 // Files and listings have a time of comparison. That a directory exists has none, so those that were checked are noted here.
 type startSync struct {
 	since   time.Time // zero: the option is off

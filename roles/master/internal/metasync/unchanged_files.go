@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -21,18 +21,18 @@ type comparisons struct{ inVain atomic.Int32 }
 
 // keepUnchanged lets a file keep its id, and so all that is cached of it, if its version has another name but the same bytes
 // ([ufs.Comparer]): after chmod, or because another server answers. The namespace learns the new name of the version here, so
-// that the entry of directory dir says nothing new. A directory has no version, see [metadataSync.followMode].
-func (l *metadataSync) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.UFS, dir metastore.Resolution, now ufs.Info, asked *comparisons) error {
+// that the entry of directory dir says nothing new. A directory has no version, see [Syncer.followMode].
+func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.UFS, dir metastore.Resolution, now ufs.Info, asked *comparisons) error {
 	if now.Dir {
 		return l.followMode(ctx, look, dir, now)
 	}
 	comparer, able := u.(ufs.Comparer)
-	if !able || asked.inVain.Load() >= mostInVain || !l.knowFormat(2) {
+	if !able || asked.inVain.Load() >= mostInVain || !l.leader.KnowsFormat(2) {
 		return nil
 	}
 	at := child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
-	if err != nil || r.Inode == nil || r.Pending || !sameButVersion(r.Inode, now) {
+	if err != nil || r.Inode == nil || r.Pending || !SameButVersion(r.Inode, now) {
 		return err
 	}
 	n := r.Inode
@@ -46,7 +46,7 @@ func (l *metadataSync) keepUnchanged(ctx context.Context, look *writeback.Look, 
 	}
 	asked.inVain.Add(-1)
 	version, mode := string(now.Version), uint32(now.Mode.Perm())
-	set := metastore.SetAttribute{Header: l.head(nil), Path: at, IfID: n.ID, Version: &version, FromSource: true}
+	set := metastore.SetAttribute{Header: l.leader.Header(), Path: at, IfID: n.ID, Version: &version, FromSource: true}
 	if mode != 0 {
 		set.Mode = &mode
 	}
@@ -55,13 +55,13 @@ func (l *metadataSync) keepUnchanged(ctx context.Context, look *writeback.Look, 
 	}
 	return look.Tell(ctx, func(settled func(string) bool) (err error) {
 		if !settled(at) {
-			_, err = l.propose(ctx, set, at)
+			_, err = l.leader.Propose(ctx, set, at)
 		}
 		return err
 	})
 }
 
-// sameButVersion says whether only its version tells a file of the under file system from the one that is known.
-func sameButVersion(n *metastore.Inode, now ufs.Info) bool {
+// SameButVersion says whether only its version tells a file of the under file system from the one that is known.
+func SameButVersion(n *metastore.Inode, now ufs.Info) bool {
 	return !n.Dir && n.Persistence == metastore.Persisted && n.MountID == 0 && n.Length == now.Size && n.Version != "" && n.Version != string(now.Version)
 }

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"cmp"
@@ -14,12 +14,12 @@ import (
 
 // describe adds to entries of a directory the attributes that a bucket keeps, unless the namespace has them already. The entries are from
 // a listing or a lookup that began at the given time. A listing shows no time of a directory, so only a lookup reads a known one again.
-func (l *metadataSync) describe(ctx context.Context, u ufs.UFS, dir metastore.Resolution, infos []ufs.Info, began time.Time, lookup bool) error {
+func (l *Syncer) describe(ctx context.Context, u ufs.UFS, dir metastore.Resolution, infos []ufs.Info, began time.Time, lookup bool) error {
 	keeper := ufs.KeeperOf(u)
 	if keeper == nil {
 		return nil
 	}
-	allowed := sync.OnceValue(func() bool { return l.meetFormat(ctx, metastore.MetadataFormat).refusal == "" })
+	allowed := sync.OnceValue(func() bool { return l.leader.AwaitFormat(ctx, metastore.MetadataFormat) })
 	return keeper.Describe(ctx, dir.Rel, infos, began, func(info ufs.Info) bool {
 		r, err := l.store.Resolve(child(dir.Path, info.Name))
 		return err == nil && !r.Pending && (r.Inode == nil || needsDescription(r.Inode, info, lookup)) && allowed()
@@ -29,7 +29,7 @@ func (l *metadataSync) describe(ctx context.Context, u ufs.UFS, dir metastore.Re
 // needsDescription reports whether the store may have other attributes of an entry than its inode.
 func needsDescription(n *metastore.Inode, info ufs.Info, lookup bool) bool {
 	switch {
-	case notInUFS(*n) || n.MountID != 0:
+	case NotInUFS(*n) || n.MountID != 0:
 		return false
 	case n.Dir != info.Dir || n.Version != string(info.Version):
 		return true
@@ -41,7 +41,7 @@ func needsDescription(n *metastore.Inode, info ufs.Info, lookup bool) bool {
 	return n.Described < info.ModTime.UnixMilli()
 }
 
-func entryOf(i ufs.Info) metastore.Entry {
+func EntryOf(i ufs.Info) metastore.Entry {
 	e := metastore.Entry{
 		Name: i.Name, Dir: i.Dir, Length: i.Size, Mode: modeBitsOf(i), Owner: i.Owner, Group: i.Group,
 		Version: string(i.Version), Weak: i.Weak, Archived: i.Archived,
@@ -86,7 +86,7 @@ func (p *listedPage) omit(info ufs.Info) {
 }
 
 // take describes some entries of the page's directory, and returns them as the namespace takes them.
-func (l *metadataSync) take(ctx context.Context, u ufs.UFS, dir metastore.Resolution, p *listedPage, infos []ufs.Info, began time.Time) ([]metastore.Entry, error) {
+func (l *Syncer) take(ctx context.Context, u ufs.UFS, dir metastore.Resolution, p *listedPage, infos []ufs.Info, began time.Time) ([]metastore.Entry, error) {
 	if err := l.describe(ctx, u, dir, infos, began, false); err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (l *metadataSync) take(ctx context.Context, u ufs.UFS, dir metastore.Resolu
 		if info.Omitted != nil {
 			p.omit(info)
 		} else {
-			entries = append(entries, entryOf(info))
+			entries = append(entries, EntryOf(info))
 		}
 	}
 	return entries, nil

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -42,14 +42,14 @@ func (s *seenEntries) lacks(c *metastore.Inode, ms int64) bool {
 }
 
 // headAfter is the header of a listing of dir that begins now. Its time is later than that of the listing before.
-func (l *metadataSync) headAfter(dir *metastore.Inode) metastore.Header {
-	h := l.head(nil)
+func (l *Syncer) headAfter(dir *metastore.Inode) metastore.Header {
+	h := l.leader.Header()
 	h.Time = max(h.Time, dir.SyncTime+1)
 	return h
 }
 
 // finish tells the last entries of the directory r, and what its listing lacks.
-func (l *metadataSync) finish(ctx context.Context, look *writeback.Look, r metastore.Resolution, last metastore.LoadEntries, seen *seenEntries) error {
+func (l *Syncer) finish(ctx context.Context, look *writeback.Look, r metastore.Resolution, last metastore.LoadEntries, seen *seenEntries) error {
 	here := make(map[string]bool, len(last.Entries))
 	if seen.before {
 		for _, e := range last.Entries {
@@ -70,12 +70,12 @@ func (l *metadataSync) finish(ctx context.Context, look *writeback.Look, r metas
 			after = children[len(children)-1].Name
 		}
 		if len(last.Entries)+len(last.Gone) >= 2*listPage {
-			if err := l.loadEntries(ctx, look, r, last); err != nil {
+			if err := l.LoadEntries(ctx, look, r, last); err != nil {
 				return err
 			}
 			last.Entries, last.Gone = nil, nil
 		}
 	}
 	last.Final = true
-	return l.loadEntries(ctx, look, r, last)
+	return l.LoadEntries(ctx, look, r, last)
 }

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"math"
@@ -10,32 +10,32 @@ import (
 	"goosefs/ufs/frozen"
 )
 
-// maxAge is how old what is known of the under file system may be. Negative: any age; asKnown: it is not even asked
+// MaxAge is how old what is known of the under file system may be. Negative: any age; asKnown: it is not even asked
 // for what is not known.
-type maxAge time.Duration
+type MaxAge time.Duration
 
 const (
-	anyAge     maxAge = -1
-	cachedOnly maxAge = math.MinInt64
+	AnyAge     MaxAge = -1
+	CachedOnly MaxAge = math.MinInt64
 )
 
 // stale says whether something compared with its source at ms is too old at now. ms can be later than now: two listings in one
 // millisecond get different times, a clock is set back, or the last leader's was ahead. That makes nothing fresh for longer.
-func (f maxAge) stale(ms int64, now time.Time) bool {
+func (f MaxAge) stale(ms int64, now time.Time) bool {
 	age := now.UnixMilli() - ms
 	return f >= 0 && max(age, -age) >= time.Duration(f).Milliseconds()
 }
 
 // in is the age that holds in a mount: a snapshot is never compared with a source.
-func (f maxAge) in(m metastore.Mount) maxAge {
+func (f MaxAge) in(m metastore.Mount) MaxAge {
 	if frozen.IsSnapshot(m.UFS) {
-		return min(f, anyAge)
+		return min(f, AnyAge)
 	}
 	return f
 }
 
 // since is the moment that an answer must not be older than.
-func (f maxAge) since(now time.Time) time.Time {
+func (f MaxAge) since(now time.Time) time.Time {
 	if f < 0 {
 		return time.Time{}
 	}
@@ -53,13 +53,13 @@ const (
 
 // decideStat: a directory is compared with its source only when the present state is asked for, because it has no time
 // of comparison of its own; else its parent's listing tells whether it is there.
-func decideStat(r metastore.Resolution, max maxAge, now time.Time) syncNeed {
+func decideStat(r metastore.Resolution, max MaxAge, now time.Time) syncNeed {
 	switch {
-	case r.Mount.ID == 0 || max == cachedOnly || r.Pending:
+	case r.Mount.ID == 0 || max == CachedOnly || r.Pending:
 		return upToDate
 	case r.Inode == nil && !r.Deepest.Dir:
 		return upToDate // below a file there is nothing
-	case r.Inode == nil && max != 0 && notInUFS(r.Deepest):
+	case r.Inode == nil && max != 0 && NotInUFS(r.Deepest):
 		return upToDate // below it there is nothing either
 	case r.Inode == nil && r.Deepest.Xattr[omittedXattr] != nil && path.Dir(r.Path) == r.DeepestPath:
 		return syncMissing
@@ -76,18 +76,18 @@ func decideStat(r metastore.Resolution, max maxAge, now time.Time) syncNeed {
 }
 
 // decideList says whether the directory r must be listed in the under file system first.
-func decideList(r metastore.Resolution, max maxAge, now time.Time) bool {
-	if r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || max == cachedOnly || r.Unstored {
+func decideList(r metastore.Resolution, max MaxAge, now time.Time) bool {
+	if r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || max == CachedOnly || r.Unstored {
 		return false
 	}
-	if notInUFS(*r.Inode) {
+	if NotInUFS(*r.Inode) {
 		return false
 	}
 	return !r.Inode.ChildrenLoaded || max.stale(r.Inode.SyncTime, now)
 }
 
-// notInUFS says whether no under file system has the inode.
-func notInUFS(n metastore.Inode) bool {
+// NotInUFS says whether no under file system has the inode.
+func NotInUFS(n metastore.Inode) bool {
 	return n.Persistence != metastore.Persisted && n.MountID == 0
 }
 

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"cmp"
@@ -65,27 +65,27 @@ func (o *omittedEntries) String() string {
 }
 
 // showsAsLink says whether a name of a directory is a symbolic link in the namespace. That is shown wherever it leads in the source.
-func (l *metadataSync) showsAsLink(dir, name string) bool {
+func (l *Syncer) showsAsLink(dir, name string) bool {
 	r, err := l.store.Resolve(path.Join(dir, name))
 	return err == nil && r.Inode != nil && r.Inode.Symlink != ""
 }
 
 // recordOmitted notes at the directory what of it is not shown.
-func (l *metadataSync) recordOmitted(ctx context.Context, r metastore.Resolution, o *omittedEntries) error {
+func (l *Syncer) recordOmitted(ctx context.Context, r metastore.Resolution, o *omittedEntries) error {
 	text := o.String()
 	if text == string(r.Inode.Xattr[omittedXattr]) {
 		return nil
 	}
-	set := metastore.SetAttribute{Header: l.head(nil), Path: r.Path, IfID: r.Inode.ID, FromSource: true}
+	set := metastore.SetAttribute{Header: l.leader.Header(), Path: r.Path, IfID: r.Inode.ID, FromSource: true}
 	if text == "" {
 		set.RemoveXattr = []string{omittedXattr}
 	} else {
 		l.log.Warn("entries of a directory are not shown", "path", r.Path, "summary", text)
 		set.SetXattr = map[string][]byte{omittedXattr: []byte(text)}
 	}
-	if !l.knowFormat(2) || l.checkDiskSpace() != nil {
+	if !l.leader.KnowsFormat(2) || l.leader.DiskFull() {
 		return nil // the log has said it
 	}
-	_, err := l.propose(ctx, set, r.Path)
+	_, err := l.leader.Propose(ctx, set, r.Path)
 	return err
 }

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -121,4 +121,14 @@ func (f *flights) underWay(keys ...string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(keys, func(key string) bool { return f.mu.running[key] != nil })
+}
+
+// askers is how many wait for the flight of a key that is running.
+func (f *flights) askers(key string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now := f.mu.running[key]; now != nil {
+		return now.asking
+	}
+	return 0
 }

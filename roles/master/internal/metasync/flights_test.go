@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -104,17 +104,3 @@ func TestAnswerIsNotGivenAgain(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// AskingForTree is how many callers wait for the listing of a tree that is under way.
-func (m *Master) AskingForTree(at string) int {
-	f := m.metadata.flights
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if now := f.mu.running["tree "+at]; now != nil {
-		return now.asking
-	}
-	return 0
-}
-
-// LastApplied is the index of the last entry of the journal.
-func (m *Master) LastApplied() uint64 { return m.store.LastApplied() }

@@ -1,4 +1,4 @@
-package master
+package metasync
 
 import (
 	"context"
@@ -13,15 +13,15 @@ import (
 	"goosefs/ufs"
 )
 
-// syncKey compares the namespace with one key of a bucket, without a listing. key is its path, and ends in a slash for a directory's marker.
-func (l *metadataSync) syncKey(ctx context.Context, key string) error {
+// SyncKey compares the namespace with one key of a bucket, without a listing. key is its path, and ends in a slash for a directory's marker.
+func (l *Syncer) SyncKey(ctx context.Context, key string) error {
 	p, marker := strings.CutSuffix(key, "/")
-	for range syncTries {
-		if err := l.trySyncKey(ctx, p, marker); !outdated(err) {
+	for range Tries {
+		if err := l.trySyncKey(ctx, p, marker); !Outdated(err) {
 			return err
 		}
 	}
-	return changesTooOften("stat", p)
+	return ChangesTooOften("stat", p)
 }
 
 // affectedBy returns the highest path that a change of r's key can add, replace or remove. It is empty if the namespace says nothing about
@@ -39,7 +39,7 @@ func affectedBy(r metastore.Resolution) string {
 }
 
 // beingRead reports whether a lookup or a listing is under way that may bring an older state of r into the namespace.
-func (l *metadataSync) beingRead(r metastore.Resolution) bool {
+func (l *Syncer) beingRead(r metastore.Resolution) bool {
 	keys := []string{"stat " + r.DeepestPath, "stat " + syncMissing.target(r), "list " + r.DeepestPath, "list " + path.Dir(r.DeepestPath), "tree /"}
 	for p := r.DeepestPath; p != "/"; p = path.Dir(p) {
 		keys = append(keys, "tree "+p)
@@ -47,7 +47,7 @@ func (l *metadataSync) beingRead(r metastore.Resolution) bool {
 	return l.flights.underWay(keys...)
 }
 
-func (l *metadataSync) trySyncKey(ctx context.Context, p string, marker bool) error {
+func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 	r, err := l.store.Resolve(p)
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (l *metadataSync) trySyncKey(ctx context.Context, p string, marker bool) er
 		return err
 	}
 	top := affectedBy(r)
-	look, err := l.look(ctx, path.Dir(top))
+	look, err := l.leader.Look(ctx, path.Dir(top))
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (l *metadataSync) trySyncKey(ctx context.Context, p string, marker bool) er
 	case errno == syscall.ENOENT:
 		return l.removeKey(ctx, look, r, marker)
 	case errno == syscall.ENOTSUP:
-		return l.syncPath(ctx, top)
+		return l.SyncPath(ctx, top)
 	case errno == syscall.EINVAL:
 		return nil
 	}
@@ -82,8 +82,8 @@ func (l *metadataSync) trySyncKey(ctx context.Context, p string, marker bool) er
 }
 
 // statKey fails as [ufs.KeyReader.StatKey] does.
-func (l *metadataSync) statKey(ctx context.Context, r metastore.Resolution, marker bool) (info ufs.Info, err error) {
-	src, err := l.sources.get(r.Mount)
+func (l *Syncer) statKey(ctx context.Context, r metastore.Resolution, marker bool) (info ufs.Info, err error) {
+	src, err := l.leader.Source(r.Mount)
 	if err != nil {
 		return info, err
 	}
@@ -91,13 +91,13 @@ func (l *metadataSync) statKey(ctx context.Context, r metastore.Resolution, mark
 	if marker {
 		name += "/"
 	}
-	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) (err error) {
+	err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) (err error) {
 		reader, able := u.(ufs.KeyReader)
 		if !able {
 			return syscall.ENOTSUP
 		}
 		began, attributed := time.Now(), false
-		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && entryOf(info).Same(r.Inode) {
+		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && EntryOf(info).Same(r.Inode) {
 			return err
 		}
 		found := []ufs.Info{info}
@@ -111,7 +111,7 @@ func (l *metadataSync) statKey(ctx context.Context, r metastore.Resolution, mark
 }
 
 // enterKey loads the key at p, and the directories from top on that it implies. A known directory hides an object of its name.
-func (l *metadataSync) enterKey(ctx context.Context, look *writeback.Look, top, p string, info ufs.Info) error {
+func (l *Syncer) enterKey(ctx context.Context, look *writeback.Look, top, p string, info ufs.Info) error {
 	if p != top {
 		if err := l.enterKey(ctx, look, top, path.Dir(p), ufs.Info{Dir: true}); err != nil {
 			return err
@@ -119,17 +119,17 @@ func (l *metadataSync) enterKey(ctx context.Context, look *writeback.Look, top, 
 	}
 	info.Name = path.Base(p)
 	known, err := l.store.Resolve(p)
-	if err != nil || known.Inode != nil && (known.Inode.Dir || entryOf(info).Same(known.Inode)) {
+	if err != nil || known.Inode != nil && (known.Inode.Dir || EntryOf(info).Same(known.Inode)) {
 		return err
 	}
-	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{entryOf(info)}})
+	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{EntryOf(info)}})
 }
 
 // removeKey takes away what the namespace had of a key before it was found missing. Only a listing tells whether a directory that
 // is empty afterwards still exists.
-func (l *metadataSync) removeKey(ctx context.Context, look *writeback.Look, r metastore.Resolution, marker bool) error {
+func (l *Syncer) removeKey(ctx context.Context, look *writeback.Look, r metastore.Resolution, marker bool) error {
 	n, dir := r.Inode, r.Path
-	if n == nil || n.Dir != marker || notInUFS(*n) {
+	if n == nil || n.Dir != marker || NotInUFS(*n) {
 		return nil
 	}
 	if !marker {
@@ -140,10 +140,10 @@ func (l *metadataSync) removeKey(ctx context.Context, look *writeback.Look, r me
 	}
 	for ; dir != r.Mount.Path; dir = path.Dir(dir) {
 		d, err := l.store.Resolve(dir)
-		if err != nil || d.Inode == nil || d.Inode.Children > 0 || notInUFS(*d.Inode) {
+		if err != nil || d.Inode == nil || d.Inode.Children > 0 || NotInUFS(*d.Inode) {
 			return err
 		}
-		if err := l.syncPath(ctx, dir); err != nil {
+		if err := l.SyncPath(ctx, dir); err != nil {
 			return err
 		}
 	}
@@ -151,11 +151,11 @@ func (l *metadataSync) removeKey(ctx context.Context, look *writeback.Look, r me
 }
 
 // loadOne applies a command about one path to its directory.
-func (l *metadataSync) loadOne(ctx context.Context, look *writeback.Look, p string, c metastore.LoadEntries) error {
+func (l *Syncer) loadOne(ctx context.Context, look *writeback.Look, p string, c metastore.LoadEntries) error {
 	parent, err := l.store.Resolve(path.Dir(p))
 	if err != nil || parent.Inode == nil || !parent.Inode.Dir {
 		return err
 	}
-	c.Header = l.head(nil)
-	return l.loadEntries(ctx, look, parent, c, p)
+	c.Header = l.leader.Header()
+	return l.LoadEntries(ctx, look, parent, c, p)
 }

@@ -362,6 +362,7 @@ func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*
 	}
 	change := changeOf(ctx, m.store, c, result, paths, settled)
 	pending := m.notifyMounts(t, change)
+	m.useChanged(settled)
 	if awaited(c) {
 		m.useChanged(change.Paths)
 		t.awaitMounts(ctx, pending)

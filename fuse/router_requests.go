@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"syscall"
 	"time"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -13,9 +14,14 @@ func (r *router) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name st
 	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Lookup(cancel, header, name, out) })
 }
 
+// Open lets the current view know of the second try for a file of an ended history. It must not send that one back, too.
 func (r *router) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	defer since(time.Now(), r.open)
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Open(cancel, in, out) })
+	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Open(cancel, in, out) })
+	if v := r.m.view(); code == statusStale && !v.serves(in.NodeId) {
+		node{v, in.NodeId}.again(in.Pid, syscall.ESTALE, false)
+	}
+	return code
 }
 
 func (r *router) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {

@@ -94,7 +94,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 	if err != nil {
 		return err
 	}
-	look, err := syncLeader{l.logLeader}.Look(ctx, path.Dir(target.Path))
+	look, err := syncLeader(l).Look(ctx, path.Dir(target.Path))
 	if err != nil {
 		return err
 	}

@@ -134,7 +134,6 @@ func (w *world) round() {
 		switch kind := w.random.IntN(20); {
 		case kind < 3 && len(order) > 0:
 			other := w.mounts[order[0]]
-			order = order[1:]
 			running.Go(func() { a.withPartner(other) })
 			running.Wait() // its paths must stay where they are
 			return

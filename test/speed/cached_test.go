@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestCached is the part of `make bench` about files that a mount has cached. It compares each mount with the folder behind it.
+// TestCached is the part of `make bench` about random reads and names of files that a mount has cached. It compares each mount with the
+// folder behind it.
 func TestCached(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
@@ -26,7 +27,7 @@ func TestCached(t *testing.T) {
 			dir := m.mount(t, url)
 			readTwice(t, dir)
 			cacheAll(t, dir)
-			rates.addReport(m.name, s.compare(t, dir, source, "--only", "sequential,random,files,stat,readdir",
+			rates.addReport(m.name, s.compare(t, dir, source, "--only", "random,stat,readdir",
 				"--runs", fmt.Sprint(runs), "--duration", duration, s.dropCaches()))
 		})
 	}

@@ -13,16 +13,16 @@ import (
 )
 
 // places are where the server is.
-var places = [3]struct {
+var places = [2]struct {
 	name string
 	far
 }{
 	{name: ""},
 	{name: ", 40 ms away", far: far{late: 40 * time.Millisecond}},
-	{name: ", 40 ms away, 100 MB/s a connection", far: far{late: 40 * time.Millisecond, pace: 100e6}},
 }
 
-// TestFirst is the part of `make bench` about files that no cache has yet. Each round reads other names, by curl and through each mount.
+// TestFirst is the part of `make bench` about files of a web server that no cache has yet. Each round reads other names, by curl and through
+// each mount. From afar it reads only one by one: [TestTraining] has the other cases.
 func TestFirst(t *testing.T) {
 	s := said(t)
 	if s.program == "" {
@@ -61,26 +61,23 @@ func TestFirst(t *testing.T) {
 				dirs[j] = m.mount(t, url)
 			}
 			for round := range rounds {
-				large, row := fmt.Sprint("large-", round), "large file"+p.name+", MB/s"
-				rates.add(row, "curl", curlLarge(t, url+large))
-				for j, m := range all {
-					warmMemory(t, home, int64(mib)<<20)
-					rates.add(row, m.name, rate(t, filepath.Join(dirs[j], large)))
-				}
-				if p.pace > 0 {
-					continue
-				}
-				for _, way := range []struct {
-					row     string
-					names   []string
-					readers int
-				}{{"small files, 8 at once", together[round], 8}, {"small files, one by one", inOrder[round], 1}} {
-					row := way.row + p.name + ", files/s"
-					rates.add(row, "curl", curlFiles(t, url, way.names, way.readers))
+				readSmall := func(way string, names []string, readers int) {
+					row := "small files, " + way + p.name + ", files/s"
+					rates.add(row, "curl", curlFiles(t, url, names, readers))
 					for j, m := range all {
-						rates.add(row, m.name, listAndRead(t, dirs[j], filepath.Dir(way.names[0]), way.readers))
+						rates.add(row, m.name, listAndRead(t, dirs[j], filepath.Dir(names[0]), readers))
 					}
 				}
+				if p.late == 0 {
+					large, row := fmt.Sprint("large-", round), "large file, MB/s"
+					rates.add(row, "curl", curlLarge(t, url+large))
+					for j, m := range all {
+						warmMemory(t, home, int64(mib)<<20)
+						rates.add(row, m.name, rate(t, filepath.Join(dirs[j], large)))
+					}
+					readSmall("8 at once", together[round], 8)
+				}
+				readSmall("one by one", inOrder[round], 1)
 			}
 		})
 	}

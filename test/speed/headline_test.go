@@ -23,18 +23,17 @@ const (
 
 // contenders are the columns of the headline, with their colours in the chart.
 var contenders = []struct{ name, colour string }{
-	{"goosefs", "#0969da"}, {"JuiceFS", "#bc4c00"}, {juicefsWriteBack, "#f0b37e"}, {"rclone", "#8250df"}, {localDisk, "#afb8c1"},
+	{"goosefs", "#0969da"}, {goosefsRemote, "#80ccff"}, {"JuiceFS", "#bc4c00"}, {juicefsWriteBack, "#f0b37e"}, {localDisk, "#afb8c1"},
 }
 
 // headlines are the rows of the page's tables that the headline repeats. They are chosen here, and not by how a run turns out.
 var headlines = []struct{ title, section, row string }{
-	{"cached large file, sequential, from disk, MB/s", "cached", "read 1 MiB sequential × 1, cold"},
-	{"cached large file, sequential, from memory, MB/s", "cached", "read 1 MiB sequential × 1, warm"},
-	{"cached large file, 16 random readers, from disk, IOPS", "cached", "read 4 KiB random × 16, cold"},
-	{"cached small files, 8 readers, from disk, files/s", "cached", "read files of 100 KiB × 8, cold"},
-	{"cached small files, 8 readers, from memory, files/s", "cached", "read files of 100 KiB × 8, warm"},
-	{"first read of a large file, source 40 ms away, MB/s", "first", "large file, 40 ms away, MB/s"},
-	{"first epoch over small files, source 20 ms away, files/s", "epoch", "first epoch"},
+	{"30,000 files of 100 KiB, first read, seconds", "training", "30,000 files of 100 KiB, first read"},
+	{"30,000 files of 100 KiB, from the cache's disk, seconds", "training", "30,000 files of 100 KiB, from the cache's disk"},
+	{"30,000 files of 100 KiB, warm, seconds", "training", "30,000 files of 100 KiB, warm"},
+	{"a file of 2 GiB, first read, seconds", "training", "a file of 2 GiB, first read"},
+	{"a file of 2 GiB, from the cache's disk, seconds", "training", "a file of 2 GiB, from the cache's disk"},
+	{"32 shards of 64 MiB, first read, seconds", "training", "32 shards of 64 MiB, first read"},
 	{"untar a source tree, bucket 20 ms away, seconds", "workday", "untar"},
 	{"30 commits to SQLite, bucket 20 ms away, seconds", "workday", "30 commits to SQLite"},
 	{"small files until a local bucket has them, files/s", "writes", storedRow},
@@ -146,12 +145,10 @@ func TestReportUpdatesHeadline(t *testing.T) {
 	for _, name := range []string{"/README.md", "/docs/performance.md"} {
 		must(t, os.WriteFile(root+name, []byte(readText(t, "../.."+name)), 0o644))
 	}
-	var epochs samples
-	epochs.add(epochRow, "goosefs", 7654321)
-	settings{docs: root + "/docs"}.report(t, "epoch", captioned("one round", epochs.medians()))
+	settings{docs: root + "/docs"}.report(t, "training", captioned("one round", madeUpTraining(76.54, "goosefs")))
 
-	const row = "| first epoch over small files, source 20 ms away, files/s | 7,654,321 | – | – | – | – |\n"
-	for name, want := range map[string]string{"/README.md": row, "/docs/performance.md": row, "/docs/performance.svg": ">7,654,321<"} {
+	const row = "| 32 shards of 64 MiB, first read, seconds | 76.54 | – | – | – | – |\n"
+	for name, want := range map[string]string{"/README.md": row, "/docs/performance.md": row, "/docs/performance.svg": ">76.54<"} {
 		if text := readText(t, root+name); !strings.Contains(text, want) {
 			t.Errorf("%s lacks %q:\n%s", name, want, text)
 		}
@@ -159,8 +156,8 @@ func TestReportUpdatesHeadline(t *testing.T) {
 	must(t, xml.Unmarshal([]byte(readText(t, root+"/docs/performance.svg")), new(struct{})))
 
 	page := readText(t, root+"/docs/performance.md")
-	for _, half := range []table{nil, {{"", "rclone"}, {epochRow, "1"}}} {
-		if publishPart(root+"/docs", "epoch", half.String()) == nil || readText(t, root+"/docs/performance.md") != page {
+	for _, half := range []table{nil, madeUpTraining(1, "JuiceFS")} {
+		if publishPart(root+"/docs", "training", half.String()) == nil || readText(t, root+"/docs/performance.md") != page {
 			t.Errorf("the page took a table without goosefs's figure:\n%s", half)
 		}
 	}

@@ -49,7 +49,7 @@ func TestMapped(t *testing.T) {
 	}
 	b.WriteString("\n" + columns + "\n")
 	var reached []string
-	for _, p := range places[:2] {
+	for _, p := range places {
 		url := near
 		if p.late > 0 {
 			url = relay(t, near, p.far)

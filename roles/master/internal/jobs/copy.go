@@ -88,16 +88,7 @@ func (t copyTask) copyOf(id int64, p string) *metastore.Inode {
 }
 
 func (t copyTask) plan(f foundFile) (*loading.File, []loading.Range) {
-	n := &f.inode
-	file := &loading.File{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
-	if t.copyOf(n.ID, f.path) != nil {
-		return file, nil
-	}
-	r := loading.Range{Len: n.Length}
-	if w := t.Workers.Copier(n.ID, 0); w != 0 {
-		r.Workers = []int64{w}
-	}
-	return file, []loading.Range{r}
+	return t.planWholeFile(f, t.copyOf(f.inode.ID, f.path) != nil)
 }
 
 func (t copyTask) another(p *loading.Piece) int64 {

@@ -18,16 +18,7 @@ type persistTask struct{ *treeJob }
 func (persistTask) find(context.Context, foundFile) error { return nil }
 
 func (t persistTask) plan(f foundFile) (*loading.File, []loading.Range) {
-	n := &f.inode
-	file := &loading.File{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
-	if persisted(*n) {
-		return file, nil
-	}
-	r := loading.Range{Len: n.Length}
-	if w := t.Workers.Copier(n.ID, 0); w != 0 {
-		r.Workers = []int64{w}
-	}
-	return file, []loading.Range{r}
+	return t.planWholeFile(f, persisted(f.inode))
 }
 
 func (t persistTask) another(p *loading.Piece) int64 {

@@ -426,3 +426,17 @@ func (l *treeJob) advance() {
 func (l *treeJob) asUser(ctx context.Context) context.Context {
 	return l.Leader.ActFor(ctx, l.job.User)
 }
+
+// planWholeFile plans f as one piece for one worker, or as none if the job is done with it already.
+func (s *Service) planWholeFile(f foundFile, done bool) (*loading.File, []loading.Range) {
+	n := &f.inode
+	file := &loading.File{Path: f.path, Length: n.Length, Info: &clusterpb.FileSource{FileId: n.ID, Path: f.path, Length: n.Length}}
+	if done {
+		return file, nil
+	}
+	r := loading.Range{Len: n.Length}
+	if w := s.Workers.Copier(n.ID, 0); w != 0 {
+		r.Workers = []int64{w}
+	}
+	return file, []loading.Range{r}
+}

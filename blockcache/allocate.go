@@ -117,7 +117,7 @@ func (c *Cache) create(e *entry, d *dir, form bodyForm, cost int64, content []by
 	if err != nil {
 		return nil, false, err
 	}
-	k := b.blocks[0] // nil in a new pair
+	k := b.blocks.Get(0) // nil in a new pair
 
 	e.mu.Lock()
 	d.mu.Lock()

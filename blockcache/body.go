@@ -3,6 +3,8 @@ package blockcache
 import (
 	"sync"
 	"sync/atomic"
+
+	"goosefs/internal/smallmap"
 )
 
 // entry is what the cache knows of one file id: while somebody has acquired it,
@@ -41,9 +43,9 @@ type body struct {
 
 	successor *body // that has taken its place, with the same bytes
 
-	pages  map[int64]*page
+	pages  smallmap.Map[int64, *page]
 	paid   []bool // index pages that are allocated on disk
-	blocks map[int64]*block
+	blocks smallmap.Map[int64, *block]
 	charge int64 // bytes reserved in dir for all of the pair
 	pins   int   // calls under way
 	gone   bool
@@ -87,7 +89,7 @@ type block struct {
 
 func newBody(e *entry, d *dir) *body {
 	pages := (headerSlots + e.info.chunks() + pageSlots - 1) / pageSlots
-	b := &body{entry: e, dir: d, pages: map[int64]*page{}, paid: make([]bool, pages), blocks: map[int64]*block{}}
+	b := &body{entry: e, dir: d, paid: make([]bool, pages)}
 	b.paid[0] = true
 	return b
 }
@@ -139,7 +141,7 @@ func slotOf(chunk int64) (page, slot int64) {
 // slotLocked is a chunk's record or state.
 func (b *body) slotLocked(chunk int64) uint64 {
 	p, s := slotOf(chunk)
-	if page := b.pages[p]; page != nil {
+	if page := b.pages.Get(p); page != nil {
 		return page.slots[s]
 	}
 	return absent
@@ -148,13 +150,13 @@ func (b *body) slotLocked(chunk int64) uint64 {
 // setSlotLocked gives a chunk another record or state, which nobody has verified yet.
 func (b *body) setSlotLocked(chunk int64, to uint64) {
 	p, s := slotOf(chunk)
-	pg := b.pages[p]
+	pg := b.pages.Get(p)
 	if pg == nil {
 		if to == absent {
 			return
 		}
 		pg = &page{slots: make([]uint64, min(pageSlots, headerSlots+b.entry.info.chunks()-p*pageSlots))}
-		b.pages[p] = pg
+		b.pages.Set(p, pg)
 	}
 	if pg.trusted[s/64]&(1<<(s%64)) != 0 {
 		pg.trusted[s/64] &^= 1 << (s % 64)
@@ -168,7 +170,7 @@ func (b *body) setSlotLocked(chunk int64, to uint64) {
 	}
 	pg.slots[s] = to
 	if pg.used == 0 {
-		delete(b.pages, p)
+		b.pages.Delete(p)
 	}
 }
 
@@ -177,10 +179,10 @@ func (k *block) inUse() bool { return k.pins.Load() > 0 || k.body.shared.Load() 
 
 // pinLocked keeps a block from being evicted until unpinLocked.
 func (b *body) pinLocked(index int64) *block {
-	k := b.blocks[index]
+	k := b.blocks.Get(index)
 	if k == nil {
 		k = &block{body: b, index: index}
-		b.blocks[index] = k
+		b.blocks.Set(index, k)
 	}
 	k.pins.Add(1)
 	b.pins++
@@ -194,20 +196,20 @@ func (b *body) unpinLocked(k *block) (last, empty bool) {
 	k.pins.Add(-1)
 	b.pins--
 	b.sweepLocked(k)
-	return b.gone && b.pins == 0, !b.gone && len(b.blocks) == 0
+	return b.gone && b.pins == 0, !b.gone && b.blocks.Len() == 0
 }
 
 // sweepLocked forgets a block of which nothing is left.
 func (b *body) sweepLocked(k *block) {
-	if k.pins.Load() == 0 && k.charge.Load() == 0 && !k.evicting && b.blocks[k.index] == k {
-		delete(b.blocks, k.index)
+	if k.pins.Load() == 0 && k.charge.Load() == 0 && !k.evicting && b.blocks.Get(k.index) == k {
+		b.blocks.Delete(k.index)
 		b.dir.retire(k)
 	}
 }
 
 // bytesLocked is how much of the file is present.
 func (b *body) bytesLocked() (n int64) {
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		n += k.bytes
 	}
 	return n

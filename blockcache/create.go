@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"goosefs/internal/smallmap"
 )
 
 // newSuffix ends the names of files that are being written. Open removes those that a crash left behind.
@@ -323,9 +324,9 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	}
 	var blocks []*block
 	for chunk, record := range w.records {
-		if index := e.info.blockOf(int64(chunk)); b.blocks[index] == nil {
-			b.blocks[index] = &block{body: b, index: index}
-			blocks = append(blocks, b.blocks[index])
+		if index := e.info.blockOf(int64(chunk)); b.blocks.Get(index) == nil {
+			b.blocks.Set(index, &block{body: b, index: index})
+			blocks = append(blocks, b.blocks.Get(index))
 		}
 		k := blocks[len(blocks)-1]
 		k.bytes += e.info.chunkLen(int64(chunk))
@@ -337,10 +338,10 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 	w.data, w.charge = nil, 0
 	e.mu.Lock()
 	alive := !d.isFailed()
-	var before map[int64]*block
+	var before smallmap.Map[int64, *block]
 	if old := w.replaces; alive && old != nil {
 		b.pinned.Store(old.pinned.Load())
-		before, old.successor = maps.Clone(old.blocks), b
+		before, old.successor = old.blocks.Clone(), b
 	}
 	if alive {
 		e.mu.body = b
@@ -354,7 +355,7 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 		return false
 	}
 	for _, k := range blocks {
-		if old := before[k.index]; old != nil {
+		if old := before.Get(k.index); old != nil {
 			d.succeed(k, old, c.touches.Add(1))
 		} else {
 			d.touch(k, c.touches.Add(1))

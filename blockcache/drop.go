@@ -24,7 +24,7 @@ func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 	e.mu.Lock()
 	var k *block
 	if b := e.mu.body; b != nil {
-		if k = b.blocks[index]; k != nil {
+		if k = b.blocks.Get(index); k != nil {
 			bytes = k.bytes
 		}
 	}

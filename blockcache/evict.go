@@ -220,7 +220,7 @@ func (c *Cache) evictBlock(k *block) (freed int64) {
 		c.fds.release(files)
 		return 0
 	}
-	if len(b.blocks) == 1 || b.dir.noPunch.Load() {
+	if b.blocks.Len() == 1 || b.dir.noPunch.Load() {
 		return c.evictBodyLocked(b, files)
 	}
 	c.countEvicted(1, k.bytes)
@@ -256,7 +256,7 @@ func (c *Cache) evictBlock(k *block) (freed int64) {
 func (c *Cache) evictBodyLocked(b *body, files *pair) (freed int64) {
 	if !b.gone {
 		blocks := 0
-		for _, k := range b.blocks {
+		for _, k := range b.blocks.All() {
 			if k.bytes > 0 {
 				blocks++
 			}
@@ -310,7 +310,7 @@ func (b *body) endEvictLocked(k *block, runs []run) (freed int64, empty bool) {
 	b.charge -= freed
 	b.dir.release(freed)
 	b.sweepLocked(k)
-	return freed, len(b.blocks) == 0
+	return freed, b.blocks.Len() == 0
 }
 
 // errHeld says that another process may have the file open.
@@ -386,7 +386,7 @@ func (b *body) detachLocked() (keys []blockKey, idle bool) {
 	}
 	b.gone = true
 	b.countKept(false)
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		b.dir.retire(k)
 		keys = append(keys, blockKey{b.entry.info.ID, k.index})
 	}
@@ -429,7 +429,7 @@ func (c *Cache) unpin(b *body, k *block) {
 	case last:
 		c.retire(b)
 	case empty:
-		c.dropBody(b, func() bool { return len(b.blocks) == 0 })
+		c.dropBody(b, func() bool { return b.blocks.Len() == 0 })
 	}
 }
 

@@ -82,8 +82,8 @@ func (c *Cache) install(b *body) {
 		b.indexPacked()
 	}
 	b.countKept(b.kept.Load())
-	blocks := make([]*block, 0, len(b.blocks))
-	for _, k := range b.blocks {
+	blocks := make([]*block, 0, b.blocks.Len())
+	for _, k := range b.blocks.All() {
 		blocks = append(blocks, k)
 	}
 	slices.SortFunc(blocks, func(x, y *block) int { return cmp.Compare(x.index, y.index) })
@@ -227,13 +227,13 @@ func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
 		return loaded{}, err
 	}
 	b.charge = overhead(h.info, d.quota.Load()) + max(0, diskBytes(stat)-pageSize)
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		b.charge += k.charge.Load()
 	}
 	if lost := h.info.Length - b.bytesLocked(); h.kept && lost > 0 {
 		c.log.Error("lost data that had no other copy", "path", d.dataPath(id), "bytes", lost)
 	}
-	if len(b.blocks) == 0 {
+	if b.blocks.Len() == 0 {
 		return loaded{}, removeBoth(d.indexPath(id), d.dataPath(id))
 	}
 	c.reconcile(b, ds.Blocks*512)
@@ -261,11 +261,11 @@ func (c *Cache) loadRecords(b *body, r io.Reader) error {
 		p, _ := slotOf(chunk)
 		b.paid[p] = true
 		index := info.blockOf(chunk)
-		k := b.blocks[index]
+		k := b.blocks.Get(index)
 		if k == nil {
 			k = &block{body: b, index: index}
 			k.near.Store(near)
-			b.blocks[index] = k
+			b.blocks.Set(index, k)
 		}
 		if !near {
 			k.near.Store(false)
@@ -284,7 +284,7 @@ func (c *Cache) loadRecords(b *body, r io.Reader) error {
 func (c *Cache) reconcile(b *body, onDisk int64) {
 	info := b.entry.info
 	may := overhead(info, b.dir.quota.Load()) - pageSize
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		may += k.charge.Load()
 	}
 	if int64(b.records()) == info.chunks() && onDisk <= may {
@@ -305,7 +305,7 @@ func (c *Cache) reconcile(b *body, onDisk int64) {
 
 // records is how many chunks have one.
 func (b *body) records() (n int) {
-	for _, pg := range b.pages {
+	for _, pg := range b.pages.All() {
 		n += pg.used
 	}
 	return n

@@ -28,7 +28,7 @@ func (f *File) Missing(off, n int64) []Range {
 	}
 	for chunk := first; chunk < end; {
 		p, s := slotOf(chunk)
-		if b.pages[p] == nil { // a page of nothing, in one step
+		if b.pages.Get(p) == nil { // a page of nothing, in one step
 			k := min(end-chunk, pageSlots-s)
 			add(chunk, k)
 			chunk += k

@@ -12,7 +12,7 @@ var errStays = errors.New("the file is incomplete, open in another process, a ne
 func (b *body) movable() bool {
 	b.entry.mu.Lock()
 	defer b.entry.mu.Unlock()
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		if k.near.Load() {
 			return false
 		}
@@ -110,9 +110,9 @@ func (c *Cache) repack(old *body, to *dir, content []byte) error {
 	if err != nil {
 		return err
 	}
-	k := b.blocks[0]
+	k := b.blocks.Get(0)
 	e.mu.Lock()
-	oldBlock := old.blocks[0]
+	oldBlock := old.blocks.Get(0)
 	if old.gone || to.isFailed() {
 		e.mu.Unlock()
 		c.retire(b)

@@ -24,7 +24,7 @@ func (c *Cache) IsNear(id, index int64) bool {
 	if e.mu.body == nil {
 		return false
 	}
-	k := e.mu.body.blocks[index]
+	k := e.mu.body.blocks.Get(index)
 	return k != nil && k.near.Load()
 }
 
@@ -38,7 +38,7 @@ func (f *File) Own(off, n int64) {
 	f.entry.mu.Lock()
 	if b := f.entry.mu.body; b != nil {
 		for index := off / info.BlockSize; index <= (min(off+n, info.Length)-1)/info.BlockSize; index++ {
-			if k := b.blocks[index]; k != nil && k.near.Swap(false) {
+			if k := b.blocks.Get(index); k != nil && k.near.Swap(false) {
 				changed = append(changed, k)
 			}
 		}
@@ -58,7 +58,7 @@ func (f *File) HasNearRoom() bool {
 	var charge, near int64
 	if b != nil {
 		charge = b.charge
-		for _, k := range b.blocks {
+		for _, k := range b.blocks.All() {
 			if k.near.Load() {
 				near += k.charge.Load()
 			}

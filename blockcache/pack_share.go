@@ -33,7 +33,7 @@ func (c *Cache) touchPacked(e *entry) *body {
 	if b == nil || b.packed == nil {
 		return nil
 	}
-	b.dir.readWhole(b.blocks[0], c.touches.Add(1))
+	b.dir.readWhole(b.blocks.Get(0), c.touches.Add(1))
 	return b
 }
 

@@ -76,7 +76,7 @@ func newPackedBody(e *entry, d *dir, p *packed, r pack.Record) *body {
 	k := &block{body: b, bytes: r.Length}
 	k.near.Store(r.Near)
 	k.charge.Store(p.at.Size)
-	b.blocks[0] = k
+	b.blocks.Set(0, k)
 	return b
 }
 
@@ -195,7 +195,7 @@ func (c *Cache) replacePacked(s span, content []byte) error {
 	}
 	c.fds.release(c.fds.add(b, data, index))
 	k := &block{body: b, bytes: e.info.Length}
-	b.blocks[0] = k
+	b.blocks.Set(0, k)
 	for chunk, record := range s.records {
 		b.setSlotLocked(int64(chunk), record)
 		b.trustLocked(int64(chunk), record)

@@ -140,7 +140,7 @@ func (b *body) writableLocked(first, end int64) (at, n int64, result spanResult)
 	info := b.entry.info
 	for at = first; at < end; at++ {
 		slot := b.slotLocked(at)
-		k := b.blocks[info.blockOf(at)]
+		k := b.blocks.Get(info.blockOf(at))
 		switch {
 		case slot == evicting, k != nil && k.evicting:
 			result = spanSkipped

@@ -66,7 +66,7 @@ func (e *entry) blocks() (states []BlockState) {
 	if e.mu.body == nil {
 		return nil
 	}
-	for _, k := range e.mu.body.blocks {
+	for _, k := range e.mu.body.blocks.All() {
 		if k.bytes > 0 {
 			states = append(states, BlockState{e.info.ID, k.index, k.bytes})
 		}
@@ -84,7 +84,7 @@ func (c *Cache) blockBytes(key blockKey) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if b := e.mu.body; b != nil {
-		if k := b.blocks[key.index]; k != nil {
+		if k := b.blocks.Get(key.index); k != nil {
 			return k.bytes
 		}
 	}

@@ -99,7 +99,7 @@ func (b *body) fill(seal uint64, near bool) {
 	k := &block{body: b, bytes: info.Length}
 	k.near.Store(near)
 	k.charge.Store(allocated(info, 0))
-	b.blocks[0] = k
+	b.blocks.Set(0, k)
 }
 
 // dataPath is where the body's data lies.

@@ -76,7 +76,7 @@ func (b *body) ready(files *pair, off, n int64) (ready int64, k *block, err erro
 		return 0, nil, err
 	}
 	first := off / ChunkSize
-	k = b.blocks[e.info.blockOf(first)]
+	k = b.blocks.Get(e.info.blockOf(first))
 	if k == nil || !isRecord(b.slotLocked(first)) {
 		return 0, nil, ErrMiss
 	}

@@ -183,7 +183,7 @@ func TestEvictionIsNotTakenForTampering(t *testing.T) {
 	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 8 * mib, BlockSize: 4 * mib})
 	put(t, f, 0, 8*mib)
 	b := c.lookup(1).mu.body
-	if c.evictBlock(b.blocks[0]) == 0 {
+	if c.evictBlock(b.blocks.Get(0)) == 0 {
 		t.Fatal("nothing was evicted")
 	}
 	wantPart(t, f, 4*mib, 4*mib, 0)

@@ -279,7 +279,7 @@ func discrepancies(c *Cache) (wrong []string) {
 				note("file %d: chunk %d is still %d", e.info.ID, chunk, slot)
 			}
 		}
-		for _, k := range b.blocks {
+		for _, k := range b.blocks.All() {
 			blocks += k.charge.Load()
 			if k.pins.Load() != 0 || k.evicting || k.charge.Load() == 0 {
 				note("file %d: block %d: %d pins, evicting %v, charge %d",
@@ -292,7 +292,7 @@ func discrepancies(c *Cache) (wrong []string) {
 		}
 		charged[b.dir] += b.charge
 		if !b.kept.Load() { // those that are kept never go
-			ranked[b.dir] += len(b.blocks)
+			ranked[b.dir] += b.blocks.Len()
 		}
 		e.mu.Unlock()
 	}

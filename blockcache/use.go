@@ -156,10 +156,10 @@ func (e *entry) blocksIn(off, n int64) (blocks []*block) {
 		}
 	}
 	if first == last {
-		add(b.blocks[first])
+		add(b.blocks.Get(first))
 		return blocks
 	}
-	for _, k := range b.blocks {
+	for _, k := range b.blocks.All() {
 		add(k)
 	}
 	slices.SortFunc(blocks, func(x, y *block) int { return cmp.Compare(x.index, y.index) })

@@ -8,14 +8,14 @@ import (
 // trustsLocked reports whether a chunk was written or verified since the cache was opened.
 func (b *body) trustsLocked(chunk int64) bool {
 	p, s := slotOf(chunk)
-	pg := b.pages[p]
+	pg := b.pages.Get(p)
 	return pg != nil && pg.trusted[s/64]&(1<<(s%64)) != 0
 }
 
 // trustLocked marks a chunk as verified, if it still has the record that was checked.
 func (b *body) trustLocked(chunk int64, record uint64) {
 	p, s := slotOf(chunk)
-	pg := b.pages[p]
+	pg := b.pages.Get(p)
 	if pg == nil || !isRecord(record) || pg.slots[s] != record || b.trustsLocked(chunk) {
 		return
 	}
@@ -25,7 +25,7 @@ func (b *body) trustLocked(chunk int64, record uint64) {
 
 // distrustLocked marks all chunks as not verified, as after a restart.
 func (b *body) distrustLocked() {
-	for _, pg := range b.pages {
+	for _, pg := range b.pages.All() {
 		pg.trusted = [pageSlots / 64]uint64{}
 	}
 	b.trusted = 0

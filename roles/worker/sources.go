@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	sourcesKept = 100_000          // how many files' sources are remembered
+	sourcesKept = 20_000           // how many files' sources are remembered
 	mountKept   = 10 * time.Minute // how long an under file system that nobody reads stays open
 )
 

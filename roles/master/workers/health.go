@@ -92,7 +92,7 @@ func (r *Registry) Stranded() (blocks []Stranded) {
 			continue
 		}
 		for block := range w.kept {
-			served := slices.ContainsFunc(r.mu.locations[wire.FileID(block)][block], func(h holder) bool {
+			served := slices.ContainsFunc(r.mu.locations[wire.FileID(block)].Get(block), func(h holder) bool {
 				return h.bytes >= w.blocks[block] && r.mu.workers[h.worker].serves()
 			})
 			if !served {
@@ -108,7 +108,7 @@ func (r *Registry) Settle(blocks []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, block := range blocks {
-		for _, h := range r.mu.locations[wire.FileID(block)][block] {
+		for _, h := range r.mu.locations[wire.FileID(block)].Get(block) {
 			delete(r.mu.workers[h.worker].kept, block)
 		}
 	}

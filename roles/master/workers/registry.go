@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/smallmap"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/ring"
@@ -24,12 +25,12 @@ type Registry struct {
 
 	mu struct {
 		sync.Mutex
-		workers   map[int64]*worker            // by id
-		locations map[int64]map[int64][]holder // by file id and block id
-		doubled   map[int64]bool               // files in locations of which two hosts have kept a block
-		ring      *ring.Ring                   // of live workers; nil: to be made
-		nodes     map[string][]*worker         // by host: those of the ring that tell it
-		changed   chan struct{}                // closed and replaced when places go away
+		workers   map[int64]*worker      // by id
+		locations map[int64]blockHolders // by file id
+		doubled   map[int64]bool         // files in locations of which two hosts have kept a block
+		ring      *ring.Ring             // of live workers; nil: to be made
+		nodes     map[string][]*worker   // by host: those of the ring that tell it
+		changed   chan struct{}          // closed and replaced when places go away
 	}
 }
 
@@ -83,6 +84,9 @@ func NewSession() *Session {
 	return &Session{Commands: make(chan *clusterpb.WorkerOrders, commandQueue), Wake: make(chan struct{}, 1)}
 }
 
+// blockHolders has the holders of the blocks of one file, by block id.
+type blockHolders = smallmap.Map[int64, []holder]
+
 // holder is a worker with bytes of a block.
 type holder struct {
 	worker int64
@@ -94,7 +98,7 @@ type holder struct {
 func New(timeout time.Duration, virtualNodes int, now time.Time) *Registry {
 	r := &Registry{timeout: timeout, since: now, virtualNodes: virtualNodes}
 	r.mu.workers = make(map[int64]*worker)
-	r.mu.locations = make(map[int64]map[int64][]holder)
+	r.mu.locations = make(map[int64]blockHolders)
 	r.mu.doubled = make(map[int64]bool)
 	r.mu.changed = make(chan struct{})
 	return r
@@ -189,7 +193,7 @@ func (r *Registry) FilesByWorker() map[*Session][]int64 {
 func (r *Registry) setLocationLocked(w *worker, block int64, held holder) {
 	file := wire.FileID(block)
 	blocks := r.mu.locations[file]
-	holders := slices.DeleteFunc(blocks[block], func(h holder) bool { return h.worker == w.id })
+	holders := slices.DeleteFunc(blocks.Get(block), func(h holder) bool { return h.worker == w.id })
 	if held.bytes > 0 {
 		w.blocks[block] = held.bytes
 		holders = append(holders, held)
@@ -197,19 +201,16 @@ func (r *Registry) setLocationLocked(w *worker, block int64, held holder) {
 		delete(w.blocks, block)
 		delete(w.kept, block)
 	}
-	switch {
-	case len(holders) > 0:
-		if blocks == nil {
-			blocks = make(map[int64][]holder)
-			r.mu.locations[file] = blocks
-		}
-		blocks[block] = holders
-	case blocks != nil:
-		delete(blocks, block)
-		if len(blocks) == 0 {
-			delete(r.mu.locations, file)
-			delete(r.mu.doubled, file)
-		}
+	if len(holders) > 0 {
+		blocks.Set(block, holders)
+	} else {
+		blocks.Delete(block)
+	}
+	if blocks.Len() > 0 {
+		r.mu.locations[file] = blocks
+	} else {
+		delete(r.mu.locations, file)
+		delete(r.mu.doubled, file)
 	}
 }
 
@@ -272,7 +273,7 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 		block := wire.BlockID(file, i)
 		var at, avoided, near []Location
 		var most int64
-		holders := slices.Clone(r.mu.locations[file][block])
+		holders := slices.Clone(r.mu.locations[file].Get(block))
 		slices.SortStableFunc(holders, func(a, b holder) int { return cmp.Compare(b.bytes, a.bytes) })
 		for _, h := range holders {
 			w := r.mu.workers[h.worker]

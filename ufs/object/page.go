@@ -74,11 +74,10 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 	}
 	found = q.room
 	err = u.do(ctx, op, name, func(ctx context.Context, c *call) error {
-		at := &place{resume: resume}
+		at := &place{resume: resume, objects: found[:0]}
 		first, cancel := context.WithCancel(context.WithValue(ctx, placeKey{}, at))
 		defer cancel()
 		c.onePage = cancel
-		found = found[:0]
 		for o := range u.store.ListObjectsIter(first, u.opt.Bucket, list) {
 			if c.pages > 1 {
 				break
@@ -86,13 +85,13 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 			if o.Err != nil {
 				return o.Err
 			}
-			found = append(found, o)
+			at.objects = append(at.objects, o)
 		}
 		if strings.HasPrefix(c.header.Get("Server"), "SeaweedFS") {
 			u.leftovers.Store(true)
 		}
 		u.clock.set(c.header)
-		token, more = at.asked, c.pages > 1
+		found, token, more = at.objects, at.asked, c.pages > 1
 		return ctx.Err()
 	})
 	if more && list.UseV1 && token == list.StartAfter && len(found) > 0 { // only common prefixes, and no NextMarker
@@ -106,6 +105,8 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 type place struct {
 	resume string // the token to begin with; "": none, or the library has it
 	asked  string // the token or marker of the library's last request
+
+	objects []minio.ObjectInfo // of the page, so far: [cutObjects] finds most, and the library the rest
 }
 
 type placeKey struct{}
@@ -122,7 +123,11 @@ func (p paging) RoundTrip(r *http.Request) (*http.Response, error) {
 	if at.resume == "" {
 		asked := r.URL.Query()
 		at.asked = asked.Get("continuation-token") + asked.Get("marker")
-		return p.next.RoundTrip(r)
+		answer, err := p.next.RoundTrip(r)
+		if err == nil && answer.StatusCode == http.StatusOK {
+			at.objects = takeObjects(answer, at.objects[:0])
+		}
+		return answer, err
 	}
 	body, err := xml.Marshal(struct {
 		XMLName               xml.Name `xml:"ListBucketResult"`

@@ -42,7 +42,7 @@ func (p pin) version() ufs.Version {
 	case p.id != "":
 		return ufs.Version(fmt.Sprintf("v%d:%s %s", p.size, p.id, p.etag))
 	}
-	return ufs.Version(fmt.Sprintf("e%d:%s", p.size, p.etag))
+	return ufs.Version("e" + strconv.FormatInt(p.size, 10) + ":" + p.etag)
 }
 
 // parsePin takes a version apart.

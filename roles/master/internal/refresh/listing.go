@@ -16,8 +16,9 @@ type listing struct {
 	dir         metastore.Resolution
 	rel         string // in a flat listing
 
-	waiting []ufs.Info        // known entries that are not compared yet
-	inodes  []metastore.Inode // theirs
+	stored  storedPage
+	waiting []ufs.Info         // known entries that are not compared yet
+	inodes  []*metastore.Inode // theirs
 	seed    maphash.Seed
 	seen    []uint64 // hashes of the names that both have
 
@@ -26,7 +27,11 @@ type listing struct {
 }
 
 func (c *comparison) open(dir metastore.Resolution, rel string) *listing {
-	return &listing{comparison: c, dir: dir, rel: rel, seed: maphash.MakeSeed()}
+	expected := min(dir.Inode.Children, page)
+	return &listing{
+		comparison: c, dir: dir, rel: rel, seed: maphash.MakeSeed(),
+		waiting: make([]ufs.Info, 0, expected), inodes: make([]*metastore.Inode, 0, expected), seen: make([]uint64, 0, expected),
+	}
 }
 
 func (l *listing) known() bool { return l.comparison != nil }
@@ -47,19 +52,19 @@ func (l *listing) add(ctx context.Context, u ufs.UFS, info ufs.Info) error {
 		l.all = loaded
 		return nil
 	}
-	r, err := l.Namespace.Resolve(path.Join(l.dir.Path, info.Name))
+	n, err := l.stored.find(l.Namespace, l.dir, info.Name)
 	if err != nil {
 		return err
 	}
-	if r.Inode != nil {
+	if n != nil {
 		l.seen = append(l.seen, maphash.String(l.seed, info.Name))
 	}
 	switch {
-	case exempt(r):
-	case r.Inode != nil:
-		l.waiting, l.inodes = append(l.waiting, info), append(l.inodes, *r.Inode)
+	case exempt(metastore.Resolution{Inode: n}):
+	case n != nil:
+		l.waiting, l.inodes = append(l.waiting, info), append(l.inodes, n)
 	case loaded:
-		l.note(info.Name)
+		return l.confirmDifference(info.Name)
 	}
 	if len(l.waiting) < page {
 		return nil
@@ -67,13 +72,25 @@ func (l *listing) add(ctx context.Context, u ufs.UFS, info ufs.Info) error {
 	return l.compareWaiting(ctx, u)
 }
 
+// confirmDifference notes a name that differs, unless it is exempt. A stored page does not show whether a change of it is pending.
+func (l *listing) confirmDifference(name string) error {
+	r, err := l.Namespace.Resolve(path.Join(l.dir.Path, name))
+	if err == nil && !exempt(r) {
+		l.note(name)
+	}
+	return err
+}
+
 func (l *listing) compareWaiting(ctx context.Context, u ufs.UFS) error {
 	if err := l.Loader.Describe(ctx, u, l.dir, l.waiting, l.began); err != nil {
 		return err
 	}
 	for i, info := range l.waiting {
-		if info.Omitted != nil || !l.Loader.Same(l.mount, &l.inodes[i], info) {
-			l.note(info.Name)
+		if l.all || info.Omitted == nil && l.Loader.Same(l.mount, l.inodes[i], info) {
+			continue
+		}
+		if err := l.confirmDifference(info.Name); err != nil {
+			return err
 		}
 	}
 	l.waiting, l.inodes = l.waiting[:0], l.inodes[:0]
@@ -93,11 +110,14 @@ func (l *listing) note(name string) {
 
 // finish compares the last entries, and notes the known ones that the listing lacks.
 func (l *listing) finish(ctx context.Context, u ufs.UFS) error {
-	defer func() { l.waiting, l.inodes, l.seen = nil, nil, nil }()
+	defer func() { l.stored, l.waiting, l.inodes, l.seen = storedPage{}, nil, nil, nil }()
 	if !l.all && len(l.waiting) > 0 {
 		if err := l.compareWaiting(ctx, u); err != nil {
 			return err
 		}
+	}
+	if l.stored.whole() && len(l.seen) == len(l.stored.children) {
+		return nil
 	}
 	slices.Sort(l.seen)
 	for after, full := "", true; full && !l.all; {

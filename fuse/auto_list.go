@@ -11,6 +11,7 @@ import (
 
 const (
 	autoListAfter   = 16 // names that were asked for one by one before their directory is listed
+	autoListAgain   = 2  // the same, at least, for a directory whose listing has grown old
 	autoListEntries = 64 // entries that are read for each of these: they cost about what it did
 )
 
@@ -24,9 +25,14 @@ type autoList struct {
 }
 
 // missed notes that a name was asked for. The directory is to be listed, up to so many entries; 0: not now.
-func (s *autoList) missed() (most int) {
+// had is how many entries its old listing has; 0: there is none.
+func (s *autoList) missed(had int) (most int) {
+	after := autoListAfter
+	if had > 0 {
+		after = min(after, max(autoListAgain, had/autoListEntries+1))
+	}
 	s.asked++
-	if s.running || s.asked < max(autoListAfter, s.next) {
+	if s.running || s.asked < max(after, s.next) {
 		return 0
 	}
 	s.running = true
@@ -48,10 +54,10 @@ type autoLists struct {
 	nodes map[uint64]*autoList
 }
 
-// autoListsMax is of how many directories is known what was asked for.
-const autoListsMax = 1000
+// autoListsMax is of how many directories is known what was asked for. An epoch in random order visits all of its own in turn.
+const autoListsMax = 50_000
 
-func (a *autoLists) missed(dir uint64) (most int) {
+func (a *autoLists) missed(dir uint64, had int) (most int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.nodes[dir] == nil {
@@ -60,7 +66,7 @@ func (a *autoLists) missed(dir uint64) (most int) {
 		}
 		a.nodes[dir] = &autoList{}
 	}
-	return a.nodes[dir].missed()
+	return a.nodes[dir].missed(had)
 }
 
 func (a *autoLists) ended(dir uint64, kept bool) {
@@ -76,7 +82,11 @@ func (n node) missed() {
 	if !n.m.trust.confirmed(n.m.trust.now()) {
 		return // nothing would be kept
 	}
-	if most := n.m.autoLists.missed(n.id); most > 0 {
+	had := 0
+	if old := n.lastListing(); old != nil {
+		had = old.list.count
+	}
+	if most := n.m.autoLists.missed(n.id, had); most > 0 {
 		go n.listNames(most)
 	}
 }
@@ -115,5 +125,6 @@ func (m *view) listAndCache(ctx context.Context, at string, ino uint64, each fun
 			entry.list = encodedDir{path: at}
 		}
 	}
+	entry.list.trim()
 	return usual && m.trust.confirmed(asked) && ctx.Err() == nil && m.dirs.commit(entry, asked, learned)
 }

@@ -3,6 +3,7 @@ package fuse
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"goosefs/test/wait"
 
@@ -16,7 +17,7 @@ func TestAutoListIsCheap(t *testing.T) {
 		asked, read := 0, 0
 		for known := false; !known; {
 			asked++
-			if most := s.missed(); most > 0 {
+			if most := s.missed(0); most > 0 {
 				known = most >= entries
 				read += min(most, entries)
 				s.ended(known)
@@ -31,10 +32,62 @@ func TestAutoListIsCheap(t *testing.T) {
 	}
 	s := autoList{}
 	for range autoListAfter - 1 {
-		s.missed()
+		s.missed(0)
 	}
-	if s.missed() == 0 || s.missed() != 0 {
+	if s.missed(0) == 0 || s.missed(0) != 0 {
 		t.Error("two list a directory at once")
+	}
+}
+
+func TestOldListingIsRenewedSoon(t *testing.T) {
+	for had, want := range map[int]int{1: 2, 100: 2, 500: 8, 100_000: autoListAfter} {
+		var s autoList
+		asked, most := 0, 0
+		for ; most == 0; asked++ {
+			most = s.missed(had)
+		}
+		if asked != want || asked < autoListAfter && most < had {
+			t.Errorf("%d entries: %d are listed after %d names, want all after %d", had, most, asked, want)
+		}
+	}
+}
+
+func TestEpochOverManyDirectoriesListsThem(t *testing.T) {
+	const dirs = 10_000
+	var lists autoLists
+	listed := 0
+	for i := range dirs * autoListAfter {
+		if lists.missed(uint64(i%dirs), 0) > 0 {
+			listed++
+		}
+	}
+	if listed != dirs {
+		t.Errorf("%d of %d directories are listed", listed, dirs)
+	}
+}
+
+// The kernel believes a name for all of its time. An open must not ask the masters in the second half of that.
+func TestListingServesOpensAsLongAsTheKernel(t *testing.T) {
+	tree := newMemTree()
+	tree.put("/d/f", []byte("x"))
+	_, m := mounted(t, tree, Options{Root: "/d"})
+	wait.Until(t, "changes are heard", func() bool { return m.Stats().Watched })
+	root := m.root()
+	root.listNames(10)
+	var out gofuse.EntryOut
+	if errno := root.lookup(t.Context(), "f", &out); errno != 0 {
+		t.Fatal(errno)
+	}
+	for _, test := range []struct {
+		age   time.Duration
+		stats int
+	}{{defaultLifetime * 3 / 4, 0}, {defaultLifetime, 1}} {
+		root.m.answers.drop(out.NodeId)
+		root.lastListing().learned = time.Now().Add(-test.age)
+		before := tree.count("stat")
+		if _, err := (node{root.m, out.NodeId}).verified(t.Context()); err != nil || tree.count("stat")-before != test.stats {
+			t.Errorf("after %s: %d stats, %v", test.age, tree.count("stat")-before, err)
+		}
 	}
 }
 

@@ -51,16 +51,25 @@ func (c *dirCache) find(at string, ino uint64) *cachedDir {
 }
 
 // cachedListing is what the directory cache has of a directory, if it may be believed.
-func (n node) cachedListing() *cachedDir {
+// The kernel is told only what has half of its time left.
+func (n node) cachedListing() *cachedDir { return n.listingWithin(n.m.opts.AttrTimeout / 2) }
+
+// listingWithin is the confirmed listing of a directory, if it is younger than an age.
+func (n node) listingWithin(age time.Duration) *cachedDir {
+	e := n.lastListing()
+	if e == nil || !n.m.trust.confirmed(e.asked) || time.Since(e.learned) >= age {
+		return nil
+	}
+	return e
+}
+
+// lastListing is what the directory cache has of a directory, however old.
+func (n node) lastListing() *cachedDir {
 	at := n.path()
 	if at == "" {
 		return nil
 	}
-	e := n.m.dirs.find(at, n.ino())
-	if e == nil || !n.m.trust.confirmed(e.asked) || time.Since(e.learned) >= n.m.opts.AttrTimeout/2 {
-		return nil
-	}
-	return e
+	return n.m.dirs.find(at, n.ino())
 }
 
 // begin is called before a listing is asked for. keep puts it here when all of it has come, unless a push was faster.

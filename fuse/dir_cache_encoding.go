@@ -107,6 +107,17 @@ func (s *encodedDir) room(n int) *[]byte {
 	return &s.pieces[len(s.pieces)-1]
 }
 
+// trim gives back the room for further entries.
+func (s *encodedDir) trim() {
+	if len(s.pieces) == 0 {
+		return
+	}
+	last := &s.pieces[len(s.pieces)-1]
+	s.bytes -= int64(cap(*last))
+	*last, s.scratch = slices.Clone(*last), nil
+	s.bytes += int64(cap(*last))
+}
+
 // appendBytes appends bytes and, before them, how many.
 func appendBytes[T string | []byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)

@@ -17,7 +17,7 @@ import (
 
 const (
 	nodesShare    = 5                      // nodes take at most so much of the mount's memory, a fifth
-	listingsShare = 10                     // and listings
+	listingsShare = 7                      // and listings, of about as many names
 	draftsShare   = 16                     // and files that were written, which the next process has to read about, too
 	draftBytes    = 1000                   // of such a file, about
 	nodeBytes     = 100                    // of a node, about

@@ -95,7 +95,7 @@ func (n node) lastAnswer() *answer {
 	if !ok || known.dir == 0 {
 		return nil
 	}
-	e := node{n.m, known.dir}.cachedListing()
+	e := node{n.m, known.dir}.listingWithin(n.m.opts.AttrTimeout) // for as long as the kernel believes it
 	if e == nil {
 		return nil
 	}

@@ -13,9 +13,9 @@ import (
 const (
 	// mappedMost is how much of the database may count as this process's memory.
 	// Pages of the mapping that were read stay resident, in the end all of them.
-	mappedMost = 512 << 20
+	mappedMost = 256 << 20
 
-	mappedCheck = 10 * time.Second
+	mappedCheck = 2 * time.Second
 )
 
 // trimMapping takes the pages of the database out of this process's memory if

@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// A master's garbage collector runs when there is garbageRoom and a third of the live heap in garbage.
-	garbageRoom = 48 << 20
+	// A master's garbage collector runs when there is garbageRoom and a third of the live heap in garbage, and another half of it up to
+	// garbageSpare. A collection marks all that lives, so its cost for each call would otherwise grow with the number of cached files.
+	garbageRoom  = 48 << 20
+	garbageSpare = 192 << 20
 
 	// A mount's runs when the live heap and garbage take a fifth of the mount's memory. At least a quarter of the live heap may be garbage.
 	mountHeapShare = 5
@@ -36,7 +38,7 @@ func capMemory(most int64) { debug.SetMemoryLimit(min(most, debug.SetMemoryLimit
 // gcPercent is GOGC for a heap with this many live bytes. With Go's default, 100, a small heap is collected many times a
 // second, and a large one doubles.
 func gcPercent(live uint64) int {
-	room := garbageRoom + live/3
+	room := garbageRoom + live/3 + min(live/2, garbageSpare)
 	return int(min(gcPercentMost, 100*room/max(live, 1)))
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 func TestGCPercent(t *testing.T) {
-	for live, want := range map[uint64]int{0: 400, 1 << 20: 400, 64 << 20: 108, 192 << 20: 58, 4 << 30: 34} {
+	for live, want := range map[uint64]int{0: 400, 1 << 20: 400, 64 << 20: 158, 192 << 20: 108, 4 << 30: 39} {
 		if got := gcPercent(live); got != want {
 			t.Errorf("%d bytes in use: %d%%, want %d%%", live, got, want)
 		}

@@ -126,6 +126,9 @@ func (m *Master) unmount(ctx context.Context, c metastore.RemoveMount, discard b
 	if c.Path, err = metastore.CleanPath("unmount", c.Path); err == nil {
 		err = m.checkDiskSpace()
 	}
+	if err == nil {
+		err = m.checkUnmount(c.Path)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -4,18 +4,43 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"syscall"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/ufs/frozen"
 )
 
 // With [Options.ReadOnly] no call changes anything in a mount, whatever the mount's own setting is. The option is not in the
 // namespace, so no call can lift it. Changes that were pending before still reach their under file systems.
+//
+// Frozen states are exempt, because they have no source and keep their images in the cache. Their directory then cannot be unmounted:
+// a change that was admitted for it would go to the source around it.
 
 // readOnly says whether callers cannot change what is in a mount.
 func (m *Master) readOnly(mount metastore.Mount) bool {
-	return mount.ReadOnly || m.options.ReadOnly && mount.ID != 0
+	return mount.ReadOnly || m.options.ReadOnly && mount.ID != 0 && !isFrozenState(mount)
+}
+
+func isFrozenState(mount metastore.Mount) bool {
+	return frozen.Is(mount.UFS) && inFrozenDir(mount.Path)
+}
+
+func inFrozenDir(p string) bool { return p == frozen.Dir || within(p, frozen.Dir) }
+
+// checkUnmount refuses to remove the directory of frozen states, if this master is read-only.
+func (m *Master) checkUnmount(p string) error {
+	if !m.options.ReadOnly || p != frozen.Dir || !hasFrozenDir(m.store.Mounts()) {
+		return nil
+	}
+	return &metastore.Error{
+		Text: frozen.Dir + " stays mounted while goosefs.master.readonly is true; drop its states with goosefs fs freeze --drop", Err: pathErr("unmount", p, syscall.EROFS),
+	}
+}
+
+func hasFrozenDir(mounts []metastore.Mount) bool {
+	return slices.ContainsFunc(mounts, func(mount metastore.Mount) bool { return mount.Path == frozen.Dir && isFrozenState(mount) })
 }
 
 // checkWritable refuses a change of a path in a mount, if this master is read-only. A recursive one is refused above a mount, too.
@@ -24,7 +49,12 @@ func (m *Master) checkWritable(op, p string, recursive bool) error {
 		return nil
 	}
 	p = clean(p)
-	for _, mount := range m.store.Mounts() {
+	mounts := m.store.Mounts()
+	exempt := inFrozenDir(p) && hasFrozenDir(mounts)
+	for _, mount := range mounts {
+		if exempt && (isFrozenState(mount) || !inFrozenDir(mount.Path)) {
+			continue
+		}
 		if p == mount.Path || within(p, mount.Path) || recursive && within(mount.Path, p) {
 			return &metastore.Error{
 				Text: fmt.Sprintf("A write operation on %s under a readonly mount point %s is not allowed: goosefs.master.readonly is true; "+

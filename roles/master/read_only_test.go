@@ -14,6 +14,7 @@ import (
 	"goosefs/roles/apply"
 	"goosefs/roles/master"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/ufs/mem"
 )
 
@@ -92,6 +93,29 @@ func TestReadOnlyMaster(t *testing.T) {
 	wantNames(t, f, "/a", true, "d", "f")
 	if !has(t, source, "d/f") {
 		t.Error("d/f has left the source")
+	}
+}
+
+// Images of snapshots are made for read-only datasets, too.
+func TestReadOnlyMasterKeepsFrozenStates(t *testing.T) {
+	t.Parallel()
+	root := dataset(t)
+	states, err := frozen.New(frozen.DirURI, nil, nil)
+	must(t, err)
+	sources := map[string]ufs.UFS{"mem://root": root, "mem://data": dataset(t), frozen.DirURI: states}
+	f, ctx := alone(t, func(o *master.Options) { o.ReadOnly = true }, sources).FS, t.Context()
+	mkdir := func(p string) error { return f.Mkdir(ctx, p, client.MkdirOptions{Recursive: true}) }
+	want(t, mkdir(frozen.Dir+"/d"), syscall.EROFS, "")
+
+	must(t, f.Mount(ctx, frozen.Dir, frozen.DirURI, client.MountOptions{}))
+	must(t, f.SetAttributes(ctx, frozen.Dir, client.Attributes{Mode: new(uint32(0o700))}))
+	want(t, mkdir(frozen.Dir+"x"), syscall.EROFS, "")
+	want(t, f.Unmount(ctx, frozen.Dir), syscall.EROFS, "stays mounted")
+	must(t, f.Mount(ctx, frozen.Dir+"/source", "mem://data", client.MountOptions{}))
+	want(t, mkdir(frozen.Dir+"/source/e"), syscall.EROFS, "")
+	want(t, f.Remove(ctx, frozen.Dir, client.RemoveOptions{Recursive: true}), syscall.EBUSY, "")
+	if has(t, root, frozen.Dir[1:]) {
+		t.Error("the source has the directory of frozen states")
 	}
 }
 

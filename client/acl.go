@@ -14,6 +14,17 @@ type ACLEntry struct {
 	Default bool   // about what is made in the directory, not about the directory
 }
 
+// ModeWithoutACL is the mode to show to those who check no access control list. It has the rights of the group itself, where Mode has the mask.
+func (i Info) ModeWithoutACL() uint32 {
+	mode := i.Mode
+	for _, e := range i.ACL {
+		if e.Kind == ACLOwningGroup {
+			mode &^= 0o070 &^ (e.Rights << 3)
+		}
+	}
+	return mode
+}
+
 // ACLKind says whom an entry is about.
 type ACLKind = pb.PAclEntryType
 

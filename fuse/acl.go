@@ -24,7 +24,7 @@ type modeTree struct {
 
 func (t modeTree) show(info client.Info) client.Info {
 	if !t.masks {
-		info = withGroupMode(info)
+		info.Mode = info.ModeWithoutACL()
 	}
 	if info.MountPoint && t.source != nil {
 		info = t.source(info)
@@ -45,15 +45,6 @@ func (t modeTree) List(ctx context.Context, path string, o client.StatOptions) i
 			}
 		}
 	}
-}
-
-func withGroupMode(info client.Info) client.Info {
-	for _, e := range info.ACL {
-		if e.Kind == client.ACLOwningGroup {
-			info.Mode &^= 0o070 &^ (e.Rights << 3)
-		}
-	}
-	return info
 }
 
 const (

@@ -60,7 +60,7 @@ func (m *view) shown(info client.Info) client.Info {
 		info = m.changes.shown(info)
 	}
 	if !m.opts.ACL {
-		info = withGroupMode(info)
+		info.Mode = info.ModeWithoutACL()
 	}
 	return info
 }

@@ -155,7 +155,7 @@ func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o
 			return
 		}
 		e := frozen.Entry{
-			Path: strings.TrimPrefix(strings.TrimPrefix(i.Path, tree), "/"), ID: i.ID, Length: i.Length, Kind: fs.FileMode(i.Mode).Perm(),
+			Path: strings.TrimPrefix(strings.TrimPrefix(i.Path, tree), "/"), ID: i.ID, Length: i.Length, Kind: fs.FileMode(i.ModeWithoutACL()).Perm(),
 			Modified: i.Modified, UID: owners.number(i.Owner), GID: groups.number(i.Group), Target: i.Symlink,
 		}
 		switch {

@@ -113,7 +113,7 @@ func TestHadoopNeighbors(t *testing.T) {
 	}
 }
 
-// Hadoop copies what came through the S3 proxy, whole and in parts (java/hadoop/Copy.java). The proxy and a mount read the copies.
+// Hadoop copies a snapshot of what came through the S3 proxy, whole and in parts (java/hadoop/Copy.java). The proxy and a mount read the copies.
 func TestHadoopAndS3(t *testing.T) {
 	c := start(t, 1, 2)
 	key := c.accessKey()
@@ -131,8 +131,12 @@ func TestHadoopAndS3(t *testing.T) {
 		must(t, err)
 	}
 
-	data := "gfs://" + c.addresses(c.ports.master) + "/data"
-	c.java(t, engines.Hadoop, "Copy", "Copy", data+"/in", data+"/out")
+	if said := c.goosefs("snapshot", "create", "--pin", "/data/in", "v1"); !strings.Contains(said, "cached and pinned") {
+		t.Fatal(said)
+	}
+	must(t, s3.RemoveObject(t.Context(), "data", "in/parts", minio.RemoveObjectOptions{}))
+	root := "gfs://" + c.addresses(c.ports.master)
+	c.java(t, engines.Hadoop, "Copy", "Copy", root+"/.snapshots/v1", root+"/data/out")
 
 	for name, want := range objects {
 		object, err := s3.GetObject(t.Context(), "data", "out/"+name, minio.GetObjectOptions{})

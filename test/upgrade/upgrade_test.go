@@ -45,6 +45,9 @@ const firstRelease = "fa75545"
 // olderFormat has the releases that cannot read the journal once TestUpgrade has run a job on the upgraded cluster.
 var olderFormat = []string{firstRelease, "4efe300"}
 
+// beforeSnapshots has the releases without snapshots. With any other, the snapshot is made before the upgrade.
+var beforeSnapshots = []string{firstRelease, "4efe300", "7ddcc54"}
+
 // releases runs a test for each version to upgrade from. old and now are the paths of the programs.
 func releases(t *testing.T, test func(t *testing.T, old, now, commit string)) {
 	if *released == "" {
@@ -79,6 +82,10 @@ func upgrade(t *testing.T, old, now, commit string) {
 	if _, err := c.run(old, "fs", "mount", "--readonly", "/web", server.URL+"/"); err != nil {
 		t.Fatal(err)
 	}
+	withSnapshots := !slices.Contains(beforeSnapshots, commit)
+	if withSnapshots {
+		c.makeSnapshot(old)
+	}
 	c.start(old, "fuse", "h1")
 	l := newLoad(c, dataset)
 	l.begin(old, now)
@@ -93,6 +100,12 @@ func upgrade(t *testing.T, old, now, commit string) {
 		_, err := c.run(now, "fs", "distributedLoad", "/web")
 		if refused := err != nil && strings.Contains(err.Error(), "upgrade"); refused != first || !refused && err != nil {
 			t.Errorf("a job, while masters are old: %v", err)
+		}
+		if !withSnapshots {
+			_, err = c.run(now, "snapshot", "create", "/web", "kept")
+			if err == nil || !strings.Contains(err.Error(), "upgrade") {
+				t.Errorf("a snapshot, while masters are old: %v", err)
+			}
 		}
 		c.replace(now, h)
 		l.goOn()
@@ -115,9 +128,37 @@ func upgrade(t *testing.T, old, now, commit string) {
 		l.goOn()
 		c.stop("master", "h2")
 	}
+	if !withSnapshots {
+		c.start(now, "master", "h2")
+		c.healthy()
+		c.makeSnapshot(now)
+		c.stop("master", "h2")
+	}
 	c.start(now, "master", "h2")
 	c.healthy()
+	c.elect(now, "h2")
 	l.goOn()
+	c.checkSnapshot(now, dataset)
+}
+
+// makeSnapshot makes one of the web directory.
+func (c *cluster) makeSnapshot(binary string) {
+	c.t.Helper()
+	if _, err := c.run(binary, "snapshot", "create", "/web", "kept"); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// checkSnapshot reads that snapshot through the mount, and verifies it.
+func (c *cluster) checkSnapshot(binary string, dataset map[string][]byte) {
+	c.t.Helper()
+	for name, want := range dataset {
+		got, err := os.ReadFile(filepath.Join(c.mount, ".snapshots/kept", name))
+		must(c.t, same(name, got, want, err))
+	}
+	if said, err := c.run(binary, "snapshot", "verify", "kept"); err != nil || !strings.Contains(said, fmt.Sprintf("all %d files", len(dataset))) {
+		c.t.Errorf("the snapshot after the upgrade: %s, %v", said, err)
+	}
 }
 
 // replaceMount mounts with another program. With lingers, the old one goes on serving a file that is open meanwhile.

@@ -176,10 +176,11 @@ func dropImage(ctx context.Context, c cluster, one snapshot) error {
 
 func snapshotImageVerb() verb {
 	return verb{
-		name: "image", args: "<name>",
+		name: "image", args: "[--load] <name>",
 		summary:  "make the image of a snapshot, from which small files are read as fast as from a disk",
-		about:    "goosefs fuse --snapshot mounts it where the host can. It is a frozen state, which only the cache has. An earlier image is replaced.",
-		examples: []string{"goosefs snapshot image v3"},
+		about:    "Pods and goosefs fuse --snapshot mount it where the host can. It is a frozen state, which only the cache has. An earlier image is replaced.",
+		examples: []string{"goosefs snapshot image --load v3"},
+		flags:    func() []cli.Flag { return []cli.Flag{toggle("load", "also cache the contents of the image")} },
 		min:      1, max: 1,
 		run: withSnapshot(makeImage),
 	}
@@ -189,7 +190,35 @@ func makeImage(ctx context.Context, s *session, c clientCluster, one snapshot) e
 	if err := dropImage(ctx, c, one); err != nil {
 		return err
 	}
-	return s.freeze(ctx, c, one.At, one.imagePath())
+	// Asked first: if the snapshot is replaced meanwhile, the image is taken for that of neither.
+	root, err := c.Stat(ctx, one.At, client.StatOptions{})
+	if err != nil {
+		return err
+	}
+	if err := s.freeze(ctx, c, one.At, one.imagePath()); err != nil {
+		return err
+	}
+	err = store(ctx, c, join(one.imagePath(), frozen.RootFile), strings.NewReader(strconv.FormatInt(root.FileNumber(), 10)+"\n"))
+	if err != nil || !s.flags.Bool("load") {
+		return err
+	}
+	return loadImage(ctx, s, c, one)
+}
+
+func loadImage(ctx context.Context, s *session, c clientCluster, one snapshot) error {
+	data, err := c.Stat(ctx, join(one.imagePath(), frozen.Data), client.StatOptions{})
+	if err != nil {
+		return err
+	}
+	m := s.startMeter("Loading the image of "+one.Name, data.Length, inBytes)
+	err = c.Load(ctx, data, m.add)
+	if m.stop(err == nil); err == nil {
+		err = checkLoaded(ctx, s, []string{data.Path}, true)
+	}
+	if err != nil {
+		return err
+	}
+	return s.sayf("Its contents are cached\n")
 }
 
 func snapshotStoreVerb() verb {

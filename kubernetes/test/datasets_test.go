@@ -20,7 +20,7 @@ func sharedDataset(t *testing.T, n node) {
 	owner.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: GooseFSRuntime, metadata: {name: d}, spec: {replicas: 1,
   master: {` + here + `}, worker: {` + here + `}, fuse: {` + here + `}, tieredstore: {levels: [{mediumtype: HDD, path: /mnt/owner/cache, quota: 1G}]}}}`)
 	reader.apply(`{apiVersion: data.fluid.io/v1alpha1, kind: Dataset, metadata: {name: ref}, spec: {mounts: [{name: ref, mountPoint: "dataset://owner/d"}]}}`)
-	reader.awaitSaid("Bound", "get", "dataset", "ref", "-o", "jsonpath={.status.phase}")
+	reader.awaitSaid("is Bound", "get", "dataset", "ref", "-o", "jsonpath=is {.status.phase}")
 	reader.apply(`{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {` + here + `, terminationGracePeriodSeconds: 0,
   containers: [{name: c, image: "localhost/busybox:1", command: [sleep, "100000"], volumeMounts: [{name: v, mountPath: /data}, {name: v, mountPath: /part, subPath: src}]}],
   volumes: [{name: v, persistentVolumeClaim: {claimName: ref, readOnly: true}}]}}`)

@@ -69,6 +69,7 @@ func TestOperator(t *testing.T) {
 			{"DiscardPending", func(_ *testing.T, n node) { discardPending(n) }},
 			{"Tenant", tenant},
 			{"Links", links},
+			{"Snapshot", snapshot},
 			{"SharedDataset", sharedDataset},
 			{"Orphans", func(_ *testing.T, n node) { deleteOrphans(n) }},
 		} {

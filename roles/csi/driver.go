@@ -24,6 +24,8 @@ type Options struct {
 	Node    string // the name of the node
 	Release string // of this program
 	Log     *slog.Logger
+
+	NoImages bool // snapshots are always shown through FUSE
 }
 
 // Driver serves the kubelet of a node.

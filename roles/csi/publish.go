@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -40,7 +41,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 		}
 	}
 	shown := make(chan error, 1)
-	go func() { shown <- show(point, v, r.TargetPath) }() // stays behind if the server leaves, until the next one comes
+	go func() { shown <- d.show(point, v, r.TargetPath) }() // stays behind if the server leaves, until the next one comes
 	select {
 	case err = <-shown:
 	case <-ctx.Done():
@@ -72,7 +73,7 @@ func requireReadOnly(point string, v volume) error {
 }
 
 // show makes a volume appear at a path. If it is there, nothing happens.
-func show(point string, v volume, target string) error {
+func (d *Driver) show(point string, v volume, target string) error {
 	from, err := unix.Open(point, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -100,7 +101,35 @@ func show(point string, v volume, target string) error {
 			return err
 		}
 	}
-	return unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	image := d.imageOf(v, from, shown)
+	defer image.Close()
+	if err := unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil || image == nil {
+		return err
+	}
+	return unix.MoveMount(int(image.Fd()), "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
+}
+
+// imageOf is [openImage] for a volume. It is nil if the volume is to be read through FUSE.
+func (d *Driver) imageOf(v volume, root, dir int) *os.File {
+	if v.snapshot == "" || d.NoImages {
+		return nil
+	}
+	image, err := openImage(root, dir, v.snapshot)
+	if err != nil && err != errNoImage {
+		d.log.Warn("showing a snapshot through FUSE, because its image cannot be mounted", "mount", v.mount, "snapshot", v.snapshot, "err", err)
+	}
+	return image
+}
+
+// volumeAt returns the mount of a dataset at a target, which an image may cover.
+func volumeAt(target string) (at mountinfo.Mount, there bool, err error) {
+	all, err := mountinfo.Read()
+	for _, m := range all {
+		if m.Point == target && m.Type == fuse.Type {
+			at, there = m, true
+		}
+	}
+	return at, there, err
 }
 
 // ready says whether the mount is shown at the target already. What else is there, such as a mount that has died, is taken away.
@@ -109,12 +138,9 @@ func ready(point, target string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	at, there, err := mountinfo.At(target)
-	if err != nil || !there {
-		return false, err
-	}
-	if at.Dev == mount.Dev {
-		return true, nil
+	at, there, err := volumeAt(target)
+	if err != nil || there && at.Dev == mount.Dev {
+		return err == nil, err
 	}
 	return false, hide(target)
 }

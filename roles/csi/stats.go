@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -21,11 +20,11 @@ func (d *Driver) NodeGetVolumeStats(ctx context.Context, r *spec.NodeGetVolumeSt
 	if r.VolumeId == "" || r.VolumePath == "" {
 		return nil, status.Error(codes.InvalidArgument, "a volume id and a path are needed")
 	}
-	at, there, err := mountinfo.At(r.VolumePath)
+	at, there, err := volumeAt(r.VolumePath)
 	switch {
 	case err != nil:
 		return nil, status.Error(codes.Internal, err.Error())
-	case !there || at.Type != fuse.Type:
+	case !there:
 		return nil, status.Errorf(codes.NotFound, "no dataset is mounted at %s", r.VolumePath)
 	case !d.mounts.answers(at.Dev): // whoever asked would stay behind until there is a server
 		return nil, status.Error(codes.Unavailable, "the mount has no server now")

@@ -16,6 +16,7 @@ import (
 type volume struct {
 	mount    string // NAMESPACE/NAME
 	path     string // in the mount
+	snapshot string // the name of the one that is shown, if all of it is: it may have an image
 	readOnly bool
 	group    string // the pod's fsGroup, if it has one and may write
 	// needsReadOnlyMount is set for a volume that must never be written, of a pod that has not asked for it read-only. The kubelet and the
@@ -61,6 +62,9 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 		at, err := frozen.SnapshotPath(name)
 		if err != nil {
 			return refuse(err.Error())
+		}
+		if v.path == "/" {
+			v.snapshot = name
 		}
 		v.path, v.readOnly = path.Join(at, v.path), true
 	}

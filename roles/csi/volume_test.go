@@ -26,7 +26,7 @@ func TestVolumeOf(t *testing.T) {
 			volume{mount: "default/hbase", path: "/", readOnly: true, needsReadOnlyMount: true}},
 		{"described in a pod", map[string]string{"dataset": "hbase"}, nil, volume{mount: "mine/hbase", path: "/"}},
 		{"of another namespace, described in a pod", map[string]string{"dataset": "hbase", "namespace": "other"}, nil, volume{mount: "mine/hbase", path: "/"}},
-		{"a snapshot", map[string]string{"dataset": "hbase", "snapshot": "v3"}, nil, volume{mount: "mine/hbase", path: "/.snapshots/v3", readOnly: true}},
+		{"a snapshot", map[string]string{"dataset": "hbase", "snapshot": "v3"}, nil, volume{mount: "mine/hbase", path: "/.snapshots/v3", snapshot: "v3", readOnly: true}},
 		{"a folder of a snapshot", map[string]string{"dataset": "hbase", "snapshot": "v3", "path": "../../a"}, nil, volume{mount: "mine/hbase", path: "/.snapshots/v3/a", readOnly: true}},
 		{"a snapshot that leads elsewhere", map[string]string{"dataset": "hbase", "namespace": "default", "snapshot": ".."}, nil, volume{}},
 		{"a snapshot without a name", map[string]string{"dataset": "hbase", "namespace": "default", "snapshot": ""}, nil, volume{}},

@@ -28,14 +28,7 @@ import (
 // TestDriver has the driver of Kubernetes show a mount to programs that notice neither when the processes that serve it end, nor when
 // the driver does. The servers have no rights.
 func TestDriver(t *testing.T) {
-	if os.Getenv("GOOSEFS_TEST_DRIVER") == "" {
-		t.Skip("make test-kubernetes runs this")
-	}
-	need.Mount(t)
-	need.Root(t)
-	if !fuse.CanOutlive() {
-		program.Need(t, errors.New("a mount ends with its process before Linux 6.9"))
-	}
+	needDriver(t)
 	root, home := publicDir(t), publicDir(t)
 	newTree(t, root, 3<<20, "large/a", "large/b")
 	growTree(t, filepath.Join(root, "small"), 20, 3, 1<<20)
@@ -144,6 +137,18 @@ func TestDriver(t *testing.T) {
 	}
 }
 
+func needDriver(t *testing.T) {
+	t.Helper()
+	if os.Getenv("GOOSEFS_TEST_DRIVER") == "" {
+		t.Skip("make test-kubernetes runs this")
+	}
+	need.Mount(t)
+	need.Root(t)
+	if !fuse.CanOutlive() {
+		program.Need(t, errors.New("a mount ends with its process before Linux 6.9"))
+	}
+}
+
 // driverNode has what the driver needs of a Kubernetes node, and a cluster.
 type driverNode struct {
 	t               *testing.T
@@ -174,8 +179,10 @@ func newDriverNode(t *testing.T, root, home string) *driverNode {
 	t.Cleanup(func() {
 		targets, _ := filepath.Glob(n.kubelet + "/pods/*")
 		for _, at := range append(targets, n.point()) {
-			if mountedAt(at) != "" {
-				unmount(at)
+			for range 2 { // an image, and what it covers
+				if mountedAt(at) != "" {
+					unmount(at)
+				}
 			}
 		}
 	})
@@ -187,9 +194,9 @@ func (n *driverNode) point() string { return filepath.Join(n.mounts, "default/da
 func (n *driverNode) target(volume string) string { return filepath.Join(n.kubelet, "pods", volume) }
 
 // drive starts a driver.
-func (n *driverNode) drive() *program.Process {
+func (n *driverNode) drive(flags ...string) *program.Process {
 	n.t.Helper()
-	p := program.Start(n.t, "driver", exec.Command(executable(n.t), "csi", "--node", "node", "--kubelet", n.kubelet, "--mounts", n.mounts))
+	p := program.Start(n.t, "driver", exec.Command(executable(n.t), append([]string{"csi", "--node", "node", "--kubelet", n.kubelet, "--mounts", n.mounts}, flags...)...))
 	p.Await(n.t, "the driver is up")
 	return p
 }

@@ -201,6 +201,8 @@ func TestImage(t *testing.T) {
 	need.Root(t)
 	need.Mount(t)
 	s, put, _ := overFolder(t, rolestest.Options{})
+	s.says(0, "fs chmod 600 /m/d/a")
+	s.says(0, "fs setfacl -m user:alice:r-- /m/d/a")
 	s.says(0, "snapshot create --pin --image /m/d v")
 	put("d/a", "ONE")
 	point := t.TempDir()
@@ -212,9 +214,12 @@ func TestImage(t *testing.T) {
 	if text, err := exec.Command("cat", point+"/a", point+"/sub/b").CombinedOutput(); string(text) != "onetwo" {
 		t.Errorf("the image has %q, %v", text, err)
 	}
+	if mode, err := exec.Command("stat", "-c", "%a", point+"/a").CombinedOutput(); string(mode) != "600\n" {
+		t.Errorf("the group has the rights of a named user: %s, %v", mode, err)
+	}
 	must(t, m.Unmount(t.Context()))
 	<-m.Ended()
-	s.says(0, "snapshot image v")
+	s.says(0, "snapshot image --load v", "Its contents are cached")
 	s.says(0, "snapshot rm v")
 	s.says(0, "fs freeze", "Nothing is frozen")
 }

@@ -31,6 +31,7 @@ const (
 	Data      = "data"     // the one object
 	ImageFile = "metadata" // the image that refers to it
 	ListFile  = "files"    // the files that it consists of
+	RootFile  = "root"     // only of a snapshot's image, and written last: the number of the snapshot's directory, in decimal
 )
 
 // The options of a mount. They are written by [Options], not by people.

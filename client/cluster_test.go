@@ -89,12 +89,14 @@ func open(t *testing.T, f *client.FS, path string) *client.File {
 // readAll reads the file in order in pieces, and calls between before each.
 func readAll(t *testing.T, x *client.File, between func(off int64)) []byte {
 	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*wait.Limit)
+	defer cancel()
 	data := make([]byte, 0, x.Info().Length)
 	for int64(len(data)) < x.Info().Length {
 		if between != nil {
 			between(int64(len(data)))
 		}
-		n, err := x.ReadAt(t.Context(), data[len(data):min(cap(data), len(data)+256<<10)], int64(len(data)))
+		n, err := x.ReadAt(ctx, data[len(data):min(cap(data), len(data)+256<<10)], int64(len(data)))
 		data = data[:len(data)+n]
 		if err != nil && err != io.EOF {
 			t.Fatalf("at %d: %v", len(data), err)
@@ -177,16 +179,17 @@ func TestWithoutMasters(t *testing.T) {
 	c.StopWorker(1)
 	c.StartWorker(1)
 	opens := s.opens.Load()
-	for _, f := range []*client.FS{c.Client(), c.Client()} {
+	for range 2 {
+		f, err := client.New(client.Config{Masters: c.Addresses(), Network: c.Net.Host("client"), RetryFor: time.Hour}) // a wait for a master would not end
+		if err != nil {
+			t.Fatal(err)
+		}
 		y := f.OpenInfo(info) // as a mount does that knows the file
-		began := time.Now()
 		if got := readAll(t, y, nil); !bytes.Equal(got, data) {
 			t.Error("wrong bytes")
 		}
-		if took := time.Since(began); took > rolestest.Patience/4 { // it waited for a master
-			t.Errorf("it took %v", took)
-		}
 		y.Close()
+		f.Close()
 	}
 	if s.opens.Load() != opens {
 		t.Error("the source was asked")

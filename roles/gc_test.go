@@ -31,11 +31,11 @@ func TestGCFollowsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	paceGC(t.Context(), gcPercent)
-	held := make([]byte, 192<<20)
+	held := make([]byte, 320<<20) // with so much, GOGC is below its default
 	runtime.GC()
 	percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 	for deadline := time.Now().Add(wait.Limit); ; time.Sleep(time.Millisecond) {
-		if metrics.Read(percent); percent[0].Value.Uint64() < 60 {
+		if metrics.Read(percent); percent[0].Value.Uint64() <= uint64(gcPercent(uint64(len(held)))) {
 			break
 		}
 		if time.Now().After(deadline) {

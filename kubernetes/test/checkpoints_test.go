@@ -51,7 +51,13 @@ func TestCheckpoints(t *testing.T) {
 		w.awaitCluster()
 	})
 	step("delete two masters", func() {
-		n.kubectl("delete", "pod", "d-master-0", "d-master-2", "--timeout=180s")
+		// kubectl itself may wait for the pod that has taken the name.
+		before := strings.Fields(n.kubectl("get", "pod", "d-master-0", "d-master-2", "-o", "jsonpath={.items[*].metadata.uid}"))
+		n.kubectl("delete", "pod", "d-master-0", "d-master-2", "--wait=false")
+		n.await(3*time.Minute, "both pods are gone", func() (string, bool) {
+			said := n.kubectl("get", "pods", "-o", "jsonpath={.items[*].metadata.uid}")
+			return said, !strings.Contains(said, before[0]) && !strings.Contains(said, before[1])
+		})
 		w.awaitCluster()
 	})
 	step("delete the runtime", func() {

@@ -53,7 +53,7 @@ image:
 # Stages that mostly wait run beside those that compute. systemd and test-kubernetes cannot share a step: both write to dist. The busiest
 # test of Kubernetes comes last, when the other lanes have ended; check has the lowest priority, and uses the time that is left over.
 SHORT = short+short-modules
-REST = prepare,clients long,race+test-hadoop+systemd,long-modules test-kubernetes+test-clients+upgrade-newest,sim+check
+REST = prepare,clients long,race+test-hadoop,test-clients+systemd,long-modules test-kubernetes+upgrade-newest,sim+check
 SUITE = $(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
 LEFT = left to make test-all: linters, race detector, clients, Hadoop, systemd, Kubernetes, upgrades, and these tests
 
@@ -134,7 +134,8 @@ RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/in
 	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
 	./ufs/internal/keys ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
 RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
-	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands
+	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands \
+	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks
 RACE_MASTER := ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
 	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
 	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \

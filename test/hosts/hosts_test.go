@@ -80,7 +80,7 @@ func TestHosts(t *testing.T) {
 
 	s.run("h1", "mkdir /srv/web; head -c 20000000 /dev/urandom > /srv/web/file; systemd-run --working-directory=/srv/web python3 -m http.server 8000")
 	for host := range addresses {
-		s.run(host, "dpkg -i /in/goosefs.deb")
+		s.run(host, "rm -f /var/lib/man-db/auto-update; dpkg -i /in/goosefs.deb") // or each host indexes all manual pages
 	}
 	s.run("h1", "grep -q com/qcloud/cos/goosefs/hadoop/FileSystem.class /usr/share/java/goosefs-hadoop.jar")
 	s.run("m1", "cd /in; goosefs systemd render -f dataset.yaml -f runtime.yaml --masters m1,m2,m3 --workers m1,m2,m3 --mounts h1 --out cluster")

@@ -106,6 +106,13 @@ func serverOf(source string) (pid int, ours bool) {
 	return pid, ours && found && err == nil
 }
 
+// IsImage reports whether [MountFrozen] has made a mount, and whether its process still runs.
+func IsImage(m mountinfo.Mount) (ours, served bool) {
+	pid, ours := serverOf(m.Source)
+	ours = ours && m.Type == imageType
+	return ours, ours && alive(pid)
+}
+
 func alive(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
 
 // mountImage mounts the image that is among files, a directory. direct says that the kernel reads the state's bytes from a worker's

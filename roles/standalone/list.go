@@ -40,7 +40,7 @@ func List() ([]Mount, error) {
 
 // merge pairs the kernel's mounts with folders. Bind mounts are left out.
 func merge(table []mountinfo.Mount, folders []candidate) (all []Mount) {
-	table = slices.DeleteFunc(slices.Clone(table), func(m mountinfo.Mount) bool { return m.Type != fuse.Type })
+	table = servedMounts(table)
 	listed := map[string]bool{} // by device number
 	for _, c := range folders {
 		m := Mount{Point: c.Point, Source: c.Source, Cluster: strings.HasPrefix(c.Source, "goosefs://"), Folder: c.dir}
@@ -65,6 +65,20 @@ func merge(table []mountinfo.Mount, folders []candidate) (all []Mount) {
 	}
 	slices.SortStableFunc(all, func(a, b Mount) int { return cmp.Compare(a.Point, b.Point) })
 	return all
+}
+
+// servedMounts returns the mounts of goosefs. An image without its process is left out, because it would look healthy.
+func servedMounts(table []mountinfo.Mount) (ours []mountinfo.Mount) {
+	for _, m := range table {
+		_, image := fuse.IsImage(m)
+		if image {
+			m.Source = "image" // and not the temporary link by which it was mounted
+		}
+		if image || m.Type == fuse.Type {
+			ours = append(ours, m)
+		}
+	}
+	return ours
 }
 
 // Locate finds the mount of a source that a path of this host is in, and returns the path within it. The Point is empty if there is none.

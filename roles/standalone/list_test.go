@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -18,6 +19,9 @@ func TestMergePairsMountsWithFolders(t *testing.T) {
 		{Dev: "0:3", Point: "/dead", Type: fuse.Type, Source: "s3://d"},
 		{Dev: "0:4", Point: "/others", Type: fuse.Type, Source: "s3://o"},
 		{Dev: "0:5", Point: "/container", Type: fuse.Type, Source: "s3://e"},
+		{Dev: "0:6", Point: "/image", Type: "erofs", Source: fmt.Sprintf("/tmp/goosefs-frozen-%d-1/files/metadata", os.Getpid()), ReadOnly: true},
+		{Dev: "0:7", Point: "/orphan", Type: "erofs", Source: "/tmp/goosefs-frozen-99999999-1/files/metadata", ReadOnly: true},
+		{Dev: "7:0", Point: "/foreign", Type: "erofs", Source: "/dev/loop0", ReadOnly: true},
 	}
 	folders := []candidate{
 		{dir: "a", busy: true, Record: Record{Source: "s3://a", Point: "/a", Dev: "0:1", PID: 7}},
@@ -30,6 +34,7 @@ func TestMergePairsMountsWithFolders(t *testing.T) {
 		{Point: "/cluster", Source: "goosefs-fuse", Cluster: true, Mounted: true},
 		{Point: "/dead", Source: "s3://d", Mounted: true, Folder: "d"},
 		{Point: "/e", Source: "s3://e", Folder: "e", PID: 8},
+		{Point: "/image", Source: "image", ReadOnly: true, Cluster: true, Mounted: true},
 		{Point: "/left", Source: "s3://l", Folder: "l"},
 		{Point: "/others", Source: "s3://o", Mounted: true},
 	}

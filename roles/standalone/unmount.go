@@ -25,7 +25,8 @@ func Unmount(ctx context.Context, point string, flags int, flush func(dir string
 	if err != nil {
 		return err
 	}
-	if mounted && at.Type != fuse.Type {
+	image, _ := fuse.IsImage(at)
+	if mounted && at.Type != fuse.Type && !image {
 		return fmt.Errorf("%s is no mount of goosefs, but of type %s; run: umount %s", point, at.Type, point)
 	}
 	servers := serversOf(point, at.Dev)

@@ -67,7 +67,7 @@ func runFreeze(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	return s.freeze(ctx, c, tree, at)
+	return s.freeze(ctx, c, tree, at, "--frozen "+s.name(name))
 }
 
 // statePath is where the state of a name is.
@@ -78,8 +78,8 @@ func statePath(name string) (string, error) {
 	return frozen.Dir + "/" + name, nil
 }
 
-// freeze makes a state of a tree at a path.
-func (s *session) freeze(ctx context.Context, c cluster, tree, at string) error {
+// freeze makes a state of a tree at a path. flag is what mounts it.
+func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) error {
 	o, err := s.fresh(false)
 	if err != nil {
 		return err
@@ -126,8 +126,8 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at string) error 
 	if err := storeState(ctx, c, tree, at, options, list, image); err != nil {
 		return err
 	}
-	return s.sayf("Froze %s as %s: %d files and directories, %s. Mount it: goosefs fuse --frozen %s <directory>\n",
-		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(list.Length()), s.name(path.Base(at)))
+	return s.sayf("Froze %s as %s: %d files and directories, %s. Mount it: goosefs fuse %s <directory>\n",
+		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(list.Length()), flag)
 }
 
 // checksum is that of all of a file.

@@ -3,6 +3,7 @@ package shell
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"strconv"
 	"strings"
@@ -195,7 +196,7 @@ func makeImage(ctx context.Context, s *session, c clientCluster, one snapshot) e
 	if err != nil {
 		return err
 	}
-	if err := s.freeze(ctx, c, one.At, one.imagePath()); err != nil {
+	if err := s.freeze(ctx, c, one.At, one.imagePath(), "--snapshot "+one.Name); err != nil {
 		return err
 	}
 	err = store(ctx, c, join(one.imagePath(), frozen.RootFile), strings.NewReader(strconv.FormatInt(root.FileNumber(), 10)+"\n"))
@@ -216,7 +217,7 @@ func loadImage(ctx context.Context, s *session, c clientCluster, one snapshot) e
 		err = checkLoaded(ctx, s, []string{data.Path}, true)
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("the image is made, but not all of it is cached; goosefs snapshot verify %s says what the source lacks: %w", one.Name, err)
 	}
 	return s.sayf("Its contents are cached\n")
 }

@@ -15,6 +15,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse"
 	"goosefs/roles/rolestest"
+	"goosefs/roles/standalone"
 	"goosefs/test/need"
 	"goosefs/test/program"
 	"goosefs/test/wait"
@@ -217,9 +218,13 @@ func TestImage(t *testing.T) {
 	if mode, err := exec.Command("stat", "-c", "%a", point+"/a").CombinedOutput(); string(mode) != "600\n" {
 		t.Errorf("the group has the rights of a named user: %s, %v", mode, err)
 	}
-	must(t, m.Unmount(t.Context()))
+	must(t, standalone.Unmount(t.Context(), point, 0, nil, t.Logf))
 	<-m.Ended()
-	s.says(0, "snapshot image --load v", "Its contents are cached")
+	s.says(0, "snapshot image --load v", "goosefs fuse --snapshot v ", "Its contents are cached")
+	s.says(0, "snapshot create --sync /m/d unpinned")
+	put("d/a", "lost")
+	s.says(255, "snapshot image --load unpinned", "the image is made, but not all of it is cached")
+	s.says(0, "snapshot rm unpinned")
 	s.says(0, "snapshot rm v")
 	s.says(0, "fs freeze", "Nothing is frozen")
 }

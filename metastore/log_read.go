@@ -82,9 +82,14 @@ func (s *Store) LastRecord() uint64 {
 
 // LastTouching is the latest record about a name of a mount, or one above or below it; 0: none.
 func (s *Store) LastTouching(mount int64, name string) uint64 {
+	return s.LastTouchingBefore(mount, name, newest)
+}
+
+// LastTouchingBefore is [Store.LastTouching] among the records whose numbers are below seq.
+func (s *Store) LastTouchingBefore(mount int64, name string, seq uint64) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.mu.log.of(mount).lastTouching(name, newest)
+	return s.mu.log.of(mount).lastTouching(name, seq)
 }
 
 // Moving is a claimed record that gives a clean path another name or version in its UFS in one step; 0: none. Until it is over, nobody

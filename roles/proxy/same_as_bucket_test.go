@@ -18,7 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
-var seeds = flag.Uint64("seeds", 2, "how many random runs TestSameAsTheBucket makes")
+var seeds = flag.Uint64("seeds", 2, "how many runs the random tests make")
 
 // side is a bucket and the way to it.
 type side struct {

@@ -116,6 +116,18 @@ func (l *Log) await(ctx context.Context, seq uint64) error {
 	})
 }
 
+// AwaitPath returns when the store has followed all earlier changes of a path, and of those above and below it. The end of the latest one
+// does not imply that: a removal cancels a record that still waits for others.
+func (l *Log) AwaitPath(ctx context.Context, m metastore.Mount, path string) error {
+	name := nameIn(m, path)
+	for seq := l.Store.LastTouching(m.ID, name); seq != 0; seq = l.Store.LastTouchingBefore(m.ID, name, seq) {
+		if err := l.await(ctx, seq); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does; the put
 // stays in the log.
 func (l *Log) AwaitFile(ctx context.Context, file int64) error {

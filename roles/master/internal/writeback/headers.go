@@ -52,11 +52,6 @@ func (t *try) madeForKeys(k *task) bool {
 	return err == nil && n.MadeForKeys()
 }
 
-// AwaitPath returns when the store has followed the last change of a path, or of one above or below it.
-func (l *Log) AwaitPath(ctx context.Context, m metastore.Mount, path string) error {
-	return l.await(ctx, l.Store.LastTouching(m.ID, nameIn(m, path)))
-}
-
 // AwaitDir returns when the store has a directory that was made.
 func (l *Log) AwaitDir(ctx context.Context, dir int64) error {
 	if r := l.Store.RecordOf(dir, metastore.Mkdir); r != nil {

@@ -144,6 +144,32 @@ func (s *other) honor(w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
+// Some stores fail If-None-Match over a delete marker. That key is written without the condition, and all others keep it.
+func TestConditionThatFailsForOneKey(t *testing.T) {
+	for _, names := range [][]string{{"deleted"}, {"first", "deleted"}} {
+		s := startOther(t, nil)
+		s.on(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == "/deleted" && r.Header.Get("If-None-Match") != "" {
+				return refuse(w, 412, "PreconditionFailed")
+			}
+			if r.URL.Path == "/raced" && changes(r) {
+				s.Put("raced", []byte("theirs"))
+			}
+			return s.honor(w, r)
+		})
+		for _, name := range names {
+			_, err := s.u.PutFile(t.Context(), ufstest.Draft(name, ""), []byte("ours"))
+			succeed(t, err)
+			s.want(t, name, "ours")
+		}
+		_, err := s.u.PutFile(t.Context(), ufstest.Draft("raced", ""), []byte("ours"))
+		if ufs.Errno(err) != syscall.EEXIST {
+			t.Errorf("after %v, a write that another program overtakes: %v", names, err)
+		}
+		s.want(t, "raced", "theirs")
+	}
+}
+
 func TestStoresWithoutConditions(t *testing.T) {
 	need.Long(t, "uses much processor time")
 	for name, status := range map[string]int{"ignores": 0, "501": 501, "400": 400, "never met": 412} {

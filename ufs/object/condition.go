@@ -17,6 +17,9 @@ import (
 // conditions, and some ignore them. So the name is looked at first, until the store has proved that it honors the condition: once
 // for each mount, a request that has just succeeded is repeated with a condition that cannot hold. If the store takes it, it has
 // written the same bytes again. A condition that the store may stop to honor is sent, but never tested nor relied on.
+//
+// A store may also fail a condition that holds. Some do so for every ETag, and the mount then stops to send ETags. Others do so for single
+// keys, such as those with a delete marker. Only such a change goes without its condition.
 
 // change is the making of one object in place of a known version.
 type change struct {
@@ -67,7 +70,16 @@ type attempts struct {
 	doubt  bool              // the name must be looked at before the next request
 	header http.Header       // the condition of the request that succeeded; nil: none, or there was no such request
 	old    *minio.ObjectInfo // under the name, when it was last looked at; nil: nothing
+	waived *condition        // that the store fails for this key although it holds; nil: none
 	made   minio.ObjectInfo  // the result
+}
+
+// headerFor is [UFS.headerOf] for the next try of a change.
+func (u *UFS) headerFor(ch change, a *attempts) http.Header {
+	if a.waived != nil && *a.waived == a.want {
+		return nil
+	}
+	return u.headerOf(ch.request, a.want)
 }
 
 // apply makes a change. EEXIST says that something else has the name.
@@ -111,7 +123,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 	unjust := 0       // how often a condition failed that seems to hold
 	for range 6 {
 		u.writes.wait(ctx, ch.name) // before the comparison, which must be fresh
-		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.headerOf(ch.request, a.want) == nil {
+		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.headerFor(ch, a) == nil {
 			sent := a.want
 			if done, err := u.compare(ctx, ch, a); done || err != nil {
 				return err
@@ -122,15 +134,16 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 						return err
 					}
 				}
-				if u.headerOf(ch.request, sent) == nil || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
+				if u.headerFor(ch, a) == nil || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
 					return failure
 				}
-				if unjust++; unjust == 2 {
-					u.distrust(ch.request, sent, failure)
+				unjust++
+				if unjust == 2 {
+					u.waive(ch, a, failure)
 				}
 			}
 		}
-		header := u.headerOf(ch.request, a.want)
+		header := u.headerFor(ch, a)
 		a.doubt = true
 		failure = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
 			c.conditions = header
@@ -150,6 +163,14 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 		}
 	}
 	return u.unsettled(ch)
+}
+
+// waive gives up a condition that keeps failing although it holds.
+func (u *UFS) waive(ch change, a *attempts, why error) {
+	a.waived = new(a.want)
+	if a.want.taken && u.trustIn(ch.request, a.want).verdict() != honored {
+		u.distrust(ch.request, a.want, why)
+	}
 }
 
 func (u *UFS) distrust(r request, c condition, why error) {

@@ -48,6 +48,10 @@ type conn struct {
 	*socket
 	stream    io.ReadWriter // the socket, or TLS on it
 	undecided *tls.Config   // until the first read, if there may be TLS
+
+	// See [conn.coalesce].
+	coalescing bool
+	held       []byte
 }
 
 // handshakeRecord is the first byte of a client with TLS.
@@ -66,7 +70,34 @@ func (c *conn) Read(p []byte) (int, error) {
 	return c.stream.Read(p)
 }
 
-func (c *conn) Write(p []byte) (int, error) { return c.stream.Write(p) }
+// httpBuffer is how many bytes package http collects before it writes.
+const httpBuffer = 4 << 10
+
+// coalesce writes a piece of a body to the answer w. Package http would send the headers and the first bytes apart from the rest, which
+// costs a system call and wakes the client twice. Here they go together.
+func (c *conn) coalesce(w io.Writer, p []byte) (int, error) {
+	c.coalescing = !c.encrypted()
+	n, err := w.Write(p)
+	c.coalescing = false
+	if err == nil && len(c.held) > 0 {
+		_, err = c.Write(nil)
+	}
+	return n, err
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	switch {
+	case c.coalescing && len(c.held)+len(p) <= httpBuffer:
+		c.held = append(c.held, p...)
+		return len(p), nil
+	case len(c.held) == 0:
+		return c.stream.Write(p)
+	}
+	both, held := net.Buffers{c.held, p}, len(c.held)
+	n, err := c.patiently(func(int64) (int64, error) { return both.WriteTo(c.Conn) })
+	c.held = c.held[:0]
+	return max(int(n)-held, 0), err
+}
 
 func (c *conn) encrypted() bool { return c.stream != c.socket }
 

@@ -186,7 +186,7 @@ func (q *request) sendRead(file *client.File, offset, length int64, begin func()
 			return err
 		}
 		begin()
-		n, err := q.w.Write(piece)
+		n, err := q.conn.coalesce(q.w, piece)
 		if q.proxy.counts.sent.Add(int64(n)); err != nil {
 			return errSending(err)
 		}

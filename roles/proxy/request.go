@@ -100,10 +100,10 @@ func (q *request) verify() error {
 	if err != nil {
 		return err
 	}
-	if q.signature, err = claim.Verify(q.r, q.query, key.Secret, time.Now()); err != nil {
+	if q.signature, err = claim.Verify(q.r, q.query, key.secret, time.Now()); err != nil {
 		return err
 	}
-	q.user = key.User
+	q.user = key.user
 	for name, values := range q.query { // a presigned URL may have headers in it; SDKs put the checksum of no bytes there
 		if name = strings.ToLower(name); strings.HasPrefix(name, "x-amz-") && !strings.Contains(name, "-checksum-") {
 			q.r.Header[http.CanonicalHeaderKey(name)] = values

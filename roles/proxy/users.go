@@ -8,6 +8,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/roles/proxy/internal/s3err"
+	"goosefs/roles/proxy/internal/sigv4"
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
@@ -34,8 +35,9 @@ type users struct {
 }
 
 type knownKey struct {
-	client.AccessKey
-	asked time.Time
+	user   string
+	secret *sigv4.Secret
+	asked  time.Time
 }
 
 // userClient is guarded by the lock of users, but for fs.
@@ -52,33 +54,34 @@ func newUsers(own *client.FS) *users {
 }
 
 // key finds a key by its id.
-func (u *users) key(ctx context.Context, id string) (client.AccessKey, error) {
+func (u *users) key(ctx context.Context, id string) (knownKey, error) {
 	u.mu.Lock()
 	k, known := u.mu.keys[id]
 	u.mu.Unlock()
 	switch {
 	case known && time.Since(k.asked) < keyKept:
-		return k.AccessKey, nil
+		return k, nil
 	case known:
 	case !u.keyID.MatchString(id):
-		return client.AccessKey{}, s3err.InvalidAccessKeyID.Errorf("There is no access key %.64q", id)
+		return knownKey{}, s3err.InvalidAccessKeyID.Errorf("There is no access key %.64q", id)
 	default:
 		if err := u.strangers.Acquire(ctx, 1); err != nil {
-			return client.AccessKey{}, err
+			return knownKey{}, err
 		}
 		defer u.strangers.Release(1)
 	}
 	found, err, _ := u.lookups.Do(id, func() (any, error) { return u.lookUp(context.WithoutCancel(ctx), id) })
-	return found.(client.AccessKey), err
+	return found.(knownKey), err
 }
 
-func (u *users) lookUp(ctx context.Context, id string) (client.AccessKey, error) {
+func (u *users) lookUp(ctx context.Context, id string) (knownKey, error) {
 	asked := time.Now()
-	k, err := u.own.FindAccessKey(ctx, id)
+	found, err := u.own.FindAccessKey(ctx, id)
+	k := knownKey{found.User, sigv4.NewSecret(found.Secret), asked}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err == nil {
-		u.mu.keys[id] = knownKey{k, asked}
+		u.mu.keys[id] = k
 	} else if isAbsent(err) {
 		delete(u.mu.keys, id)
 		err = s3err.InvalidAccessKeyID.Errorf("%v", err)

@@ -116,7 +116,7 @@ type Signature struct {
 }
 
 // Verify checks the time and the signature of a request. Its body is checked when it is read: see [Signature.Body].
-func (c Claim) Verify(r *http.Request, query url.Values, secret string, now time.Time) (Signature, error) {
+func (c Claim) Verify(r *http.Request, query url.Values, secret *Secret, now time.Time) (Signature, error) {
 	if err := c.checkTime(now); err != nil {
 		return Signature{}, err
 	}
@@ -125,10 +125,7 @@ func (c Claim) Verify(r *http.Request, query url.Values, secret string, now time
 			return Signature{}, s3err.AccessDenied.Errorf("The header %s is not signed.", name)
 		}
 	}
-	s := Signature{c, []byte("AWS4" + secret)}
-	for part := range strings.SplitSeq(c.scope, "/") {
-		s.key = mac(s.key, part)
-	}
+	s := Signature{c, secret.signingKey(c.scope)}
 	// Some clients sign the path as they send it, with other characters escaped than the rule says.
 	sent, _, _ := strings.Cut(r.RequestURI, "?")
 	for _, path := range slices.Compact([]string{EscapePath(r.URL.Path), sent}) {

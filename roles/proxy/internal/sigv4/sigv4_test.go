@@ -50,7 +50,7 @@ func receive(text string, later time.Duration) (*http.Request, []byte, error) {
 	if err != nil {
 		return r, nil, err
 	}
-	signature, err := claim.Verify(r, r.URL.Query(), secret, time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC).Add(later))
+	signature, err := claim.Verify(r, r.URL.Query(), NewSecret(secret), time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC).Add(later))
 	if err != nil {
 		return r, nil, err
 	}
@@ -69,6 +69,15 @@ func codeOf(err error) s3err.Code {
 		return s3err.Code(err.Error())
 	}
 	return ""
+}
+
+func TestSigningKeyFollowsTheScope(t *testing.T) {
+	kept := NewSecret(secret)
+	for _, scope := range []string{"20130524/a", "20130524/a", "20130525/a", "20130525/b", "20130524/a"} {
+		if got, want := kept.signingKey(scope), NewSecret(secret).signingKey(scope); string(got) != string(want) {
+			t.Errorf("%s: the key is %x, want %x", scope, got, want)
+		}
+	}
 }
 
 func TestVerify(t *testing.T) {

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -50,11 +51,12 @@ func TestLostAndFound(t *testing.T) {
 	wait.Until(t, "they are lost", states("LOST", "LOST"))
 	lost := func(when string) {
 		t.Helper()
-		wait.Until(t, when+": who reads is told at once", func() bool { // not after looking for the block for two seconds
-			began := time.Now()
-			_, err := get(t, c.Client(), "/cached")
-			wants(t, err, syscall.EIO, "block 0 of /cached is lost: ")
-			return time.Since(began) < time.Second
+		const message = "block 0 of /cached is lost: "
+		_, err := get(t, c.Client(), "/cached")
+		wants(t, err, syscall.EIO, message)
+		wait.Until(t, when+": a read learns it without a retry", func() bool {
+			_, err := get(t, c.ClientOn(holder, func(o *client.Config) { o.ReadRetryFor = time.Nanosecond }), "/cached")
+			return err != nil && strings.Contains(err.Error(), message)
 		})
 	}
 	_, err := get(t, c.Client(), "/cached")

@@ -47,7 +47,7 @@ func configureFree(control *os.File, config *unix.LoopConfig) (*os.File, error) 
 	if err != nil {
 		return nil, &fs.PathError{Op: "find a free device", Path: control.Name(), Err: err}
 	}
-	device, err := openDevice(fmt.Sprintf("loop%d", number))
+	device, err := openDevice(fmt.Sprintf("/dev/loop%d", number))
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func existing(file *os.File) *os.File {
 		if text, _ := os.ReadFile(at); string(text) != path+"\n" {
 			continue
 		}
-		device, err := openDevice(strings.Split(at, "/")[3])
+		device, err := openDevice("/dev/" + strings.Split(at, "/")[3])
 		if err != nil {
 			continue
 		}
@@ -84,13 +84,12 @@ func existing(file *os.File) *os.File {
 }
 
 // openDevice makes the node if it is missing: a container has only those that there were when it started.
-func openDevice(name string) (*os.File, error) {
-	path := "/dev/" + name
+func openDevice(path string) (*os.File, error) {
 	device, err := os.Open(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return device, err
 	}
-	text, err := os.ReadFile("/sys/block/" + name + "/dev")
+	text, err := os.ReadFile("/sys/block/" + filepath.Base(path) + "/dev")
 	if err != nil {
 		return nil, err
 	}

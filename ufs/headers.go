@@ -22,9 +22,19 @@ type HeaderKeeper interface {
 	// SetTags replaces those of a file of that version, which stays. ESTALE means that another version has the name.
 	SetTags(ctx context.Context, o Object, tags map[string]string) error
 
-	// MadeOnPurpose reports whether somebody has put the marker of a directory. One that a removal has left to keep it does not count.
-	MadeOnPurpose(ctx context.Context, dir string) (bool, error)
+	// MarkerOf returns which marker somebody has put for a directory. One that a removal has left to keep it does not count.
+	MarkerOf(ctx context.Context, dir string) (MarkerKind, error)
 
 	// Unmark removes the marker of a directory, unless that holds attributes. What is in the directory stays.
 	Unmark(ctx context.Context, dir string) error
 }
+
+// MarkerKind is the kind of object that stands for a directory in a bucket.
+type MarkerKind int
+
+// The kinds.
+const (
+	NoMarker MarkerKind = iota
+	PlainMarker
+	AttributeMarker // it holds the directory's attributes
+)

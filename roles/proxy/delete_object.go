@@ -2,7 +2,10 @@ package proxy
 
 import (
 	"encoding/xml"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 
 	"goosefs/roles/proxy/internal/s3err"
 	"goosefs/wire/clusterpb"
@@ -78,13 +81,15 @@ func (q *request) deleteObjects() error {
 	failures := make([]error, len(req.Objects))
 	var deleting errgroup.Group
 	deleting.SetLimit(deletesAtOnce)
-	for i, k := range req.Objects {
-		deleting.Go(func() error {
-			failures[i] = q.deleteKey(k)
-			return nil
-		})
+	for _, round := range deletionRounds(req.Objects) {
+		for _, i := range round {
+			deleting.Go(func() error {
+				failures[i] = q.deleteKey(req.Objects[i])
+				return nil
+			})
+		}
+		deleting.Wait()
 	}
-	deleting.Wait()
 	var answer deleteResult
 	for i, k := range req.Objects {
 		told := deletedKey{Key: k.Key, VersionID: k.VersionID}
@@ -97,6 +102,26 @@ func (q *request) deleteObjects() error {
 	}
 	q.send(http.StatusOK, answer)
 	return nil
+}
+
+// deletionRounds groups the indexes of keys so that each directory comes after all that is in it: first the files, then the directories from
+// the deepest up. A directory that is not empty in its turn stays if it has a mode or an owner of its own.
+func deletionRounds(keys []deletedKey) [][]int {
+	var files []int
+	dirs := map[int][]int{} // by depth
+	for i, k := range keys {
+		if strings.HasSuffix(k.Key, "/") {
+			depth := strings.Count(k.Key, "/")
+			dirs[depth] = append(dirs[depth], i)
+		} else {
+			files = append(files, i)
+		}
+	}
+	rounds := [][]int{files}
+	for _, depth := range slices.Backward(slices.Sorted(maps.Keys(dirs))) {
+		rounds = append(rounds, dirs[depth])
+	}
+	return rounds
 }
 
 func (q *request) deleteKey(k deletedKey) error {

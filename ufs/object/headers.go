@@ -131,25 +131,30 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	})
 }
 
-// keepMarker puts a marker that [UFS.MadeOnPurpose] does not count.
+// keepMarker puts a marker that [UFS.MarkerOf] does not count.
 func (u *UFS) keepMarker(ctx context.Context, dir string) error {
 	_, err := u.putMarker(ctx, dir, map[string]string{keptKey: "true"})
 	return err
 }
 
-// MadeOnPurpose implements [ufs.HeaderKeeper].
-func (u *UFS) MadeOnPurpose(ctx context.Context, dir string) (bool, error) {
+// MarkerOf implements [ufs.HeaderKeeper].
+func (u *UFS) MarkerOf(ctx context.Context, dir string) (ufs.MarkerKind, error) {
 	const op = "stat"
 	dir, err := u.enter(ctx, op, dir)
 	if err != nil {
-		return false, err
+		return ufs.NoMarker, err
 	}
 	o, err := u.head(ctx, op, dir+"/")
 	if ufs.Errno(err) == syscall.ENOENT {
 		o, err = u.folderMarker(ctx, op, dir)
-		return o.Key != "", err
 	}
-	return err == nil && o.UserMetadata[keptKey] == "", err
+	switch {
+	case err != nil || o.Key == "" || o.UserMetadata[keptKey] != "":
+		return ufs.NoMarker, err
+	case s3fs.Decode(o.UserMetadata) != nil:
+		return ufs.AttributeMarker, nil
+	}
+	return ufs.PlainMarker, nil
 }
 
 // Unmark implements [ufs.HeaderKeeper].

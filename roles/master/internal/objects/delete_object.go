@@ -94,7 +94,8 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 }
 
 // madeOnPurpose reports whether a directory is more than a part of keys: a bucket tells that by its marker. In doubt it is.
-func (s *Service) madeOnPurpose(ctx context.Context, dir string) (marked bool) {
+// A marker with attributes outlives [Service.unmark], so then the namespace decides, as it does for other sources.
+func (s *Service) madeOnPurpose(ctx context.Context, dir string) bool {
 	r, err := s.Store.Resolve(dir)
 	if err != nil || r.Inode == nil {
 		return true
@@ -102,9 +103,16 @@ func (s *Service) madeOnPurpose(ctx context.Context, dir string) (marked bool) {
 	if r.Inode.Persistence != metastore.Persisted {
 		return !r.Inode.MadeForKeys()
 	}
+	var marker ufs.MarkerKind
 	bucket, err := s.Paths.Bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) (err error) {
-		marked, err = b.MadeOnPurpose(ctx, r.Rel)
+		marker, err = b.MarkerOf(ctx, r.Rel)
 		return err
 	})
-	return err != nil || marked || !bucket && !r.Inode.MadeForKeys()
+	switch {
+	case err != nil:
+		return true
+	case !bucket || marker == ufs.AttributeMarker:
+		return !r.Inode.MadeForKeys()
+	}
+	return marker == ufs.PlainMarker
 }

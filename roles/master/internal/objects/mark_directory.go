@@ -7,8 +7,11 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
+
+	"google.golang.org/protobuf/proto"
 )
 
 // MarkDirectory makes an object of a directory.
@@ -32,6 +35,8 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 		err = refusal("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
 	case req.GetExclusive():
 		err = errCondition("put", r.Path)
+	case r.Inode.Description() != nil && proto.Equal(wire.DecodeDescription(r.Inode.Description()), req.GetDescription()):
+		// Clients put the markers of all parents again for each directory.
 	default:
 		err = s.setMark(ctx, r, true, metastore.SetAttribute{
 			SetXattr:    map[string][]byte{metastore.DescriptionXattr: metastore.DescriptionValue(r.Inode.ID, description)},

@@ -100,7 +100,7 @@ func (l *Log) SetMarker(ctx context.Context, r metastore.Resolution, marked bool
 		if !marked {
 			return bucket.Unmark(ctx, r.Rel)
 		}
-		if has, err := bucket.MadeOnPurpose(ctx, r.Rel); has || err != nil {
+		if marker, err := bucket.MarkerOf(ctx, r.Rel); marker != ufs.NoMarker || err != nil {
 			return err
 		}
 		return s.PutDir(ctx, r.Rel, 0)

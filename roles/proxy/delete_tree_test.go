@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"goosefs/client"
@@ -58,6 +59,30 @@ func TestDeleteDirectoriesWithAttributes(t *testing.T) {
 	if fmt.Sprint(listed, stored) != "[kept/] [kept/]" {
 		t.Errorf("the proxy lists %v, and the bucket has %v; want only kept/", listed, stored)
 	}
+}
+
+// The directory of the last key goes in another way, while the leader asks for its marker.
+func TestImpliedParentOfAVanishedDirectory(t *testing.T) {
+	s := start(t, rolestest.Options{})
+	var armed atomic.Bool
+	b := s.faultyBucket(func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method != http.MethodHead || r.URL.Path != "/a/b/" {
+			return false
+		}
+		first := armed.Swap(false)
+		if first {
+			err := s.fs.Remove(client.WithDefaultWriteType(t.Context(), client.AsyncThrough), "/cos/a/b", client.RemoveOptions{})
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		return false
+	})
+	s.do("PUT /cos/a/b/k", "x").ok()
+	s.wantKeys(b, "[a/b/k]")
+	armed.Store(true)
+	s.do("DELETE /cos/a/b/k", "").ok()
+	s.wantKeys(b, "[]")
 }
 
 // Clients such as pyarrow delete a directory by deleting all its keys and markers at once. Nothing stays, whichever of them the source

@@ -72,13 +72,17 @@ func (s *Service) lookUpPresent(ctx context.Context, p string, directory bool, r
 }
 
 // removeImplied removes a directory and those above it, below the top one, while they are empty, have nothing of their own, were not made on
-// purpose, and the caller may. What stays is only listed as an empty object, so failures do not count.
+// purpose, and the caller may. What stays is only listed as an empty object, so failures do not count. It goes on above a directory that is
+// gone already: a concurrent lookup drops one that the bucket lacks, and leaves its parents.
 func (s *Service) removeImplied(ctx context.Context, dir string) {
 	caller := s.Leader.HeaderOf(ctx)
 	for ; path.Dir(dir) != "/"; dir = path.Dir(dir) {
 		chain, _, whole, err := s.Store.Chain(dir)
-		if err != nil || !whole {
+		if err != nil {
 			return
+		}
+		if !whole {
+			continue
 		}
 		n, parent := &chain[len(chain)-1], &chain[len(chain)-2]
 		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.Paths.HasSettings(dir) {
@@ -87,7 +91,8 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 		if s.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil || s.madeOnPurpose(ctx, dir) {
 			return
 		}
-		if err := s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID}); err != nil {
+		err = s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID})
+		if err != nil && errnoOf(err) != syscall.ENOENT {
 			return
 		}
 	}
@@ -98,7 +103,7 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 func (s *Service) madeOnPurpose(ctx context.Context, dir string) bool {
 	r, err := s.Store.Resolve(dir)
 	if err != nil || r.Inode == nil {
-		return true
+		return err != nil
 	}
 	if r.Inode.Persistence != metastore.Persisted {
 		return !r.Inode.MadeForKeys()

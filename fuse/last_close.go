@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"time"
 
 	"goosefs/fuse/mountinfo"
@@ -9,13 +10,13 @@ import (
 // The kernel sends FLUSH for each descriptor that is closed, also for the copies of a child process. Only RELEASE says that none is left,
 // and close does not wait for its answer. So for the rare change that needs the last close, the mount looks at the processes of its host.
 
-// lastCloseWait bounds that look. A process may hold it up, and itself wait for the mount.
+// lastCloseWait bounds that look by default. A process may hold it up, and itself wait for the mount.
 const lastCloseWait = 2 * time.Second
 
 // isLastClose says whether it is sure that no descriptor is left that can write to the file. The closed one is gone already.
 func (n node) isLastClose(thread uint32) bool {
-	dev := recordedDevice(n.m.nodes.file)
-	return dev != "" && provenWithin(lastCloseWait, func() bool { return mountinfo.Sees(thread) && !mountinfo.MayBeWritten(dev, n.ino()) })
+	dev, wait := recordedDevice(n.m.nodes.file), cmp.Or(n.m.opts.LastCloseWait, lastCloseWait)
+	return dev != "" && provenWithin(wait, func() bool { return mountinfo.Sees(thread) && !mountinfo.MayBeWritten(dev, n.ino()) })
 }
 
 // provenWithin is false if the answer takes too long.

@@ -85,6 +85,10 @@ type Options struct {
 	UnmountWait time.Duration // how long Unmount waits until open files are closed; 1 min by default, negative: not at all
 
 	Raw []string // mount options as typed after -o; they win over the fields. See [ParseOptions]
+
+	// LastCloseWait bounds the search for a file's other descriptors at a close that would cut off another host's version. Beyond it, the
+	// cut follows a moment after the close. 0: two seconds.
+	LastCloseWait time.Duration
 }
 
 const (

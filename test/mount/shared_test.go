@@ -50,7 +50,7 @@ func twoHosts(t *testing.T, o rolestest.Options) hosts {
 	need.Mount(t)
 	h := hosts{Cluster: rolestest.Start(t, o)}
 	for i, f := range []*client.FS{h.ClientOn(0), h.Client()} {
-		h.dirs[i], h.mounts[i] = showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir()})
+		h.dirs[i], h.mounts[i] = showAs(t, f, fuse.Options{Writable: true, UID: -1, GID: -1, DraftDir: t.TempDir(), LastCloseWait: rolestest.Patience})
 		wait.Until(t, "the mount has a session", func() bool { return h.mounts[i].Stats().Watched })
 	}
 	h.admin, h.mapper = h.Client(), startMapper(t)

@@ -216,12 +216,12 @@ func (u *UFS) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attr
 // copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
 // keeps the old one.
 func (u *UFS) copyInPlace(ctx context.Context, op string, file ufs.Object, wanted minio.ObjectInfo) (minio.ObjectInfo, error) {
-	began, tested := u.clock.now(), u.copyRenewsTime.seen.Load()
-	if err := u.markParent(ctx, file.Name, began, false); err != nil {
+	tested := u.copyRenewsTime.seen.Load()
+	if err := u.markParent(ctx, file.Name, u.clock.now(), false); err != nil {
 		return wanted, err
 	}
 	made, err := u.copyOver(ctx, op, file.Name, file, wanted)
-	if err != nil || tested || began <= wanted.LastModified.Unix() {
+	if err != nil || tested || describedAt(wanted).Unix() < wanted.LastModified.Unix() { // readers of so new an object look again
 		return made, err
 	}
 	now, err := u.head(ctx, op, file.Name)

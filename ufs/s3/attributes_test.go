@@ -50,9 +50,8 @@ func testAttributes(t *testing.T, mount func() ufs.UFS) {
 		check(err)
 		before[name] = describe(name)
 	}
-	written := time.Now()
-	wait.Until(t, "the store's clock has gone on", func() bool { return time.Since(written) > 2*time.Second })
 	for name, old := range before {
+		wait.Until(t, "the store's clock has passed the object's second", func() bool { return !describe(name).Described.Before(old.ModTime) })
 		_, err := ufs.KeeperOf(u).ReplaceAttributes(ctx, ufs.Object{Name: name, Version: old.Version}, ufs.Attributes{Mode: 0o700, HasMode: true})
 		check(err)
 		if now := describe(name); now.Attributes == nil || now.Attributes.Mode != 0o700 || !now.ModTime.After(old.ModTime) || now.Size != old.Size {

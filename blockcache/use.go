@@ -186,6 +186,16 @@ func (d *dir) busyLocked(k *block) bool {
 		k.use.unread > 0 && since < limit/unreadPart
 }
 
+// UnreadRoom is how many bytes can be put ahead of their readers. If there are more, some may be evicted before they are read.
+func (c *Cache) UnreadRoom() (bytes int64) {
+	for _, t := range c.tiers {
+		for _, d := range t.dirs {
+			bytes += d.state().limit / unreadPart
+		}
+	}
+	return bytes
+}
+
 // ages translates the evictor's rounds into the two clocks that rank blocks.
 type ages struct {
 	rounds  int

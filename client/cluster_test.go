@@ -273,7 +273,7 @@ func TestHerd(t *testing.T) {
 func TestLargerThanTheCache(t *testing.T) {
 	const quota = 8 << 20
 	c, s := start(t, rolestest.Options{Quota: quota, High: 0.8, Low: 0.7})
-	f := c.Client()
+	f := c.ClientOn(0, func(o *client.Config) { o.Node, o.ReadAhead = "", quota/4 }) // what it asks for at once has to fit into a cache
 	const files, size = 12, 8 << 20
 	for i := range int64(files) {
 		s.Put(string(rune('a'+i)), certain(i, size))

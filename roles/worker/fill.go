@@ -53,6 +53,7 @@ type fills struct {
 	medium     wire.Buffers        // up to a frame
 	wg         sync.WaitGroup      // flights
 
+	readers sequentialReaders
 	counts  *counts
 	refused atomic.Int64  // when the cache last refused bytes, Unix nanoseconds
 	frees   atomic.Uint64 // counts the calls of [fills.forget]
@@ -279,37 +280,6 @@ func (f *fills) fetchRange(ctx context.Context, x *file, off, n, ahead int64) er
 	}
 }
 
-// aheadMost is the most readahead in bytes that a reader can ask for.
-const aheadMost = 16 << 20
-
-// aheadFactor is how many times a reader's readahead may be fetched. Who asks for the most has read far enough to get the whole runway.
-func aheadFactor(ahead int64) int64 {
-	if ahead < aheadMost {
-		return 4
-	}
-	return 8
-}
-
-// readahead returns how many bytes to fetch from off on for a reader that asks for ahead bytes. A reader asks for twice
-// what it has read. That is too little for a source with high latency, so up to four times as much is fetched, depending on
-// the source's pace. The range ends at a segment border: sequential readers advance in small steps, and each step would
-// otherwise start a small fetch.
-func (f *fills) readahead(x *file, off, ahead int64) int64 {
-	src := f.sources.peek(x.info.ID)
-	if src != nil {
-		ahead = max(ahead, min(aheadFactor(ahead)*ahead, src.pace.runway(f.share/f.segment)*f.segment))
-	}
-	if off+ahead >= x.info.Length {
-		ahead = x.info.Length - off
-	} else {
-		ahead = max(0, (off+ahead)/f.segment*f.segment-off)
-	}
-	if src != nil {
-		ahead = src.reach(f.self, f.node, x.copies, off, ahead)
-	}
-	return ahead
-}
-
 // join returns the flight that fetches the byte at w.off, and starts one if needed. The caller releases it. It returns nil
 // if the byte is cached by now.
 func (f *fills) join(src *source, x *file, w want) *flight {
@@ -331,7 +301,7 @@ func (f *fills) join(src *source, x *file, w want) *flight {
 		close(fl.ended)
 		return fl
 	}
-	w.ahead = w.ahead && x.keep && !f.tight()
+	w.ahead = w.ahead && x.keep && !f.tight() && f.aheadRoom() >= f.segment
 	var long int64
 	owner := f.ownerOf(src, x, w.off)
 	if s, ok := src.UFS().(ufs.Sequential); ok && s.Sequential() && owner == nil {

@@ -63,7 +63,8 @@ func TestFarSourcesAreReadFurtherAhead(t *testing.T) {
 	most := func(by time.Duration, first, rest time.Duration) int {
 		source := &far{by: by}
 		synctest.Test(t, func(t *testing.T) {
-			b := newTestFills(t, Options{FillRange: 4 * mib, FillConcurrency: 32}, blockcache.Options{})
+			roomy := blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 256 * mib}}}}}
+			b := newTestFills(t, Options{FillRange: 4 * mib, FillConcurrency: 32}, roomy)
 			source.UFS = b.mem
 			b.source.UFS = source
 			b.put(1, "f", 60*mib)

@@ -107,7 +107,7 @@ func (l *load) ask(fs *client.FS, number int, in model.Input, limit time.Duratio
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
 		out, err := perform(ctx, fs, in)
-		out, wrong := outcome(out, err)
+		out, wrong := outcome(in.Kind, out, err)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		switch {
@@ -206,7 +206,7 @@ var aboutNames = []syscall.Errno{syscall.ENOENT, syscall.EEXIST, syscall.ENOTEMP
 
 // outcome is what err tells the caller. wrong is an error that masters must not answer: what they promise has no place
 // for it.
-func outcome(out model.Output, err error) (told model.Output, wrong error) {
+func outcome(kind model.Kind, out model.Output, err error) (told model.Output, wrong error) {
 	var errno syscall.Errno
 	switch {
 	case err == nil:
@@ -218,6 +218,8 @@ func outcome(out model.Output, err error) (told model.Output, wrong error) {
 	case errno == syscall.ETIMEDOUT || errno == syscall.EAGAIN:
 		return model.Output{Unknown: true}, nil
 	case errno == syscall.ENOSPC:
+		return model.Output{Refused: true, Err: errno}, nil
+	case errno == syscall.ESTALE && kind == model.Complete: // another client replaced the file after the leader had checked its blocks
 		return model.Output{Refused: true, Err: errno}, nil
 	}
 	return model.Output{Refused: true, Err: errno}, err

@@ -4,6 +4,7 @@
 package costest
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/md5"
 	"crypto/tls"
@@ -49,6 +50,7 @@ type Server struct {
 type object struct {
 	data     []byte
 	etag     string
+	crc      string // as COS names it in a header
 	header   http.Header
 	modified time.Time
 }
@@ -171,8 +173,8 @@ func (s *Server) Uploads() int {
 }
 
 func newObject(data []byte, header http.Header) object {
-	sum := md5.Sum(data)
-	return object{data: data, etag: hex.EncodeToString(sum[:]), header: header, modified: time.Now().UTC().Truncate(time.Second)}
+	sum, crc := md5.Sum(data), crc64.Checksum(data, crc64.MakeTable(crc64.ECMA))
+	return object{data: data, etag: hex.EncodeToString(sum[:]), crc: strconv.FormatUint(crc, 10), header: header, modified: time.Now().UTC().Truncate(time.Second)}
 }
 
 // refusal is an error answer.
@@ -269,11 +271,11 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, key string) *refusa
 		}
 	}
 	w.Header().Set("ETag", `"`+o.etag+`"`)
-	w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(o.data, crc64.MakeTable(crc64.ECMA)), 10))
+	w.Header().Set("X-Cos-Hash-Crc64ecma", o.crc)
 	if o.header.Get("Content-Encoding") != "" && r.Header.Get("Range") == "" { // ServeContent leaves it out then
 		w.Header().Set("Content-Length", strconv.Itoa(len(o.data)))
 	}
-	http.ServeContent(w, r, "", o.modified, strings.NewReader(string(o.data)))
+	http.ServeContent(w, r, "", o.modified, bytes.NewReader(o.data))
 	return nil
 }
 
@@ -329,7 +331,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string, body []
 		return answer(w, copied{ETag: `"` + made.etag + `"`, LastModified: made.modified.Format(time.RFC3339)})
 	}
 	w.Header().Set("ETag", `"`+made.etag+`"`)
-	w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(body, crc64.MakeTable(crc64.ECMA)), 10))
+	w.Header().Set("X-Cos-Hash-Crc64ecma", made.crc)
 	return nil
 }
 
@@ -362,7 +364,7 @@ func (s *Server) serveUpload(w http.ResponseWriter, r *http.Request, id, key str
 			return answer(w, copied{ETag: `"` + part.etag + `"`, LastModified: part.modified.Format(time.RFC3339)})
 		}
 		w.Header().Set("ETag", `"`+part.etag+`"`)
-		w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(body, crc64.MakeTable(crc64.ECMA)), 10))
+		w.Header().Set("X-Cos-Hash-Crc64ecma", part.crc)
 		return nil
 	case http.MethodPost:
 		if no := s.forbidden(r, key); no != nil {
@@ -402,7 +404,7 @@ func (s *Server) complete(w http.ResponseWriter, id string, u *upload, body []by
 	made.etag = fmt.Sprintf("%x-%d", sum, len(wanted.Part))
 	s.mu.objects[u.key] = made
 	delete(s.mu.uploads, id)
-	w.Header().Set("X-Cos-Hash-Crc64ecma", strconv.FormatUint(crc64.Checksum(data, crc64.MakeTable(crc64.ECMA)), 10))
+	w.Header().Set("X-Cos-Hash-Crc64ecma", made.crc)
 	return answer(w, completed{Location: "http://" + s.Bucket + "." + s.Suffix + "/" + u.key, Bucket: s.Bucket, Key: u.key, ETag: `"` + made.etag + `"`})
 }
 

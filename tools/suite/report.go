@@ -14,18 +14,9 @@ type reportOptions struct {
 	err    error  // a failure of the run itself
 }
 
-// report writes the end of a run, and reports whether the run passed.
+// report writes the end of a run, and reports whether the run passed. The failures come last, where a shortened log still has them.
 func report(w io.Writer, stages []*stage, expected []expectation, o reportOptions) bool {
 	var faults []string
-	for _, s := range stages {
-		if s.failed() {
-			faults = append(faults, "make "+s.name)
-			fmt.Fprintf(w, "\n== failures of make %s\n%s%s", s.name, strings.Join(s.failures, ""), strings.Join(s.other, ""))
-			if s.err != nil {
-				fmt.Fprintln(w, s.err)
-			}
-		}
-	}
 	writeStages(w, stages)
 	skips := skipsOf(stages, expected)
 	if o.left != "" {
@@ -33,6 +24,15 @@ func report(w io.Writer, stages []*stage, expected []expectation, o reportOption
 		writeSkips(w, "== "+o.left, skips, "")
 	} else if unexpected := writeAllSkips(w, skips); unexpected > 0 && o.strict {
 		faults = append(faults, "a skip is not expected: provide what the test needs, or add it to the expected skips")
+	}
+	for _, s := range stages {
+		if s.failed() {
+			faults = append(faults, "make "+s.name)
+			fmt.Fprintf(w, "\n== failures of make %s\n%s%s", s.name, strings.Join(s.other, ""), strings.Join(s.failures, ""))
+			if s.err != nil {
+				fmt.Fprintln(w, s.err)
+			}
+		}
 	}
 	if o.err != nil {
 		faults = append(faults, o.err.Error())

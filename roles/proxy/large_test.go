@@ -72,6 +72,9 @@ func TestLargerThanTheCache(t *testing.T) {
 				}
 			}
 			s.wantKeys(b, "[d/parts new/dir/put]")
+			if t.Failed() {
+				return
+			}
 			if e := b.Entries(); e[0].Header.Get("X-Cos-Meta-Of")+e[0].Header.Get("X-Amz-Meta-Of") != "me" || e[1].Header.Get("Content-Type") != "c/d" {
 				t.Errorf("the bucket has the headers %v and %v", e[0].Header, e[1].Header)
 			}

@@ -51,9 +51,8 @@ func start(t *testing.T, o rolestest.Options, changes ...func(*Options)) *stand 
 func (s stand) another(changes ...func(*Options)) *stand {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
-	o := Options{Client: client.Config{
-		Masters: s.cluster.Addresses(), Network: s.cluster.Net.Host("client"), Node: rolestest.WorkerName(0), Login: s.cluster.Login(""), RetryFor: rolestest.Patience,
-	}, Timeout: 3 * rolestest.Patience, lookFor: rolestest.Patience}
+	config := s.cluster.ClientConfig(client.Config{Node: rolestest.WorkerName(0), Login: s.cluster.Login("")})
+	o := Options{Client: config, Timeout: 3 * rolestest.Patience, lookFor: rolestest.Patience}
 	for _, change := range changes {
 		change(&o)
 	}

@@ -42,11 +42,11 @@ type Options struct {
 	High, Low        float64
 	BlockSize        int64
 	StripeSize       int64
-	SyncInterval     time.Duration // -1: what is known is believed for ever, the default
-	FollowInterval   time.Duration // of the sources that are mounted; none by default
-	EventsToken      string        // of the masters' endpoint for bucket events; none by default
-	ChangesKept      int           // for watchers; as in production by default
-	UFSWait          time.Duration
+	SyncInterval     time.Duration  // -1: what is known is believed for ever, the default
+	FollowInterval   time.Duration  // of the sources that are mounted; none by default
+	EventsToken      string         // of the masters' endpoint for bucket events; none by default
+	ChangesKept      int            // for watchers; as in production by default
+	UFSWait          time.Duration  // of workers for a silent source; see [Cluster.timeout]
 	AbandonedAfter   time.Duration  // as in production by default
 	MultipartAfter   time.Duration  // the same
 	ContentBytes     int64          // the same
@@ -55,7 +55,7 @@ type Options struct {
 	TTLEvery         time.Duration  // the same
 	CopiesEvery      time.Duration  // the same
 	NameLease        time.Duration  // the same. A client can use a lease only if a write takes less time
-	WorkerTimeout    time.Duration  // a silent worker is lost; 10 s by default
+	WorkerTimeout    time.Duration  // a silent worker is lost; half of [Patience] by default
 	ReadThroughRate  int64          // bytes a second that the leader reads for clients without a worker; none by default
 	OpenUFS          master.OpenUFS // by the URI's scheme by default
 	// How often masters cut their logs, and what they keep for followers; as in production by default.
@@ -127,6 +127,15 @@ func (c *Cluster) stop() {
 	}
 }
 
+// timeout replaces the product's timeouts, which a busy machine can exceed without any fault. A test of one of them sets it, or runs in
+// simulated time, where the result is 0 and so the product's default applies.
+func (c *Cluster) timeout() time.Duration {
+	if c.options.Simulated {
+		return 0
+	}
+	return 3 * Patience
+}
+
 // MasterName and WorkerName are the hosts that the processes run on.
 func MasterName(i int) string { return fmt.Sprintf("master-%d", i) }
 
@@ -159,7 +168,7 @@ func (c *Cluster) StartMaster(i int) {
 		Auth: c.options.Auth, Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Name: name, Masters: c.members(), JournalDir: filepath.Join(c.dir, name, "journal"), MetaDir: filepath.Join(c.dir, name, "metastore"),
 		RootUFS: c.Root, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
-		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, 10*time.Second),
+		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, Patience/2), UFSTimeout: c.timeout(),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
@@ -203,8 +212,8 @@ func (c *Cluster) StartWorker(i int) {
 	o := worker.Options{
 		Node: c.nodeOf(i),
 		Auth: c.options.Auth, Login: c.Login(""), Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
-		Host: name, Port: 9203, Masters: c.Addresses(), Socket: filepath.Join(c.dir, name+".socket"), Report: 50 * time.Millisecond, UFSWait: c.options.UFSWait,
-		Cache:   c.cacheOf(name),
+		Host: name, Port: 9203, Masters: c.Addresses(), Socket: filepath.Join(c.dir, name+".socket"), Report: 50 * time.Millisecond,
+		Cache: c.cacheOf(name), UFSWait: cmp.Or(c.options.UFSWait, c.timeout()),
 		OpenUFS: worker.OpenUFS(c.options.OpenUFS), Network: c.Net.Host(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
@@ -258,10 +267,16 @@ func (c *Cluster) ClientOf(user string) *client.FS {
 	return c.newClient(client.Config{Login: c.Login(user)})
 }
 
+// ClientConfig completes the configuration of a client of this cluster.
+func (c *Cluster) ClientConfig(o client.Config) client.Config {
+	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
+	o.StreamTimeout, o.HedgeAfter = cmp.Or(o.StreamTimeout, c.timeout()), cmp.Or(o.HedgeAfter, c.timeout())
+	return o
+}
+
 func (c *Cluster) newClient(o client.Config) *client.FS {
 	c.t.Helper()
-	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
-	f, err := client.New(o)
+	f, err := client.New(c.ClientConfig(o))
 	if err != nil {
 		c.t.Fatal(err)
 	}

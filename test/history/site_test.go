@@ -100,7 +100,7 @@ func (s *site) must(err error) {
 }
 
 func (s *site) config() client.Config {
-	return client.Config{Masters: s.cluster.Addresses(), Network: &s.network, Node: rolestest.WorkerName(0), Login: s.cluster.Login(""), RetryFor: rolestest.Patience}
+	return s.cluster.ClientConfig(client.Config{Network: &s.network, Node: rolestest.WorkerName(0), Login: s.cluster.Login("")})
 }
 
 func (s *site) client() *client.FS {

@@ -79,7 +79,7 @@ func newSite(t *testing.T, users []*account) *site {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	p, err := proxy.Serve(l, proxy.Options{
-		Client: client.Config{Masters: s.cluster.Addresses(), Network: s.cluster.Net.Host("client"), Login: s.cluster.Login(""), RetryFor: rolestest.Patience},
+		Client: s.cluster.ClientConfig(client.Config{Login: s.cluster.Login("")}),
 		Writes: client.CacheThrough, Timeout: 3 * rolestest.Patience,
 	})
 	must(t, err)

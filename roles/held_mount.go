@@ -167,7 +167,7 @@ type mountHolder struct {
 	program serverProgram
 	args    []string
 	child   atomic.Pointer[os.Process] // that serves the mount; nil: none does now
-	stuck   int                        // the last one that was killed and waits for the next: it has to go before this process can
+	stuck   int                        // the id in /proc of the last one that was killed and waits for the next: it has to go before this process can
 }
 
 // signal passes a signal on.
@@ -196,7 +196,7 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 	}
 	h.child.Store(child.Process)
 	defer h.child.Store(nil)
-	ended := make(chan error, 1)
+	procID, ended := servers.ProcID(child.Process.Pid), make(chan error, 1)
 	go func() { ended <- child.Wait() }()
 	stopping, tick := ctx.Done(), time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -225,11 +225,11 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 			return errSecondSignal
 		case <-tick.C:
 			before := last
-			last = servers.StateOf(child.Process.Pid)
+			last = servers.StateOf(procID)
 			unmounts := stopping == nil && !h.stays // a child says nothing while it waits for open files
 			switch {
 			case last == servers.Stuck && before == last: // not just on its way out
-				h.stuck = child.Process.Pid
+				h.stuck = procID
 				return errStuckServer
 			case last == servers.Stopped && before == last, h.relay.Silent() && !unmounts: // not just with this one, from a terminal
 				h.log.Error("the process that serves the mount hangs: ending it", "pid", child.Process.Pid, "stopped", last == servers.Stopped)

@@ -14,7 +14,6 @@ type entry struct {
 	share    atomic.Pointer[share] // nil: it is in none
 	assigned atomic.Bool           // see [Cache.Unassigned]
 	wanted   atomic.Int32          // handles on which [File.Want] was called
-	uncached atomic.Bool           // see [File.FillUncached]
 
 	// names is held while the file's pair on disk is made, opened, punched or
 	// unlinked, so that a pair never meets the names of its predecessor.

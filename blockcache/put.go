@@ -230,7 +230,7 @@ func (c *Cache) writeClaim(cl claim, p []byte, records []uint64) (written int64,
 		return 0, err
 	}
 	defer c.fds.release(files)
-	if _, err := cl.body.writeData(files.data, p, cl.first*ChunkSize); err != nil {
+	if _, err := files.data.WriteAt(p, cl.first*ChunkSize); err != nil {
 		return 0, err
 	}
 	if s, err := files.data.stat(); err == nil {

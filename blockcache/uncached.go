@@ -8,8 +8,8 @@ import (
 )
 
 // The page cache is for what is read again and again. Otherwise each epoch over a large dataset would displace all that is hot, and a mount
-// on this host would hold each byte twice. So the bytes of a large file pass it by when they are fetched for a reader that keeps them, and
-// on a block's first two passes: that reader's, and one more. None do while the disk is too slow to stand in for memory.
+// on this host would hold each byte twice. So the first two passes over a block of a large file bring nothing into it, unless the disk is too
+// slow to stand in for memory. Fills do go through it: their readers would otherwise wait for the disk to write the bytes and read them back.
 
 const (
 	uncachedFrom = 16 << 20  // bytes of a file
@@ -20,9 +20,6 @@ const (
 	slowReads = 8         // in a row
 	slowFor   = 10 * time.Minute
 )
-
-// FillUncached says whether what is put of the file from now on is for a reader that keeps it in memory.
-func (f *File) FillUncached(on bool) { f.entry.uncached.Store(on) }
 
 // readPace notes whether a disk is slow. The zero value takes it for fast.
 type readPace struct {
@@ -47,17 +44,12 @@ func (p *readPace) note(bytes int, took time.Duration) {
 // uncached is the ability of a diskFile to leave its bytes out of the page cache.
 type uncached interface {
 	readUncached(p []byte, off int64) (int, error)
-	writeUncached(p []byte, off int64) (int, error)
 }
 
 func (f osFile) readUncached(p []byte, off int64) (int, error) {
 	r := pagecache.NewReader(f.File)
 	defer r.Close()
 	return r.ReadAt(p, off)
-}
-
-func (f osFile) writeUncached(p []byte, off int64) (int, error) {
-	return pagecache.WriteAt(f.File, p, off)
 }
 
 // readData reads from the data file of a pinned block.
@@ -74,12 +66,4 @@ func (k *block) readData(data diskFile, p []byte, off int64) (int, error) {
 	n, err := file.readUncached(p, off)
 	pace.note(len(p), time.Since(began))
 	return n, err
-}
-
-// writeData writes fetched bytes to the data file.
-func (b *body) writeData(data diskFile, p []byte, off int64) (int, error) {
-	if file, able := data.(uncached); able && b.entry.info.Length >= uncachedFrom && b.entry.uncached.Load() && b.dir.pace.fast() {
-		return file.writeUncached(p, off)
-	}
-	return data.WriteAt(p, off)
 }

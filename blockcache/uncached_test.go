@@ -20,28 +20,21 @@ func (f *notingFile) note(way string, p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (f *notingFile) ReadAt(p []byte, _ int64) (int, error)        { return f.note("cached", p) }
-func (f *notingFile) WriteAt(p []byte, _ int64) (int, error)       { return f.note("cached", p) }
-func (f *notingFile) readUncached(p []byte, _ int64) (int, error)  { return f.note("uncached", p) }
-func (f *notingFile) writeUncached(p []byte, _ int64) (int, error) { return f.note("uncached", p) }
+func (f *notingFile) ReadAt(p []byte, _ int64) (int, error)       { return f.note("cached", p) }
+func (f *notingFile) readUncached(p []byte, _ int64) (int, error) { return f.note("uncached", p) }
 
 const testBlock = 2 * uncachedRead
 
 func blockOfLength(length int64) *block {
-	k := &block{body: &body{dir: &dir{}, entry: &entry{info: FileInfo{ID: 1, Length: length, BlockSize: testBlock}}}}
-	(&File{entry: k.body.entry}).FillUncached(true)
-	return k
+	return &block{body: &body{dir: &dir{}, entry: &entry{info: FileInfo{ID: 1, Length: length, BlockSize: testBlock}}}}
 }
 
 func TestOnlyHotBlocksOfLargeFilesFillThePageCache(t *testing.T) {
 	for length, want := range map[int64][]string{
-		uncachedFrom - 1: {"cached", "cached", "cached", "cached", "cached", "cached"},
-		uncachedFrom:     {"uncached", "cached", "cached", "uncached", "uncached", "cached"},
+		uncachedFrom - 1: {"cached", "cached", "cached", "cached"},
+		uncachedFrom:     {"cached", "uncached", "uncached", "cached"},
 	} {
 		k, f, p := blockOfLength(length), &notingFile{}, make([]byte, testBlock)
-		k.body.writeData(f, p, 0)
-		(&File{entry: k.body.entry}).FillUncached(false)
-		k.body.writeData(f, p, 0)
 		k.readData(f, p[:ChunkSize], 0)
 		for range coldPasses + 1 {
 			k.readData(f, p, 0)
@@ -59,10 +52,9 @@ func TestSlowDisksKeepThePageCache(t *testing.T) {
 			k.streamed.Store(0)
 			k.readData(f, p, 0)
 		}
-		k.body.writeData(f, p, 0)
 		time.Sleep(slowFor)
-		k.body.writeData(f, p, 0)
-		if got, want := f.ways[slowReads-1:], []string{"uncached", "cached", "cached", "uncached"}; !slices.Equal(got, want) {
+		k.readData(f, p, 0)
+		if got, want := f.ways[slowReads-1:], []string{"uncached", "cached", "uncached"}; !slices.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)
 		}
 	})

@@ -17,9 +17,8 @@ type File struct {
 	shortCircuit shortCircuit // what workers of this host lent
 	checked      bool         // it borrows nothing, see [FS.OpenChecked]
 	readOnce     bool         // see [File.ReadOnce]
-	passedLater  bool
-	parts        parts     // of a patched version
-	stale        sync.Once // the masters have been told to look at the source again
+	parts        parts        // of a patched version
+	stale        sync.Once    // the masters have been told to look at the source again
 
 	mu struct {
 		sync.Mutex
@@ -66,9 +65,8 @@ func (f *FS) OpenChecked(info Info) *File {
 }
 
 // ReadOnce says that the caller keeps what it reads, as a mount's kernel does. Bytes from the disk of a worker on this host then stay out of the
-// page cache. With passedLater, those that the worker fetches stay there, because the next reader gets its file by [File.Direct]. It is called
-// before the first read.
-func (x *File) ReadOnce(passedLater bool) { x.readOnce, x.passedLater = true, passedLater }
+// page cache. It is called before the first read.
+func (x *File) ReadOnce() { x.readOnce = true }
 
 // Info is what the file was opened with.
 func (x *File) Info() Info { return x.info }

@@ -74,7 +74,6 @@ func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
 		}
 		req := &clusterpb.HandoutRequest{
 			ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0,
-			Uncached: x.readOnce && !x.passedLater,
 		}
 		began := time.Now()
 		how, packID := l.request(ctx, x, socket, req)

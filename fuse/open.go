@@ -38,8 +38,8 @@ func (h *handle) openFile(version *client.Info) {
 // openVersion opens a file to read it for the kernel.
 func (m *view) openVersion(info client.Info) File {
 	file := m.tree.OpenInfo(info)
-	if once, able := file.(interface{ ReadOnce(passedLater bool) }); able && m.kernelKeeps(info) {
-		once.ReadOnce(m.passesThrough(info))
+	if once, able := file.(interface{ ReadOnce() }); able && m.kernelKeeps(info) {
+		once.ReadOnce()
 	}
 	return file
 }

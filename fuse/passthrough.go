@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"goosefs/client"
-	"os"
 	"sync/atomic"
 	"syscall"
 
@@ -41,12 +40,6 @@ func (m *view) pass(h *handle, request uint64) (backing int32) {
 // mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
 // lock. So a writable mount allows it only for what nobody can write.
 func (m *view) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
-
-// passesThrough reports whether a file is expected to be passed through once a worker on this host has all of it.
-func (m *view) passesThrough(info client.Info) bool {
-	privileged := os.Geteuid() == 0 || m.opts.Backing != nil
-	return privileged && m.wantsDirect(info) && m.mayPass(info) && !m.withoutOpen() && !m.passthrough.unable.Load()
-}
 
 // wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
 func (n node) wantedByWriter() bool {

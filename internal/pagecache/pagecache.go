@@ -1,4 +1,4 @@
-// Package pagecache reads and writes the files of a cache without leaving their bytes in the kernel's page cache.
+// Package pagecache reads the files of a cache without leaving their bytes in the kernel's page cache.
 //
 // A mount hands each byte to the kernel, which keeps it. A second copy, that of the worker's file, would halve the memory for warm data,
 // and allocating it is a large part of the cost of a cold read. Where the kernel or the file system lacks the means, all is buffered as usual.
@@ -87,20 +87,6 @@ func (r *Reader) Close() {
 	if r.direct != nil {
 		r.direct.Close()
 	}
-}
-
-// WriteAt is [os.File.WriteAt] for bytes that leave the page cache when the disk has them. It does not wait for that. It needs Linux 6.14,
-// on ext4 6.17.
-func WriteAt(f *os.File, p []byte, off int64) (n int, err error) {
-	_ = control(f, func(fd int) (err error) { // the plain write meets the same error, unless it is one about the flag
-		n, err = unix.Pwritev2(fd, [][]byte{p}, off, unix.RWF_DONTCACHE)
-		return err
-	})
-	if n = max(n, 0); n == len(p) {
-		return n, nil
-	}
-	rest, err := f.WriteAt(p[n:], off+int64(n))
-	return n + rest, err
 }
 
 // control calls do with the descriptor of a file, which is not closed meanwhile.

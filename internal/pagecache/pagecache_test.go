@@ -23,10 +23,8 @@ func coldFile(t *testing.T) (*os.File, []byte) {
 	t.Cleanup(func() { f.Close() })
 	content := make([]byte, fileSize)
 	rand.NewChaCha8([32]byte{1}).Read(content)
-	for _, part := range [][2]int{{Page + 1, fileSize}, {0, Page + 1}} {
-		if n, err := WriteAt(f, content[part[0]:part[1]], int64(part[0])); err != nil || n != part[1]-part[0] {
-			t.Fatalf("wrote %d bytes: %v", n, err)
-		}
+	if _, err := f.Write(content); err != nil {
+		t.Fatal(err)
 	}
 	if err := errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)); err != nil {
 		t.Fatal(err)
@@ -75,8 +73,5 @@ func TestErrorsAreThoseOfTheFile(t *testing.T) {
 	f.Close()
 	if _, err := NewReader(f).ReadAt(make([]byte, 16*Page), 0); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("read: %v", err)
-	}
-	if _, err := WriteAt(f, []byte("x"), 0); !errors.Is(err, os.ErrClosed) {
-		t.Errorf("write: %v", err)
 	}
 }

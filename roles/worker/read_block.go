@@ -198,7 +198,6 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 	var sent, prepared int64
 	var missed missed
 	if ahead := s.aheadOf(req, at); ahead > 0 {
-		at.cached.FillUncached(true)
 		missed.note(at.cached.Missing(at.off, at.n), at.off+at.n)
 		if err := s.fills.prepare(ctx, at.file, at.off, at.n+ahead); err != nil {
 			return err

@@ -55,7 +55,6 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 		return nil, nil, outside(req.GetFileId())
 	}
 	packs := req.GetReadsPacks() && x.cached.Packs()
-	x.cached.FillUncached(req.GetUncached())
 	x.near = req.GetNear()
 	x.copies = x.near && x.cached.HasNearRoom()
 	if x.near && len(x.cached.Missing(off, n)) > 0 {

@@ -79,18 +79,28 @@ func (s *Service) CancelJob(ctx context.Context, req *clusterpb.CancelJobRequest
 	if _, err := s.job(ctx, req.GetId()); err != nil {
 		return nil, err
 	}
-	l := s.underway(req.GetId())
+	if err := s.endCanceled(ctx, req.GetId()); err != nil {
+		return nil, err
+	}
+	return s.job(ctx, req.GetId())
+}
+
+// endCanceled logs how far a job is and that it was canceled, and stops its work.
+func (s *Service) endCanceled(ctx context.Context, id int64) error {
+	l := s.underway(id)
 	if l != nil {
+		l.logging.Lock()
+		defer l.logging.Unlock()
 		l.noteProgress(ctx)
 	}
-	_, err := s.Leader.ProposeNew(ctx, metastore.EndJob{Header: s.Leader.HeaderOf(ctx), ID: req.GetId(), Status: metastore.JobCanceled})
+	_, err := s.Leader.ProposeNew(ctx, metastore.EndJob{Header: s.Leader.HeaderOf(ctx), ID: id, Status: metastore.JobCanceled})
 	if err != nil && errnoOf(err) != syscall.EALREADY {
-		return nil, err
+		return err
 	}
 	if l != nil {
 		l.cancel()
 	}
-	return s.job(ctx, req.GetId())
+	return nil
 }
 
 // noteProgress says in the log how far a job is that is about to be canceled: what is done behind the cursor counts, too, for

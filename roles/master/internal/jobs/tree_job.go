@@ -39,6 +39,7 @@ type treeJob struct {
 	counted      atomic.Bool
 
 	sending sync.WaitGroup // orders that are being prepared
+	logging sync.Mutex     // held while progress is logged, and from a cancellation's final count to its end; taken before mu
 
 	mu struct {
 		sync.Mutex
@@ -407,6 +408,8 @@ func (l *treeJob) rehouse() bool {
 
 // advance says in the log how far the job is.
 func (l *treeJob) advance() {
+	l.logging.Lock()
+	defer l.logging.Unlock()
 	l.mu.Lock()
 	p := l.mu.load.Done()
 	l.mu.Unlock()

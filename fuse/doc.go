@@ -70,7 +70,8 @@
 // Otherwise the client reads for the kernel. It reads what a worker on this host caches in part from the worker's disk,
 // through a descriptor that the worker lends, and the rest from streams.
 //
-// What the mount reads from a worker's disk passes the page cache by (internal/pagecache), so that the kernel holds each byte once.
+// What the mount reads from a worker's disk bypasses the page cache (internal/pagecache). So the kernel holds a second copy only of what
+// the worker has just fetched.
 //
 // For a small file the two requests OPEN and RELEASE cost more than its bytes. For such files the pages that the kernel
 // cached are faster than passthrough, and a mount without open requests is faster still: see open_switch.go.

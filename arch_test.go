@@ -17,7 +17,7 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck"},
+	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports"},
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
@@ -56,6 +56,7 @@ var mayImport = map[string][]string{
 	"internal/visitors":               {"wire"},
 	"internal/lane":                   {"wire"},
 	"internal/pagecache":              {},
+	"internal/ports":                  {},
 	"internal/pack":                   {},
 	"internal/shares":                 {},
 	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache"},
@@ -71,12 +72,12 @@ var mayImport = map[string][]string{
 	"hostcheck":                       {"conf", "internal/pki"},
 	"ufs":                             {"accounts", "internal/hostmode"},
 	"internal/hostmode":               {},
-	"ufs/s3/s3test":                   {"ufs", "test/need"},
+	"ufs/s3/s3test":                   {"ufs", "test/need", "internal/ports"},
 	"ufs/options":                     {"ufs", "conf"},
 	"wire":                            {"accounts", "filelock", "internal/pki"},
 	"conf":                            {"secrets"},
 	"secrets":                         {},
-	"kubernetes":                      {"client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets"},
+	"kubernetes":                      {"client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports"},
 	"test":                            {},
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/ports"
 	"goosefs/test/marker"
 	"goosefs/wire"
 	"goosefs/wire/auth"
@@ -75,19 +76,14 @@ func TestLocalRefuses(t *testing.T) {
 	}
 }
 
-// freePorts are ports that nobody listens on, of the addresses that a local cluster has.
+// freePorts reserves n ports until the test ends.
 func freePorts(t *testing.T, n int) []int {
 	t.Helper()
-	var ports []int
+	var reserved []int
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+		reserved = append(reserved, ports.Reserve(t))
 	}
-	return ports
+	return reserved
 }
 
 // localOn are the properties that put a local cluster on ports.

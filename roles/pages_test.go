@@ -6,22 +6,18 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
 	"goosefs/conf"
+	"goosefs/internal/ports"
 )
 
-// freePort is a port of 127.0.0.1 where nobody listens.
+// freePort reserves a port until the test ends.
 func freePort(t *testing.T) (port string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ = net.SplitHostPort(l.Addr().String())
-	return port
+	return strconv.Itoa(ports.Reserve(t))
 }
 
 // runPaged runs a service whose web port is set, calls do while it runs, and returns the log.

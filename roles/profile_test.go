@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"goosefs/conf"
+	"goosefs/internal/ports"
 )
 
 func TestProfile(t *testing.T) {
@@ -35,7 +36,7 @@ func TestProfile(t *testing.T) {
 	} else {
 		stop()
 	}
-	log, stop, err := serve("127.0.0.1:0")
+	log, stop, err := serve(ports.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

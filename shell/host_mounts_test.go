@@ -14,6 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/ports"
 	"goosefs/roles/rolestest"
 )
 
@@ -43,7 +44,7 @@ func (r *realStage) withHostMount() {
 func TestCommandsTakePathsInsideAMount(t *testing.T) {
 	r := newRealStage(t, rolestest.Options{})
 	r.withHostMount()
-	master, err := net.Listen("tcp", "127.0.0.1:0") // stands for one at the default address
+	master, err := net.Listen("tcp", ports.Address(t)) // stands for one at the default address
 	if err != nil {
 		t.Fatal(err)
 	}

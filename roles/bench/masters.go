@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/wire"
 )
 
@@ -112,18 +112,17 @@ func portsOf(name string, n int) ([]int, error) {
 	return ports, nil
 }
 
-// freePorts are n ports that nobody listens on now.
+// freePorts reserves n ports until this process ends.
 func freePorts(n int) ([]int, error) {
-	var ports []int
+	var reserved []int
 	for range n {
-		l, err := net.Listen("tcp", net.JoinHostPort(loopback(0), "0"))
+		port, _, err := ports.Hold()
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+		reserved = append(reserved, port)
 	}
-	return ports, nil
+	return reserved, nil
 }
 
 // args is the command line of a master.

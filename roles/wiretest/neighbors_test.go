@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/internal/ports"
 	"goosefs/test/need"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -41,14 +42,8 @@ func (n asUser) Dial(ctx context.Context, addr string) (net.Conn, error) {
 func oneHost(t *testing.T, permissions bool) (p *pair, folder string, owner, neighbor *client.FS) {
 	need.Root(t)
 	p = &pair{masterNet: wire.TCP{}, workerNet: wire.TCP{}, host: "127.26.0.1", permissions: permissions}
-	var held []net.Listener
 	for i := range p.ports {
-		l, err := net.Listen("tcp", p.host+":0")
-		must(t, err)
-		p.ports[i], held = l.Addr().(*net.TCPAddr).Port, append(held, l)
-	}
-	for _, l := range held {
-		l.Close()
+		p.ports[i] = ports.Reserve(t)
 	}
 	p.start(t)
 	folder = t.TempDir()

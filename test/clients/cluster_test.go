@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/test/program"
 )
 
@@ -25,15 +26,15 @@ type cluster struct {
 	t       testing.TB
 	home    string // holds all the rest
 	ufs     string
-	ports   ports
+	ports   clusterPorts
 	more    []string // properties of all processes
 	masters []*program.Process
 	workers []*program.Process
 	stalled atomic.Bool // the bucket of TestHadoopFileSystem begins no upload
 }
 
-// ports are the same on all addresses.
-type ports struct{ master, journal, worker int }
+// clusterPorts are the same on all addresses.
+type clusterPorts struct{ master, journal, worker int }
 
 func masterHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 func workerHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
@@ -45,7 +46,7 @@ func start(t testing.TB, masters, workers int, properties ...string) *cluster {
 	c := &cluster{t: t, home: t.TempDir(), more: properties}
 	c.ufs = filepath.Join(c.home, "ufs")
 	must(t, os.Mkdir(c.ufs, 0o755))
-	c.ports = freePorts(t, max(masters, workers))
+	c.ports = clusterPorts{ports.Reserve(t), ports.Reserve(t), ports.Reserve(t)}
 	c.masters, c.workers = make([]*program.Process, masters), make([]*program.Process, workers)
 	for i := range c.masters {
 		c.startMaster(i)
@@ -64,37 +65,6 @@ func start(t testing.TB, masters, workers int, properties ...string) *cluster {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-}
-
-// freePorts are three that nobody listens on, at any of the first addresses.
-func freePorts(t testing.TB, hosts int) ports {
-	t.Helper()
-	for range 100 {
-		var found []int
-		for range 3 {
-			l, err := net.Listen("tcp", masterHost(0)+":0")
-			must(t, err)
-			defer l.Close()
-			port := l.Addr().(*net.TCPAddr).Port
-			free := true
-			for i := 1; i < hosts; i++ {
-				other, err := net.Listen("tcp", net.JoinHostPort(masterHost(i), fmt.Sprint(port)))
-				if err != nil {
-					free = false
-					break
-				}
-				other.Close()
-			}
-			if free {
-				found = append(found, port)
-			}
-		}
-		if len(found) == 3 {
-			return ports{found[0], found[1], found[2]}
-		}
-	}
-	t.Fatal("no ports are free")
-	return ports{}
 }
 
 // addresses are of all masters, with commas between.

@@ -2,13 +2,13 @@ package coherence
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/ports"
 	"goosefs/test/program"
 	"goosefs/wire"
 
@@ -22,10 +22,8 @@ func startServer(b *testing.B) (c *crowded, used func() time.Duration) {
 	args := []string{"local", "--dir", home + "/cluster", "-Dgoosefs.security.authentication.type=NOSASL"}
 	var addresses []string
 	for _, property := range []string{"master.rpc", "master.embedded.journal", "worker.rpc"} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		succeed(b, err)
-		args, addresses = append(args, fmt.Sprintf("-Dgoosefs.%s.port=%d", property, l.Addr().(*net.TCPAddr).Port)), append(addresses, l.Addr().String())
-		succeed(b, l.Close())
+		port := ports.Reserve(b)
+		args, addresses = append(args, fmt.Sprintf("-Dgoosefs.%s.port=%d", property, port)), append(addresses, wire.HostPort("127.0.0.1", port))
 	}
 	cmd := exec.Command(program.Path(b, ""), append(args, "-Dgoosefs.master.hostname=127.0.0.1", "-Dgoosefs.worker.hostname=127.0.0.1", home+"/data")...)
 	cmd.Env = append(os.Environ(), "GOOSEFS_CONF_DIR="+home)

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/internal/ports"
 )
 
 // mistake is something a new user does, and what must come of it: an exit code, and one line that says what to do.
@@ -73,10 +74,7 @@ func TestMistakesAtStart(t *testing.T) {
 	root := publicDir(t)
 	file := filepath.Join(root, "file")
 	must(t, os.WriteFile(file, []byte("x"), 0o644))
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	deadURL := "http://" + dead.Addr().String() + "/hbase/"
-	must(t, dead.Close())
+	deadURL := "http://" + ports.Address(t) + "/hbase/"
 
 	elsewhere := publicDir(t)
 	for _, m := range []struct {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"goosefs/internal/ports"
 	"goosefs/test/program"
 	"goosefs/test/wait"
 )
@@ -40,10 +41,7 @@ func publicDir(t testing.TB) string {
 
 func freePort(t testing.TB) int {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return ports.Reserve(t)
 }
 
 // url ends in a slash.

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/ufs/s3/s3test"
 )
 
@@ -141,12 +142,7 @@ func listingMaster(t *testing.T, program string) (fs func(args ...string) []byte
 
 func freePort(t testing.TB) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	must(t, err)
-	return port
+	return strconv.Itoa(ports.Reserve(t))
 }
 
 // memoryWatch notes the most memory that a process has had, in kB by name.

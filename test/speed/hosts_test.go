@@ -2,13 +2,13 @@ package speed
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 
+	"goosefs/internal/ports"
 	"goosefs/roles/bench"
 
 	"golang.org/x/sys/unix"
@@ -41,12 +41,10 @@ func startCluster(t *testing.T, program, source string, properties ...string) *c
 	return c
 }
 
-// port is one on which nothing listens.
+// port reserves a port until the test ends.
 func port(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+	t.Helper()
+	return strconv.Itoa(ports.Reserve(t))
 }
 
 func (c *cluster) runs(args ...string) bool {

@@ -2,7 +2,6 @@ package speed
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"goosefs/internal/ports"
 
 	"golang.org/x/sys/unix"
 )
@@ -84,10 +85,7 @@ func serve(t testing.TB, ready func() bool, name string, args ...string) (pid st
 // nginx serves a folder.
 func nginx(t testing.TB, root string) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	address := l.Addr().String()
-	l.Close()
+	address := ports.Address(t)
 	return nginxAt(t, root, address, func(name string, args ...string) (string, []string) { return name, args })
 }
 

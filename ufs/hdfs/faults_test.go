@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -309,12 +310,9 @@ func TestSilence(t *testing.T) {
 }
 
 func TestNobodyListens(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	address := l.Addr().String()
-	l.Close()
+	address := ports.Address(t)
 	u := impatient(mount(t, "hdfs://"+address, map[string]string{optionUser: "root"}))
-	_, err = u.Stat(t.Context(), "f")
+	_, err := u.Stat(t.Context(), "f")
 	ufstest.WantErrno(t, err, syscall.EIO)
 	if !ufs.Retryable(err) || !strings.Contains(err.Error(), address) {
 		t.Error(err)

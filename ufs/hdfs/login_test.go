@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs/ufstest"
@@ -33,10 +34,7 @@ func kdc(t *testing.T) (krb5conf, keytab string) {
 		}
 		programs[name] = path
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	address := l.Addr().String()
-	l.Close()
+	address := ports.Address(t)
 	krb5conf, keytab = filepath.Join(dir, "krb5.conf"), filepath.Join(dir, "keytab")
 	must(t, os.WriteFile(krb5conf, fmt.Appendf(nil, `[libdefaults]
 	default_realm = %[1]s

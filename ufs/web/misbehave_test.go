@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
 )
@@ -410,19 +411,18 @@ func TestSlowCaller(t *testing.T) {
 
 // Nobody listens: an error after a few tries, soon, that is not "not found".
 func TestRefused(t *testing.T) {
-	s := httptest.NewServer(http.NotFoundHandler())
-	u, err := New(s.URL+"/data", Options{})
+	nobody := "http://" + ports.Address(t)
+	u, err := New(nobody+"/data", Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	_, err = u.Open(ctx, "f", tagged.version(), 0, size)
 	ufstest.WantErrno(t, err, syscall.EIO)
 	_, err = u.Stat(ctx, "f")
 	ufstest.WantErrno(t, err, syscall.EIO)
-	if !ufs.Retryable(err) || !strings.Contains(err.Error(), s.URL) {
+	if !ufs.Retryable(err) || !strings.Contains(err.Error(), nobody) {
 		t.Errorf("%v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/test/need"
 	"goosefs/test/wait"
 	"goosefs/ufs"
@@ -142,14 +143,6 @@ func publicDir(t *testing.T) string {
 	return dir
 }
 
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
-}
-
 // run starts a server in the foreground, waits until it answers, and ends it with the test.
 func run(t *testing.T, port int, argv ...string) string {
 	t.Helper()
@@ -209,7 +202,7 @@ func config(t *testing.T, dir, text string) string {
 }
 
 func startNginx(t *testing.T, root string) string {
-	dir, port := publicDir(t), freePort(t)
+	dir, port := publicDir(t), ports.Reserve(t)
 	path := config(t, dir, fmt.Sprintf(`
 daemon off; master_process off; pid %[1]s/pid; error_log stderr;
 events { }
@@ -227,7 +220,7 @@ func startApache(options string) func(t *testing.T, root string) string {
 		if _, err := os.Stat(modules); err != nil {
 			skip(t, "apache2 is not installed as Debian does it: no "+modules)
 		}
-		dir, port := publicDir(t), freePort(t)
+		dir, port := publicDir(t), ports.Reserve(t)
 		owner := ""
 		if os.Getuid() == 0 { // apache refuses to serve as root
 			name := "www-data"
@@ -271,7 +264,7 @@ func lookup(t *testing.T, name string) *user.User {
 
 func startLighttpd(more string) func(t *testing.T, root string) string {
 	return func(t *testing.T, root string) string {
-		dir, port := publicDir(t), freePort(t)
+		dir, port := publicDir(t), ports.Reserve(t)
 		path := config(t, dir, fmt.Sprintf(`
 server.document-root = "%s"
 server.bind = "127.0.0.1"
@@ -288,7 +281,7 @@ static-file.disable-pathinfo = "enable" # else /file/below is /file
 }
 
 func startPython(t *testing.T, root string) string {
-	port := freePort(t)
+	port := ports.Reserve(t)
 	return run(t, port, "python3", "-m", "http.server", strconv.Itoa(port), "--bind", "127.0.0.1", "--directory", root)
 }
 

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
+
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/keyutil"
@@ -156,19 +158,16 @@ func Install(t testing.TB, version string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Addresses returns a loopback address and free ports. The address is random, so that no other test takes the ports meanwhile.
-func Addresses(t testing.TB, count int) (host string, ports []string) {
+// Addresses returns a random loopback address, and ports that are reserved until the test ends.
+func Addresses(t testing.TB, count int) (host string, reserved []string) {
 	t.Helper()
 	var b [3]byte
 	rand.Read(b[:])
 	host = net.IPv4(127, 128|b[0]&63, b[1], 1+b[2]%254).String()
 	for range count {
-		l, err := net.Listen("tcp", host+":0")
-		check(t, err)
-		defer l.Close()
-		ports = append(ports, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+		reserved = append(reserved, fmt.Sprint(ports.Reserve(t)))
 	}
-	return host, ports
+	return host, reserved
 }
 
 // run spawns a program of the server's version, with a log in the server's folder.

@@ -151,10 +151,12 @@ def environment():
     return {k: v for k, v in os.environ.items() if not k.startswith("GOOSEFS_")}
 
 
-def free_ports(n):
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(n)]
-        return [s.getsockname()[1] for s in sockets]
+def reserve_port():
+    """A bound socket that does not listen: while it is open, only a server that names its port gets it."""
+    s = socket.socket()
+    s.bind(("127.0.0.1", 0))
+    s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    return s
 
 
 class Local:
@@ -163,7 +165,8 @@ class Local:
     def __init__(self, program, home, block):
         self.root, self.state, log = home / "root", home / "state", home / "log"
         self.root.mkdir(parents=True)
-        master, journal, worker = free_ports(3)
+        self.reserved = [reserve_port() for _ in range(3)]
+        master, journal, worker = (s.getsockname()[1] for s in self.reserved)
         self.master = f"127.0.0.1:{master}"
         properties = {
             "goosefs.master.rpc.port": master,
@@ -197,6 +200,8 @@ class Local:
             self.process.kill()
             self.process.wait()
         self.process.stdout.close()
+        for s in self.reserved:
+            s.close()
 
 def drop(path):
     """Drops the kernel's pages of a file."""

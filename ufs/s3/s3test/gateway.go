@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/ports"
 	"goosefs/test/need"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
@@ -85,18 +86,11 @@ func StartSeaweedFS(t testing.TB) *Gateway {
 		"server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-master.volumeSizeLimitMB=256",
 		"-volume.max=16", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
 	}
-	var held []net.Listener // until all are chosen, so that they differ
-	for _, port := range strings.Fields("s3.port s3.port.grpc master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc") {
-		free, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		held, args = append(held, free), append(args, fmt.Sprintf("-%s=%d", port, free.Addr().(*net.TCPAddr).Port))
-	}
 	g := newGateway(t)
-	g.Endpoint = held[0].Addr().String()
-	for _, free := range held {
-		free.Close()
+	_, s3Port, _ := strings.Cut(g.Endpoint, ":")
+	args = append(args, "-s3.port="+s3Port)
+	for _, flag := range strings.Fields("s3.port.grpc master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc") {
+		args = append(args, fmt.Sprintf("-%s=%d", flag, ports.Reserve(t)))
 	}
 	server := exec.Command(program, args...)
 	server.Dir = dir
@@ -116,12 +110,7 @@ func StartRclone(t testing.TB, root string) *Gateway {
 // newGateway chooses an address.
 func newGateway(t testing.TB) *Gateway {
 	t.Helper()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer free.Close()
-	return &Gateway{Endpoint: free.Addr().String(), Key: "owner", Secret: "owners-secret"}
+	return &Gateway{Endpoint: ports.Address(t), Key: "owner", Secret: "owners-secret"}
 }
 
 // serve runs the server's program until the test ends, and waits until it answers.

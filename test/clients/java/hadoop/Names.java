@@ -5,7 +5,8 @@ import java.io.File;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.RandomAccessFile;
-import java.net.ServerSocket;
+import java.net.InetSocketAddress;
+import java.net.Socket;
 import java.net.URI;
 import java.nio.file.Files;
 import java.util.Arrays;
@@ -39,12 +40,12 @@ public class Names extends Harness {
     fails(IOException.class, "want a duration", () -> connect("goosefs.user.rpc.retry.max.duration=soon"));
     fails(IOException.class, "want a positive number", () -> connect("goosefs.user.file.replication.durable=0"));
     fails(IOException.class, "not the address of a master", () -> connectTo("gfs:///", "goosefs.master.rpc.addresses=a:b"));
-    int free;
-    try (ServerSocket socket = new ServerSocket(0)) {
-      free = socket.getLocalPort();
+    try (Socket reserved = new Socket()) {
+      reserved.bind(new InetSocketAddress("127.0.0.1", 0));
+      int free = reserved.getLocalPort();
+      FileSystem nowhere = connectTo("gfs://127.0.0.1:" + free, "goosefs.user.rpc.retry.max.duration=100ms");
+      fails(IOException.class, "cannot reach a leading master: 127.0.0.1:" + free, () -> nowhere.exists(path("f")));
     }
-    FileSystem nowhere = connectTo("gfs://127.0.0.1:" + free, "goosefs.user.rpc.retry.max.duration=100ms");
-    fails(IOException.class, "cannot reach a leading master: 127.0.0.1:" + free, () -> nowhere.exists(path("f")));
     fails(IOException.class, "cannot be a path", () -> connect().mkdirs(path("a\nb")));
     FileSystem closed = connect();
     closed.close();

@@ -21,10 +21,10 @@ var mayImport = map[string][]string{
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
-	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback"},
-	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots"},
+	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback", "roles/master/access", "roles/master/internal/core", "roles/master/internal/metasync"},
+	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots", "roles/master/internal/core", "roles/master/internal/metasync", "roles/master/internal/writeback"},
 	"roles/master/internal/snapshots": {"metastore", "ufs", "wire", "secrets", "roles/master/internal/writeback"},
-	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback"},
+	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback", "roles/master/internal/sources"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/events":    {"metastore", "ufs"},
 	"roles/master/internal/feed":      {"metastore", "wire", "roles/master/access", "roles/master/internal/refresh"},
@@ -81,6 +81,9 @@ var mayImport = map[string][]string{
 	"test":                            {},
 }
 
+// What every package of the master may import.
+const masterBasics = "roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
+
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{
 	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/lane", "internal/limits", "internal/history"},
@@ -109,6 +112,9 @@ func TestImports(t *testing.T) {
 		for _, imported := range imports {
 			if ours, ok := strings.CutPrefix(imported, "goosefs/"); ok {
 				rule := ruleOf(dir)
+				if within(rule, "roles/master") && slices.Contains(strings.Fields(masterBasics), ours) {
+					continue
+				}
 				if !test && !within(ours, rule) && !slices.ContainsFunc(mayImport[rule], func(p string) bool { return within(ours, p) }) {
 					t.Errorf("%s imports goosefs/%s: %s may import only itself and %v (see docs/architecture.md)", file, ours, rule, mayImport[rule])
 				}
@@ -206,17 +212,16 @@ func TestTopLevel(t *testing.T) {
 }
 
 // Types of the master that embed all of it. The list only gets shorter: a new type gets what it needs.
-const embedMaster = `adminService clusterService consistencyCheck fileService journalService locksService metricsService
-	pathSettings pathsService ttlScan versionService workerManagerService workersService writesService`
+const embedMaster = `adminService clusterService metricsService workersService`
 
-// Types of the master that have all of it in a named field. This list only gets shorter too.
-const holdMaster = `accessKeysService accessService filesService logLeader sessionLeader`
+// maxMasterMethods bounds the unexported methods of Master, which only assembles the services around the core.
+const maxMasterMethods = 60
 
 // What changes an under file system. In the master only the write-back log may call these.
 const changeStores = `ChangerOf MkdirAll EnsureDir Stage Publish Discard Changer Attributer Linker Mover Replacer Putter Trees Sweeper`
 
 func TestMasterStructure(t *testing.T) {
-	embedding := strings.Fields(embedMaster)
+	embedding, methods := strings.Fields(embedMaster), 0
 	for file := range sources(t) {
 		if !within(file, "roles/master") || within(file, "roles/master/internal/writeback") || strings.HasSuffix(file, "_test.go") {
 			continue
@@ -227,11 +232,15 @@ func TestMasterStructure(t *testing.T) {
 		}
 		ast.Inspect(parsed, func(n ast.Node) bool {
 			switch n := n.(type) {
+			case *ast.FuncDecl:
+				if n.Recv != nil && types.ExprString(n.Recv.List[0].Type) == "*Master" && !n.Name.IsExported() {
+					methods++
+				}
 			case *ast.TypeSpec:
 				if embedsAny(n, append([]string{"Master"}, embedding...)) && !slices.Contains(embedding, n.Name.Name) {
 					t.Errorf("%s: %s embeds the whole master: give it what it needs", file, n.Name.Name)
 				}
-				if namesMaster(n) && !slices.Contains(strings.Fields(holdMaster), n.Name.Name) {
+				if namesMaster(n) {
 					t.Errorf("%s: %s has the whole master in a field: give it what it needs", file, n.Name.Name)
 				}
 			case *ast.SelectorExpr:
@@ -243,6 +252,9 @@ func TestMasterStructure(t *testing.T) {
 			}
 			return true
 		})
+	}
+	if methods == 0 || methods > maxMasterMethods {
+		t.Errorf("Master has %d unexported methods, want 1 to %d: put the work into a service", methods, maxMasterMethods)
 	}
 }
 

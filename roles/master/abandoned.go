@@ -2,25 +2,25 @@ package master
 
 import (
 	"context"
-	"syscall"
 	"time"
 
-	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/sleep"
 )
 
 // collectAbandoned removes files that were created and neither completed nor removed, once nobody has written them for as
 // long as the options say: a program that died, or gave up and told nobody. Their names would be taken for ever.
 //
 // A worker says which files are being written on it. How long nobody did so is known to a leader since it leads.
-func (m *Master) collectAbandoned(t *term) {
-	began := m.now()
+func collectAbandoned(co *core.Core, t *core.Term) {
+	began := co.Now()
 	touched := make(map[int64]time.Time) // by file: when it was seen to be written
-	for pause(t.ctx, m.options.AbandonedAfter/8) {
-		files, err := m.store.Unfinished(t.ctx)
+	for sleep.For(t.Ctx, co.Options.AbandonedAfter/8) {
+		files, err := co.Store.Unfinished(t.Ctx)
 		if err != nil {
 			continue
 		}
-		now, written, left := m.now(), m.registry.FilesBeingWritten(), make(map[int64]time.Time)
+		now, written, left := co.Now(), co.Workers.FilesBeingWritten(), make(map[int64]time.Time)
 		for _, id := range files {
 			seen, known := touched[id]
 			switch {
@@ -30,8 +30,8 @@ func (m *Master) collectAbandoned(t *term) {
 				seen = began
 			}
 			left[id] = seen
-			if now.Sub(seen) > m.options.AbandonedAfter {
-				m.removeAbandoned(t.ctx, id, now)
+			if now.Sub(seen) > co.Options.AbandonedAfter {
+				removeAbandoned(t.Ctx, co, id, now)
 			}
 		}
 		touched = left
@@ -39,25 +39,12 @@ func (m *Master) collectAbandoned(t *term) {
 }
 
 // removeAbandoned removes a file that nobody writes, if it is not complete and old enough.
-func (m *Master) removeAbandoned(ctx context.Context, id int64, now time.Time) {
-	n, p, err := m.store.Get(id)
-	if err != nil || n.Completed || now.UnixMilli()-n.CreateTime <= m.options.AbandonedAfter.Milliseconds() {
+func removeAbandoned(ctx context.Context, co *core.Core, id int64, now time.Time) {
+	n, p, err := co.Store.Get(id)
+	if err != nil || n.Completed || now.UnixMilli()-n.CreateTime <= co.Options.AbandonedAfter.Milliseconds() {
 		return
 	}
-	if m.removeUnfinished(ctx, id) {
-		m.log.Info("removed an abandoned file: it was never completed", "path", p)
+	if co.RemoveUnfinished(ctx, id) {
+		co.Log.Info("removed an abandoned file: it was never completed", "path", p)
 	}
-}
-
-// removeUnfinished removes a file, unless it is complete. It says whether it did.
-func (m *Master) removeUnfinished(ctx context.Context, id int64) (removed bool) {
-	n, p, err := m.store.Get(id)
-	if err != nil || n.Completed {
-		return false
-	}
-	err = m.delete(ctx, metastore.Delete{Header: m.head(nil), Path: p, IfID: id, IfIncomplete: m.store.Format() >= metastore.LogFormat, GoosefsOnly: m.readOnly(m.store.MountAt(p))}, false)
-	if errno := errnoOf(err); err != nil && errno != syscall.ENOENT && errno != syscall.ESTALE && ctx.Err() == nil {
-		m.log.Warn("cannot remove an unfinished file", "path", p, "err", err)
-	}
-	return err == nil
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"goosefs/raftlog"
-	"goosefs/wire"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -20,26 +21,26 @@ type adminService struct {
 
 // ChangeQuorum adds or removes a master, or lets another lead.
 func (s *adminService) ChangeQuorum(ctx context.Context, req *clusterpb.QuorumChange) (*clusterpb.QuorumChanged, error) {
-	if role, _ := s.raft.Watch(); !role.Leading {
-		return nil, wire.NotLeader(s.leaderAddress())
+	if role, _ := s.core.Raft.Watch(); !role.Leading {
+		return nil, s.core.NotLeader()
 	}
 	addr := req.GetAddress()
 	var err error
 	switch req.GetAction() {
 	case clusterpb.QuorumChange_ADD:
-		err = s.quorum.Add(ctx, addr)
+		err = s.core.Quorum.Add(ctx, addr)
 	case clusterpb.QuorumChange_REMOVE:
 		var member raftlog.MemberStatus
-		if member, err = s.quorum.MemberAt(addr); err == nil {
-			err = s.raft.Remove(ctx, member.ID)
+		if member, err = s.core.Quorum.MemberAt(addr); err == nil {
+			err = s.core.Raft.Remove(ctx, member.ID)
 		}
 	case clusterpb.QuorumChange_ELECT:
 		addr, err = s.elect(ctx, addr)
 	default:
-		err = pathErr("change the quorum", addr, syscall.ENOTSUP)
+		err = fserr.Path("change the quorum", addr, syscall.ENOTSUP)
 	}
 	if err != nil {
-		return nil, s.notLeading(err)
+		return nil, s.core.Redirect(err)
 	}
 	s.log.Info("an administrator changed the quorum", "action", req.GetAction(), "master", addr)
 	return &clusterpb.QuorumChanged{Address: addr}, nil
@@ -56,36 +57,36 @@ const (
 func (s *adminService) elect(ctx context.Context, addr string) (string, error) {
 	var id uint64
 	if addr != "" {
-		member, err := s.quorum.MemberAt(addr)
+		member, err := s.core.Quorum.MemberAt(addr)
 		if err != nil {
 			return addr, err
 		}
 		id = member.ID
 	}
-	err := s.raft.TransferLeadership(ctx, id)
-	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && pause(ctx, electPause); try++ {
-		err = s.raft.TransferLeadership(ctx, id)
+	err := s.core.Raft.TransferLeadership(ctx, id)
+	for try := 1; try < electTries && errors.Is(err, syscall.ETIMEDOUT) && sleep.For(ctx, electPause); try++ {
+		err = s.core.Raft.TransferLeadership(ctx, id)
 	}
-	if role, _ := s.raft.Watch(); err == nil && role.Leader != 0 {
-		addr = s.quorum.JournalAddress(role.Leader)
+	if role, _ := s.core.Raft.Watch(); err == nil && role.Leader != 0 {
+		addr = s.core.Quorum.JournalAddress(role.Leader)
 	}
 	return addr, err
 }
 
 // Checkpoint writes the leader's namespace down and cuts its journal.
 func (s *adminService) Checkpoint(ctx context.Context, _ *clusterpb.CheckpointRequest) (*clusterpb.CheckpointDone, error) {
-	if role, _ := s.raft.Watch(); !role.Leading {
-		return nil, wire.NotLeader(s.leaderAddress())
+	if role, _ := s.core.Raft.Watch(); !role.Leading {
+		return nil, s.core.NotLeader()
 	}
-	if err := s.raft.Checkpoint(ctx); err != nil {
-		return nil, s.notLeading(err)
+	if err := s.core.Raft.Checkpoint(ctx); err != nil {
+		return nil, s.core.Redirect(err)
 	}
-	return &clusterpb.CheckpointDone{Host: hostOf(s.self.Address), Applied: s.store.Applied()}, nil
+	return &clusterpb.CheckpointDone{Host: hostOf(s.self.Address), Applied: s.core.Store.Applied()}, nil
 }
 
 // Backup writes the namespace to a file on this host, as it is at one moment after the call was made.
 func (s *adminService) Backup(ctx context.Context, req *clusterpb.BackupRequest) (*clusterpb.BackupDone, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	done, err := s.backup(ctx, req.GetDirectory())

@@ -22,7 +22,7 @@ func (m *Master) audited(gate []grpc.ServerOption) []grpc.ServerOption {
 	if m.audit == nil {
 		return gate
 	}
-	return m.audit.Around(gate, m.store)
+	return m.audit.Around(gate, m.core.Store)
 }
 
 // tellAudit says in p why the audit log is not being written, if it is not.

@@ -12,10 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/metastore"
-	"goosefs/roles/master/internal/membership"
-
 	"github.com/klauspost/compress/gzip"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/sleep"
 )
 
 // A backup is an image of the namespace in one compressed file. A new cluster can begin with it. That has another cluster id, and
@@ -44,13 +46,13 @@ func (m *Master) backup(ctx context.Context, dir string) (done backupDone, err e
 	if err := m.purge(ctx); err != nil && ctx.Err() == nil { // an image has the free pages, too
 		m.log.Warn("this backup may hold secrets in clear", "err", err)
 	}
-	snapshot, err := m.store.Snapshot()
+	snapshot, err := m.core.Store.Snapshot()
 	if err != nil {
 		return done, err
 	}
 	image := snapshot.(*metastore.Image)
 	defer image.Close()
-	now := m.now().UTC()
+	now := m.core.Now().UTC()
 	done.entries = image.Entries
 	done.path = filepath.Join(dir, fmt.Sprintf("%s%s-%d%s", backupPrefix, now.Format(time.DateOnly), now.UnixMilli(), backupSuffix))
 	f, err := os.CreateTemp(dir, "."+backupPrefix+"*")
@@ -125,7 +127,7 @@ func (m *Master) prepareStore(mode membership.Mode) error {
 		return err
 	}
 	if err = store.Restore(z); err == nil {
-		err = errors.Join(store.MarkRestored(), store.SkipIDs(membership.RandomID()), noteRestored(store, m.options.hasTLS(), m.now(), m.log))
+		err = errors.Join(store.MarkRestored(), store.SkipIDs(membership.RandomID()), noteRestored(store, m.options.hasTLS(), m.core.Now(), m.log))
 	}
 	if err := errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("restore from %s: %w", file, err)
@@ -135,9 +137,9 @@ func (m *Master) prepareStore(mode membership.Mode) error {
 }
 
 // backUpDaily makes a backup every day at the configured time, for as long as this master leads, and deletes old ones.
-func (m *Master) backUpDaily(t *term) {
-	for pause(t.ctx, nextDaily(m.now(), m.options.DailyBackup).Sub(m.now())) {
-		done, err := m.backup(t.ctx, "")
+func (m *Master) backUpDaily(t *core.Term) {
+	for sleep.For(t.Ctx, nextDaily(m.core.Now(), m.options.DailyBackup).Sub(m.core.Now())) {
+		done, err := m.backup(t.Ctx, "")
 		if err != nil {
 			m.log.Error("daily backup failed", "dir", m.options.BackupDir, "err", err)
 			continue

@@ -3,10 +3,11 @@ package master
 import (
 	"context"
 
-	"goosefs/internal/history"
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -16,13 +17,13 @@ func (m *Master) newQuorum() *membership.Quorum {
 		Self: membership.Member(m.self), Release: o.Release, Election: o.Election, Heartbeat: o.Heartbeat, Network: o.Network, Log: o.Log,
 		Describe: m.describe, Fence: m.fence,
 		Admit: func(p *clusterpb.Peer) error {
-			return m.wantReader(p.GetJournalAddress(), p.GetFormat(), p.GetRelease())
+			return wantReader(m.core, p.GetJournalAddress(), p.GetFormat(), p.GetRelease())
 		},
 		Diverged: func(how string) { m.fail(m.takeOutOfService(how)) },
 		Lead: func(work func(context.Context)) bool {
-			t := m.currentTerm()
+			t := m.core.CurrentTerm()
 			if t != nil {
-				m.wg.Go(func() { work(t.ctx) })
+				m.wg.Go(func() { work(t.Ctx) })
 			}
 			return t != nil
 		},
@@ -41,8 +42,8 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 	if !open {
 		return
 	}
-	p.Full = p.Full || m.store.Full()
-	for _, h := range m.store.Hashes() {
+	p.Full = p.Full || m.core.Store.Full()
+	for _, h := range m.core.Store.Hashes() {
 		p.States = append(p.States, &clusterpb.StateHash{Commands: h.Commands, Sum: h.Sum[:]})
 	}
 }
@@ -56,42 +57,39 @@ func (m *Master) loadIdentity() (bool, error) {
 	if !ok || err != nil {
 		return false, err
 	}
-	m.identity = id
-	m.quorum.SetFolder(&id)
+	m.core.Identity = id
+	m.core.Quorum.SetFolder(&id)
 	return true, m.loadFence()
 }
 
 // bootstrap finds the cluster of an empty folder, and begins there. It tries until it can, or until ctx ends.
 func (m *Master) bootstrap(ctx context.Context) error {
-	mode, id := m.quorum.Find(ctx)
+	mode, id := m.core.Quorum.Find(ctx)
 	if mode == membership.Resume {
 		return nil
 	}
-	m.identity = id
+	m.core.Identity = id
 	return m.openAndServe(mode)
 }
 
 // openAndServe opens everything, takes part in the log, and serves clients.
 func (m *Master) openAndServe(mode membership.Mode) error {
 	o := m.options
-	var err error
 	if mode != membership.Resume {
 		if err := m.prepareStore(mode); err != nil {
 			return err
 		}
 	}
-	if m.store, err = metastore.Open(o.MetaDir, o.storeOptions()); err != nil {
+	store, err := metastore.Open(o.MetaDir, o.storeOptions())
+	if err != nil {
 		return err
 	}
-	m.metadata = m.newSyncer()
-	m.history = history.Of(membership.ClusterName(m.identity.ClusterID), m.identity.Recovery.Epoch)
-	m.retryCache.store = m.store
-	m.checker = m.newChecker()
-	m.jobs = m.newJobs()
+	m.core.Open(store)
+	m.jobs = jobs.New(m.core)
 	cfg := raftlog.Config{
-		ClusterID: m.identity.ClusterID, ID: m.identity.ID, Address: m.self.Journal, Dir: o.JournalDir,
-		Join: mode == membership.Join, Restored: mode == membership.Create && o.Restore != "", Recovery: m.identity.Recovery,
-		StateMachine: o.stateMachine(m.store), Transport: m.quorum.Transport(m.identity),
+		ClusterID: m.core.Identity.ClusterID, ID: m.core.Identity.ID, Address: m.self.Journal, Dir: o.JournalDir,
+		Join: mode == membership.Join, Restored: mode == membership.Create && o.Restore != "", Recovery: m.core.Identity.Recovery,
+		StateMachine: o.stateMachine(m.core.Store), Transport: m.core.Quorum.Transport(m.core.Identity),
 		Tick: o.Heartbeat, HeartbeatTicks: 1, ElectionTicks: max(2, int(o.Election/o.Heartbeat)),
 		SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes, CatchUpEntries: o.CatchUpEntries,
 		ImageBytesPerSecond: o.SnapshotRate, ReserveBytes: o.JournalReserve, BallastBytes: o.JournalBallast, Log: o.Log,
@@ -100,22 +98,22 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 		cfg.Inject(raftlog.Faults{Free: o.FreeSpace})
 	}
 	if mode == membership.Create {
-		cfg.Members = []raftlog.Member{m.quorum.Member()}
+		cfg.Members = []raftlog.Member{m.core.Quorum.Member()}
 		m.createdCluster = true
 	}
-	if m.raft, err = raftlog.Open(cfg); err != nil {
+	if m.core.Raft, err = raftlog.Open(cfg); err != nil {
 		return err
 	}
-	m.quorum.Join(m.raft)
+	m.core.Quorum.Join(m.core.Raft)
 	if err := m.serveClients(); err != nil {
 		return err
 	}
-	m.quorum.Start()
+	m.core.Quorum.Start()
 	m.wg.Go(func() { m.introduce(mode) })
 	m.wg.Go(m.watchLeadership)
 	m.wg.Go(m.watchWorkers)
 	m.wg.Go(m.watchDisks)
-	m.wg.Go(func() { m.quorum.Watch(m.ctx) })
+	m.wg.Go(func() { m.core.Quorum.Watch(m.ctx) })
 	m.wg.Go(m.keepSecrets)
 	m.wg.Go(m.keepPurged)
 	return nil
@@ -123,11 +121,11 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 
 // enoughVoters says whether a leader may serve: of a new cluster, most of the configured masters have a vote by now.
 func (m *Master) enoughVoters() bool {
-	if !m.createdCluster && m.rootReady() {
+	if !m.createdCluster && rootReady(m.core) {
 		return true
 	}
 	voters := 0
-	for _, member := range m.raft.Status().Members {
+	for _, member := range m.core.Raft.Status().Members {
 		if !member.Learner {
 			voters++
 		}
@@ -141,7 +139,7 @@ func (m *Master) waitForVoters(ctx context.Context) bool {
 		if !said {
 			m.log.Info("new cluster: waiting for more masters before serving", "configured", len(m.options.Masters))
 		}
-		if !pause(ctx, m.options.Heartbeat) {
+		if !sleep.For(ctx, m.options.Heartbeat) {
 			return false
 		}
 	}

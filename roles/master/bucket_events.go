@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/events"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
@@ -12,22 +13,18 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-func (m *Master) newHints() *events.Hints {
-	return events.NewHints(events.Options{Namespace: m.store, Look: m.metadata.SyncKey, Log: m.log})
-}
-
-func (m *Master) eventQueues(t *term) events.Queues {
+func eventQueues(co *core.Core, t *core.Term) events.Queues {
 	return events.Queues{
-		Mounts: m.store.Mounts, Take: t.hints.Add, Log: m.log,
+		Mounts: co.Store.Mounts, Take: t.Hints.Add, Log: co.Log,
 		Source: func(mount metastore.Mount) (string, map[string]string) {
-			uri, options, _ := m.sources.forWorkers(mount)
+			uri, options, _ := co.Sources.ForWorkers(mount)
 			if limit.Allowed(uri, options) != nil {
 				return uri, nil
 			}
 			return uri, options
 		},
 		Open: func(uri string, options map[string]string) (ufs.EventQueue, error) {
-			return scheme.OpenQueue(uri, options, m.log)
+			return scheme.OpenQueue(uri, options, co.Log)
 		},
 	}
 }
@@ -38,10 +35,10 @@ func (m *Master) Events() http.Handler {
 }
 
 func (m *Master) takeEvents(ctx context.Context, keys []events.Key) error {
-	if t := m.currentTerm(); t != nil {
-		return t.hints.Add(keys)
+	if t := m.core.CurrentTerm(); t != nil {
+		return t.Hints.Add(keys)
 	}
-	conn, err := m.quorum.LeaderConn()
+	conn, err := m.core.Quorum.LeaderConn()
 	if err != nil {
 		return err
 	}
@@ -63,5 +60,5 @@ func (s *standbyService) ForwardEvents(_ context.Context, req *clusterpb.Forward
 	for _, k := range req.GetKeys() {
 		keys = append(keys, events.Key{Bucket: k.GetBucket(), Name: k.GetName()})
 	}
-	return &clusterpb.ForwardEventsReply{}, t.hints.Add(keys)
+	return &clusterpb.ForwardEventsReply{}, t.Hints.Add(keys)
 }

@@ -10,19 +10,19 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/pki"
-	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/auth"
-	"goosefs/wire/clusterpb"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-)
 
-// revokedXattr is the extended attribute of / that lists revoked certificates. So all masters have it, and backups do.
-const revokedXattr = "goosefs.revoked"
+	"goosefs/internal/pki"
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+	"goosefs/wire/clusterpb"
+)
 
 // revokedEvery is how often a master looks at it.
 const revokedEvery = 500 * time.Millisecond
@@ -41,16 +41,16 @@ type certificatesService struct {
 
 // serveCertificates has a server answer about certificates, and this master follow what is revoked.
 func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
-	s := &certificatesService{store: m.store, linearize: m.linearize, log: m.log}
+	s := &certificatesService{store: m.core.Store, linearize: m.core.Confirm, log: m.log}
 	s.network, _ = m.options.Network.(*wire.TLS)
 	s.record = func(ctx context.Context, xattr string, value []byte) error {
-		_, err := m.propose(ctx, metastore.SetAttribute{
-			Header: m.head(nil), Path: "/", FromSource: m.store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{xattr: value},
+		_, err := m.core.Propose(ctx, metastore.SetAttribute{
+			Header: m.core.Header(), Path: "/", FromSource: m.core.Store.MountAt("/").ReadOnly, SetXattr: map[string][]byte{xattr: value},
 		}, "/")
 		return err
 	}
 	s.removeKey = func(ctx context.Context, id string) error {
-		_, err := m.proposeDone(ctx, metastore.RemoveAccessKey{Header: m.head(nil), ID: id})
+		_, err := m.core.ProposeReserved(ctx, metastore.RemoveAccessKey{Header: m.core.Header(), ID: id})
 		return err
 	}
 	clusterpb.RegisterCertificatesServer(server, s)
@@ -59,7 +59,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 	}
 	known := s.follow(nil)
 	m.wg.Go(func() {
-		for pause(m.ctx, revokedEvery) {
+		for sleep.For(m.ctx, revokedEvery) {
 			known = s.follow(known)
 		}
 	})
@@ -69,7 +69,7 @@ func (m *Master) serveCertificates(server *grpc.Server) *certificatesService {
 // follow puts the stored list into force, unless it is the known one, and returns it.
 func (s *certificatesService) follow(known []byte) []byte {
 	root, _, err := s.store.Get(metastore.RootID)
-	text := root.Xattr[revokedXattr]
+	text := root.Xattr[core.RevokedXattr]
 	if err != nil || bytes.Equal(text, known) {
 		return known
 	}
@@ -180,8 +180,8 @@ func (s *certificatesService) Revoke(ctx context.Context, req *clusterpb.RevokeC
 	}
 	list := c.Revoked.With(pki.Revoked{name: c.Revoked.Next(name, time.Now())}).Encode()
 	connected := s.network.RolesOf(name.User)
-	err = s.record(ctx, revokedXattr, list)
-	if errnoOf(err) == syscall.E2BIG || errnoOf(err) == syscall.ENOSPC {
+	err = s.record(ctx, core.RevokedXattr, list)
+	if fserr.Errno(err) == syscall.E2BIG || fserr.Errno(err) == syscall.ENOSPC {
 		err = status.Error(codes.ResourceExhausted, "too many names are revoked: replace the authority")
 	}
 	if err != nil {

@@ -6,7 +6,10 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/pb"
@@ -18,17 +21,17 @@ const mostInconsistent = 10_000
 // CheckConsistency names what the namespace knows otherwise than the under file system has it, at a path and below. It
 // changes nothing. What was never listed is not missed.
 func (s *fileService) CheckConsistency(ctx context.Context, req *pb.CheckConsistencyPRequest) (*pb.CheckConsistencyPResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.metadata.Stat(ctx, req.GetPath(), metasync.AnyAge)
+	r, err := s.core.Metadata.Stat(ctx, req.GetPath(), metasync.AnyAge)
 	if err != nil {
 		return nil, err
 	}
 	if r.Inode == nil {
 		return nil, r.Absent("check")
 	}
-	c := &consistencyCheck{Master: s.Master}
+	c := &consistencyCheck{core: s.core}
 	if r.Inode.Dir {
 		err = c.directory(ctx, r)
 	} else {
@@ -42,21 +45,21 @@ func (s *fileService) CheckConsistency(ctx context.Context, req *pb.CheckConsist
 }
 
 type consistencyCheck struct {
-	*Master
+	core  *core.Core
 	wrong []string
 }
 
 // pending says whether the under file system has yet to follow a change of a path.
 func (c *consistencyCheck) pending(p string) bool {
-	r, err := c.store.Resolve(p)
-	return err == nil && (r.Pending || metasync.AwaitsKeys(c.store, r))
+	r, err := c.core.Store.Resolve(p)
+	return err == nil && (r.Pending || metasync.AwaitsKeys(c.core.Store, r))
 }
 
 func (c *consistencyCheck) add(p string) error {
 	if len(c.wrong) == mostInconsistent {
 		return &metastore.Error{
 			Text: "More than 10000 paths are inconsistent: check smaller directories, or bring all up to date by goosefs fs loadMetadata -R -F",
-			Err:  pathErr("check", p, syscall.E2BIG),
+			Err:  fserr.Path("check", p, syscall.E2BIG),
 		}
 	}
 	c.wrong = append(c.wrong, p)
@@ -67,17 +70,17 @@ func (c *consistencyCheck) file(ctx context.Context, r metastore.Resolution) err
 	if metasync.NotInUFS(*r.Inode) || r.Mount.ID == 0 || r.Pending || frozen.IsSnapshot(r.Mount.UFS) {
 		return nil
 	}
-	src, err := c.sources.get(r.Mount)
+	src, err := c.core.Sources.Get(r.Mount)
 	if err != nil {
 		return err
 	}
 	same := false
-	err = src.call(ctx, func(ctx context.Context, u ufs.UFS) error {
+	err = src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
 		info, err := u.Stat(ctx, r.Rel)
 		same = err == nil && (metasync.EntryOf(info).Same(r.Inode) || isCopy(ctx, u, r, info))
 		return err
 	})
-	if err != nil && errnoOf(err) != syscall.ENOENT {
+	if err != nil && fserr.Errno(err) != syscall.ENOENT {
 		return err
 	}
 	if !same {
@@ -104,14 +107,14 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 		return err
 	}
 	for after := ""; ; {
-		children, err := c.store.List(r.Inode.ID, after, listPage)
+		children, err := c.core.Store.List(r.Inode.ID, after, core.ListPage)
 		if err != nil || ctx.Err() != nil {
 			return ctx.Err() // it was removed just now, or nobody waits any more
 		}
 		for i := range children {
 			n := &children[i]
 			after = n.Name
-			p := child(r.Path, n.Name)
+			p := nspath.Child(r.Path, n.Name)
 			entry, there := listed[n.Name]
 			delete(listed, n.Name)
 			if known && n.MountID == 0 && !metasync.NotInUFS(*n) && !(there && (entry == nil || entry.Same(n))) && !c.pending(p) {
@@ -123,7 +126,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 			if !n.Dir {
 				continue
 			}
-			below, err := c.store.Resolve(p)
+			below, err := c.core.Store.Resolve(p)
 			if err == nil && below.Inode != nil && below.Inode.Dir {
 				err = c.directory(ctx, below)
 			}
@@ -131,7 +134,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 				return err
 			}
 		}
-		if len(children) < listPage {
+		if len(children) < core.ListPage {
 			break
 		}
 	}
@@ -139,7 +142,7 @@ func (c *consistencyCheck) directory(ctx context.Context, r metastore.Resolution
 		return nil
 	}
 	for name, entry := range listed {
-		if p := child(r.Path, name); entry != nil && !c.pending(p) && !r.Mount.Arriving(p) {
+		if p := nspath.Child(r.Path, name); entry != nil && !c.pending(p) && !r.Mount.Arriving(p) {
 			if err := c.add(p); err != nil {
 				return err
 			}
@@ -153,7 +156,7 @@ func (c *consistencyCheck) differs(ctx context.Context, p string, n *metastore.I
 	if listed == nil || listed.Dir || n.Dir || listed.Length != n.Length {
 		return c.add(p)
 	}
-	r, err := c.store.Resolve(p)
+	r, err := c.core.Store.Resolve(p)
 	if err != nil || r.Inode == nil || r.Inode.Dir {
 		return err
 	}
@@ -165,12 +168,12 @@ func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (en
 	if r.Mount.ID == 0 || metasync.NotInUFS(*r.Inode) || r.Unstored {
 		return nil, false, nil
 	}
-	src, err := c.sources.get(r.Mount)
+	src, err := c.core.Sources.Get(r.Mount)
 	if err != nil {
 		return nil, false, err
 	}
 	entries = make(map[string]*metastore.Entry)
-	err = src.callFor(ctx, metasync.ListLimit, func(ctx context.Context, u ufs.UFS) error {
+	err = src.CallFor(ctx, metasync.ListLimit, func(ctx context.Context, u ufs.UFS) error {
 		for info, err := range u.List(ctx, r.Rel) {
 			if err != nil {
 				return err
@@ -181,7 +184,7 @@ func (c *consistencyCheck) list(ctx context.Context, r metastore.Resolution) (en
 		}
 		return nil
 	})
-	if errnoOf(err) == syscall.ENOENT && metasync.AwaitsKeys(c.store, r) {
+	if fserr.Errno(err) == syscall.ENOENT && metasync.AwaitsKeys(c.core.Store, r) {
 		return nil, false, nil
 	}
 	return entries, err == nil, err

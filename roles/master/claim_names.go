@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/claims"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -16,60 +17,18 @@ import (
 // adds a name waits for the end of that lease, so a file that was closed is seen everywhere.
 const nameLeaseFor = 50 * time.Millisecond
 
-// namesAddedBy takes a command and the paths that it changes.
-func namesAddedBy(c command, paths []string) (a claims.Added) {
-	switch c := c.(type) {
-	case metastore.SetAttribute, metastore.SetACL, metastore.CompleteFile, metastore.Delete, metastore.PatchFile:
-		return a
-	case metastore.LoadEntries:
-		return claims.Added{In: []string{c.Dir}, Found: len(c.Entries) > 0}
-	case metastore.PublishFile:
-		if c.Replaces == 0 {
-			a.In = []string{path.Dir(c.Path)}
-		}
-		return a
-	case metastore.Rename:
-		a.Below = clean(c.Dst)
-	case metastore.AddMount:
-		a.Below = clean(c.Path)
-	}
-	for _, p := range paths {
-		a.In = append(a.In, path.Dir(p), p)
-	}
-	return a
-}
-
-// awaitNameLeases returns when no other client than the caller believes that the added names are free. t is the leadership in which
-// they were proposed.
-func (m *Master) awaitNameLeases(ctx context.Context, t *term, a claims.Added) {
-	if len(a.In) == 0 || m.store.Format() < metastore.FormatOf(metastore.PublishFile{}) { // leases come with publications
-		return
-	}
-	if t == nil || t.ctx.Err() != nil {
-		pause(ctx, m.options.NameLease)
-		return
-	}
-	end := t.began.Add(m.options.NameLease) // of the previous leader's leases
-	if ready, _ := m.leads(); ready == t {
-		end = t.claims().Break(wire.ClientOf(ctx), a)
-	}
-	if wait := time.Until(end); wait > 0 {
-		pause(ctx, wait)
-	}
-}
-
 // leaseNames gives a lease to a client that has just made a file at p, and asks for one; nil is none.
-func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *clusterpb.PublishRequest) *clusterpb.NameLease {
+func (s *writesService) leaseNames(ctx context.Context, t *core.Term, p string, req *clusterpb.PublishRequest) *clusterpb.NameLease {
 	client := wire.ClientOf(ctx)
-	if client == "" || req.GetLeaseNamesMax() == 0 || p != clean(req.GetPath()) {
+	if client == "" || req.GetLeaseNamesMax() == 0 || p != path.Clean(req.GetPath()) {
 		return nil
 	}
-	dir, err := s.store.Resolve(path.Dir(p))
+	dir, err := s.core.Store.Resolve(path.Dir(p))
 	if err != nil || dir.Inode == nil || !s.mayLeaseNames(ctx, dir) {
 		return nil
 	}
 	small := dir.Inode.Children <= min(req.GetLeaseNamesMax(), wire.MaxLeasedNames)
-	lease := &clusterpb.NameLease{Number: t.claims().Lease(dir.Path, client, req.GetLease(), small), DurationMs: s.options.NameLease.Milliseconds()}
+	lease := &clusterpb.NameLease{Number: t.Claims().Lease(dir.Path, client, req.GetLease(), small), DurationMs: s.core.Options.NameLease.Milliseconds()}
 	if lease.Number != 0 && lease.Number != req.GetLease() {
 		lease.Names, err = s.nameHashes(dir.Path) // after the grant: a name that they lack breaks the lease
 	}
@@ -82,22 +41,22 @@ func (s *writesService) leaseNames(ctx context.Context, t *term, p string, req *
 // mayLeaseNames reports whether the namespace knows which names are free in a directory, and the caller may know that, too.
 func (s *writesService) mayLeaseNames(ctx context.Context, dir metastore.Resolution) bool {
 	free := dir
-	free.Inode, free.Path = nil, child(dir.Path, "free")
-	return s.metadata.Fresh(free, s.maxAgeFor(free.Path, nil)) &&
-		s.checker.Allow(ctx, &pb.ListStatusPRequest{Path: &dir.Path}) == nil
+	free.Inode, free.Path = nil, nspath.Child(dir.Path, "free")
+	return s.core.Metadata.Fresh(free, s.core.MaxAgeFor(free.Path, nil)) &&
+		s.core.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &dir.Path}) == nil
 }
 
 func (s *writesService) nameHashes(dir string) (hashes []uint32, err error) {
-	r, err := s.store.Resolve(dir)
+	r, err := s.core.Store.Resolve(dir)
 	if err != nil || r.Inode == nil {
 		return nil, r.Absent("list")
 	}
 	for after := ""; ; {
-		page, err := s.store.List(r.Inode.ID, after, listPage)
+		page, err := s.core.Store.List(r.Inode.ID, after, core.ListPage)
 		for _, n := range page {
 			hashes, after = append(hashes, wire.NameHash(n.Name)), n.Name
 		}
-		if len(page) < listPage {
+		if len(page) < core.ListPage {
 			return hashes, err
 		}
 	}

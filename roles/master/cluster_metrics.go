@@ -11,10 +11,10 @@ import (
 // clusterMetrics tells the sums over the whole cluster, under GooseFS's names. Only the leader does: so they are there once,
 // however many masters are asked.
 func (m *Master) clusterMetrics(p *metrics.Page) {
-	now := m.now()
+	now := m.core.Now()
 	var sum clusterSum
 	tiers := make(map[string]*clusterpb.TierUsage)
-	for _, w := range m.registry.Status(now) {
+	for _, w := range m.core.Workers.Status(now) {
 		sum.add(w, now, tiers)
 	}
 	local, localRate := m.localReads(now)
@@ -36,17 +36,17 @@ func (m *Master) clusterMetrics(p *metrics.Page) {
 	}
 	counter("BytesReadUfsAll", "Bytes that workers fetched from under file systems.", sum.fetched)
 	gauge("BytesReadUfsThroughput", "The same, a minute, on average since each worker began to count.", sum.fetchedRate)
-	files := m.store.Stats()
+	files := m.core.Store.Stats()
 	p.Gauge("Master_TotalPaths", "Files and directories in the namespace.", float64(files.Files+files.Dirs))
 	p.Gauge("Master_FilesCompleted", "Files in the namespace.", float64(files.Files))
 	pinned := 0
-	for _, one := range m.settings.now().List() {
+	for _, one := range m.core.Settings.Current().List() {
 		if one.GetPinned() {
 			pinned++
 		}
 	}
 	p.Gauge("Master_FilesPinned", "Paths that are pinned; a directory counts as one.", float64(pinned))
-	for _, mount := range m.store.Mounts() {
+	for _, mount := range m.core.Store.Mounts() {
 		p.Gauge("goosefs_mount_info", "1, with the number and the path of a mount: goosefs_ufs_ metrics have the number.", 1,
 			"mount", strconv.FormatInt(mount.ID, 10), "path", mount.Path)
 	}
@@ -58,7 +58,7 @@ func (m *Master) clusterMetrics(p *metrics.Page) {
 
 // localReads are the bytes that clients read from disks of their own hosts, since this master counts, and how many a minute.
 func (m *Master) localReads(now time.Time) (bytes, rate int64) {
-	since, _ := m.sources.meters.Counts() // which are cleared together with what clients report
+	since, _ := m.core.Sources.Meters.Counts() // which are cleared together with what clients report
 	bytes = int64(m.clientMetrics.counter("Client.BytesReadLocal"))
 	return bytes, perMinute(bytes, now.Sub(since))
 }

@@ -21,19 +21,19 @@ type clusterService struct {
 
 // Status is what this master knows of all.
 func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
-	st, stats := s.raft.Status(), s.store.Stats()
-	leader := s.leaderAddress()
-	_, notReady := s.leads()
+	st, stats := s.core.Raft.Status(), s.core.Store.Stats()
+	leader := s.core.LeaderAddress()
+	_, notReady := s.core.Leads()
 	reply := &clusterpb.ClusterStatus{
-		Leader: leader, Version: s.options.Version, StartTimeMs: s.started.UnixMilli(), NowMs: s.now().UnixMilli(),
+		Leader: leader, Version: s.options.Version, StartTimeMs: s.core.Started.UnixMilli(), NowMs: s.core.Now().UnixMilli(),
 		AnsweredBy: s.self.Address, Term: st.Term, Applied: stats.Applied,
 		Files: stats.Files, Directories: stats.Dirs, WebPort: int32(s.options.WebPort), SafeMode: leader == "" || leader == s.self.Address && notReady != nil,
 	}
-	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.identity.ClusterID), append(s.quorum.Problems(), s.secretProblems()...), st.Full || s.store.Full()
-	reply.Epoch, reply.Release, reply.Console = s.identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
-	reply.Hints = restoreHints(s.store, s.options.hasTLS(), s.now())
+	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.core.Identity.ClusterID), append(s.core.Quorum.Problems(), secretProblems(s.core)...), st.Full || s.core.Store.Full()
+	reply.Epoch, reply.Release, reply.Console = s.core.Identity.Recovery.Epoch, s.options.Release, s.visitors.URL()
+	reply.Hints = restoreHints(s.core.Store, s.options.hasTLS(), s.core.Now())
 	for _, member := range s.inConfigOrder(st.Members) {
-		addr := s.quorum.ClientAddress(member.Member)
+		addr := s.core.Quorum.ClientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{
 			Id: member.ID, Address: addr, JournalAddress: member.Address, Learner: member.Learner,
 			Leader: addr == leader && leader != "", Available: member.Active,
@@ -59,17 +59,17 @@ func (m *Master) inConfigOrder(members []raftlog.MemberStatus) []raftlog.MemberS
 
 // ListWorkers lists the workers that report to this master.
 func (s *clusterService) ListWorkers(ctx context.Context, _ *clusterpb.ListWorkersRequest) (*clusterpb.WorkerList, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
-	return &clusterpb.WorkerList{Workers: s.registry.Status(s.now())}, nil
+	return &clusterpb.WorkerList{Workers: s.core.Workers.Status(s.core.Now())}, nil
 }
 
 // Invalidations streams the paths that change, from now on. The first message has none: it says that the stream is up.
 func (s *clusterService) Invalidations(_ *clusterpb.InvalidationsRequest, stream grpc.ServerStreamingServer[clusterpb.Invalidation]) error {
-	l := s.invalidations.subscribe(wire.ClientOf(stream.Context()))
-	defer s.invalidations.unsubscribe(l)
-	if err := s.linearize(stream.Context()); err != nil {
+	l := s.core.Invalidations.Subscribe(wire.ClientOf(stream.Context()))
+	defer s.core.Invalidations.Unsubscribe(l)
+	if err := s.core.Confirm(stream.Context()); err != nil {
 		return err
 	}
 	if err := stream.Send(&clusterpb.Invalidation{}); err != nil {
@@ -77,11 +77,11 @@ func (s *clusterService) Invalidations(_ *clusterpb.InvalidationsRequest, stream
 	}
 	for {
 		select {
-		case paths, ok := <-l.paths:
+		case paths, ok := <-l.Paths:
 			if !ok {
-				return wire.NotLeader(s.leaderAddress())
+				return s.core.NotLeader()
 			}
-			paths, _ = visibleChanges{stream.Context(), s.checker, s.store}.filter(paths)
+			paths, _ = visibleChanges{stream.Context(), s.core.Rights, s.core.Store}.filter(paths)
 			if err := stream.Send(&clusterpb.Invalidation{Paths: paths}); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/internal/visitors"
+	"goosefs/roles/master/internal/core"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -29,14 +30,14 @@ type consoleService struct {
 	clusterpb.UnimplementedConsoleServer
 	pager    pager
 	visitors *visitors.Desk
-	leads    func() (*term, error)
-	watchers *invalidations
+	leads    func() (*core.Term, error)
+	watchers *core.Invalidations
 }
 
 func (m *Master) newConsoleService() *consoleService {
 	return &consoleService{
-		pager:    pager{master: m, metadata: m.metadata, store: m.store, checker: m.checker, registry: m.registry, stripe: m.options.StripeSize},
-		visitors: m.visitors, leads: m.leads, watchers: m.invalidations,
+		pager:    pager{m.core},
+		visitors: m.visitors, leads: m.core.Leads, watchers: m.core.Invalidations,
 	}
 }
 
@@ -58,5 +59,5 @@ func (s *consoleService) ListSessions(context.Context, *clusterpb.ListSessionsRe
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.SessionList{Sessions: t.keeper.Table.List(), Older: int64(s.watchers.count())}, nil
+	return &clusterpb.SessionList{Sessions: t.Keeper.Table.List(), Older: int64(s.watchers.Count())}, nil
 }

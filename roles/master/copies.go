@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/jobs"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -12,27 +15,33 @@ import (
 // not help.
 const copiesPause = 10 * time.Minute
 
+// copyKeeper keeps the numbers of copies that are set for paths.
+type copyKeeper struct {
+	core *core.Core
+	jobs *jobs.Service
+}
+
 // keepCopies sees to it that workers keep as many copies of blocks as is set for paths. It looks at large trees less often, and
 // so takes a tenth of the time at most.
-func (p *pathSettings) keepCopies(t *term) {
-	for took := time.Duration(0); pause(t.ctx, max(p.options.CopiesEvery, 9*took)); {
-		began := p.Master.now()
+func (p copyKeeper) keepCopies(t *core.Term) {
+	for took := time.Duration(0); sleep.For(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
+		began := p.core.Now()
 		p.trimCopies()
-		for _, one := range p.now().List() {
+		for _, one := range p.core.Settings.Current().List() {
 			if one.GetCopiesMin() == 0 {
 				continue
 			}
-			if err := p.makeCopies(t.ctx, one); err != nil && t.ctx.Err() == nil {
-				p.log.Warn("cannot make copies", "path", one.GetPath(), "copies", one.GetCopiesMin(), "err", err)
+			if err := p.makeCopies(t.Ctx, one); err != nil && t.Ctx.Err() == nil {
+				p.core.Log.Warn("cannot make copies", "path", one.GetPath(), "copies", one.GetCopiesMin(), "err", err)
 			}
 		}
-		took = p.Master.now().Sub(began)
+		took = p.core.Now().Sub(began)
 	}
 }
 
 // trimCopies has workers drop blocks of which others have as many copies as are wanted.
-func (p *pathSettings) trimCopies() {
-	settings := p.now()
+func (p copyKeeper) trimCopies() {
+	settings := p.core.Settings.Current()
 	limited := false
 	for _, one := range settings.List() {
 		limited = limited || one.GetCopiesMax() > 0
@@ -41,15 +50,15 @@ func (p *pathSettings) trimCopies() {
 		return
 	}
 	seen := make(map[int64]bool)
-	for _, files := range p.registry.FilesByWorker() {
+	for _, files := range p.core.Workers.FilesByWorker() {
 		for _, id := range files {
 			if seen[id] {
 				continue
 			}
 			seen[id] = true
-			if _, at, err := p.store.Get(id); err == nil {
+			if _, at, err := p.core.Store.Get(id); err == nil {
 				if most := settings.Of(at).CopiesMax; most > 0 {
-					p.registry.TrimCopies(id, int(most))
+					p.core.Workers.TrimCopies(id, int(most))
 				}
 			}
 		}
@@ -57,7 +66,7 @@ func (p *pathSettings) trimCopies() {
 }
 
 // makeCopies starts a job that loads what is below a path, if workers hold too few copies of something there.
-func (p *pathSettings) makeCopies(ctx context.Context, set *clusterpb.PathSettings) error {
+func (p copyKeeper) makeCopies(ctx context.Context, set *clusterpb.PathSettings) error {
 	if p.copiesAreMade(set) {
 		return nil
 	}
@@ -65,7 +74,7 @@ func (p *pathSettings) makeCopies(ctx context.Context, set *clusterpb.PathSettin
 	if err != nil || !lacks {
 		return err
 	}
-	_, err = p.propose(ctx, metastore.StartJob{Header: p.head(nil), Kind: metastore.LoadJob, Path: set.GetPath(), Options: metastore.JobOptions{Replicas: set.GetCopiesMin(), MaxAge: -1}})
+	_, err = p.core.Propose(ctx, metastore.StartJob{Header: p.core.Header(), Kind: metastore.LoadJob, Path: set.GetPath(), Options: metastore.JobOptions{Replicas: set.GetCopiesMin(), MaxAge: -1}})
 	if err == nil {
 		p.jobs.Wake()
 	}
@@ -73,9 +82,9 @@ func (p *pathSettings) makeCopies(ctx context.Context, set *clusterpb.PathSettin
 }
 
 // copiesAreMade says whether a job is at it, or was just now.
-func (p *pathSettings) copiesAreMade(set *clusterpb.PathSettings) bool {
-	for _, job := range p.store.Jobs() {
-		recent := p.Master.now().Sub(time.UnixMilli(job.Created)) < copiesPause
+func (p copyKeeper) copiesAreMade(set *clusterpb.PathSettings) bool {
+	for _, job := range p.core.Store.Jobs() {
+		recent := p.core.Now().Sub(time.UnixMilli(job.Created)) < copiesPause
 		if job.Kind == metastore.LoadJob && job.Path == set.GetPath() && job.Options.Replicas == set.GetCopiesMin() && (recent || job.Status == metastore.JobUnfinished) {
 			return true
 		}
@@ -84,16 +93,16 @@ func (p *pathSettings) copiesAreMade(set *clusterpb.PathSettings) bool {
 }
 
 // lacksCopies says whether any block of a file at or below a path has fewer copies than are set for it, and workers that could hold more.
-func (p *pathSettings) lacksCopies(ctx context.Context, set *clusterpb.PathSettings) (bool, error) {
-	settings := p.now()
+func (p copyKeeper) lacksCopies(ctx context.Context, set *clusterpb.PathSettings) (bool, error) {
+	settings := p.core.Settings.Current()
 	return p.jobs.AnyStored(ctx, set.GetPath(), func(at string, n *metastore.Inode) bool { return p.lacksCopiesOf(n, settings.Of(at).CopiesMin) })
 }
 
-func (p *pathSettings) lacksCopiesOf(n *metastore.Inode, least int32) bool {
+func (p copyKeeper) lacksCopiesOf(n *metastore.Inode, least int32) bool {
 	if least == 0 {
 		return false
 	}
-	for _, lacking := range p.registry.PlanLoad(n.ID, n.Length, n.BlockSize, p.options.StripeSize, n.Length, int(least)) {
+	for _, lacking := range p.core.Workers.PlanLoad(n.ID, n.Length, n.BlockSize, p.core.Options.StripeSize, n.Length, int(least)) {
 		if len(lacking.Workers) > 0 {
 			return true
 		}

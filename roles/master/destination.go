@@ -6,6 +6,9 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
@@ -15,33 +18,33 @@ import (
 // Destination tells a worker where a file that a client writes through goes: its upload, or for older workers and masters its staged
 // name. A client names the place itself, so it must be that of a file which was created to be written through and is not complete.
 func (s *workersService) Destination(ctx context.Context, req *clusterpb.DestinationRequest) (*clusterpb.FileSource, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	mount, known := metastore.Mount{}, false
-	for _, m := range s.store.Mounts() {
+	for _, m := range s.core.Store.Mounts() {
 		if m.ID == req.GetMountId() {
 			mount, known = m, true
 		}
 	}
 	// Clients are shown no password, and tell none.
 	place := secrets.MaskURI(req.GetUfsPath())
-	rel, inside := strings.CutPrefix(place, trimSlash(secrets.MaskURI(mount.UFS))+"/")
+	rel, inside := strings.CutPrefix(place, core.TrimSlash(secrets.MaskURI(mount.UFS))+"/")
 	if !known || !inside {
 		return nil, notWritten(place)
 	}
-	if part := s.partDestination(mount, rel); part != nil {
+	if part := s.core.PartDestination(mount, rel); part != nil {
 		return part, nil
 	}
-	r, err := s.store.Resolve(child(mount.Path, rel))
+	r, err := s.core.Store.Resolve(nspath.Child(mount.Path, rel))
 	if err != nil {
 		return nil, err
 	}
-	if r.Mount.ID != mount.ID || !isWriteThrough(r) || r.Mount.ReadOnly {
+	if r.Mount.ID != mount.ID || !core.IsWriteThrough(r) || r.Mount.ReadOnly {
 		return nil, notWritten(place)
 	}
-	source := s.sourceOf(r.Inode, r.Path, r.Mount, ufs.Staged(r.Rel, r.Inode.ID))
-	err = s.withLog(func(l *writeback.Log) error {
+	source := s.core.SourceOf(r.Inode, r.Path, r.Mount, ufs.Staged(r.Rel, r.Inode.ID))
+	err = s.core.WithLog(func(l *writeback.Log) error {
 		if !req.GetUpload() {
 			return l.AwaitName(ctx, r.Mount, r.Path)
 		}
@@ -51,8 +54,8 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 		}
 		return err
 	})
-	if errnoOf(err) == syscall.ESTALE {
-		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: pathErr("write", r.Path, syscall.ESTALE)}
+	if fserr.Errno(err) == syscall.ESTALE {
+		return nil, &metastore.Error{Text: r.Path + " was removed, or replaced, while it was written", Err: fserr.Path("write", r.Path, syscall.ESTALE)}
 	}
 	return source, err
 }
@@ -60,6 +63,6 @@ func (s *workersService) Destination(ctx context.Context, req *clusterpb.Destina
 func notWritten(place string) error {
 	return &metastore.Error{
 		Text: "No file is being written at " + place + ": create one first, with CACHE_THROUGH or THROUGH",
-		Err:  pathErr("write", place, syscall.EPERM),
+		Err:  fserr.Path("write", place, syscall.EPERM),
 	}
 }

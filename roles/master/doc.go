@@ -1,6 +1,6 @@
 // Package master is the master process. It serves the namespace (package metastore), which raft (package raftlog)
 // replicates to all masters, and loads it from the under file systems (package ufs). Clients, workers and other masters
-// call its services.
+// call its services. They share one [core.Core]; [Master] assembles them, and starts and stops the process.
 //
 // One master leads. It answers calls about the namespace after a quorum confirmed that it still leads. The other masters
 // answer UNAVAILABLE with the leader's address, except for calls about the cluster itself. Every change is a command: the
@@ -9,17 +9,17 @@
 //
 // The leader asks an under file system about a path when a client first asks for that path (internal/metasync). It holds no
 // lock meanwhile, and adds the answer to the namespace by a command. Concurrent calls for one path share one request.
-// The locations of blocks are soft state ([registry]): each worker reports to every master.
+// The locations of blocks are soft state (package workers): each worker reports to every master.
 //
 // # Changes of an under file system
 //
-// Every change goes through [Master.change] to the write-back log (package writeback), which alone changes under file systems. A
-// retried operation gets its first answer and does not run again ([retryCache]). A look at an under file system that overlaps with a
+// Every change goes through [core.Core.Change] to the write-back log (package writeback), which alone changes under file systems. A
+// retried operation gets its first answer and does not run again ([core.Core.Applied]). A look at an under file system that overlaps with a
 // change leaves the changed names alone, or is repeated.
 //
 // # A failing under file system
 //
-// Each mount has its own limit of concurrent calls, timeouts and circuit breaker ([sources]). A failure is EIO, never
+// Each mount has its own limit of concurrent calls, timeouts and circuit breaker (internal/sources). A failure is EIO, never
 // "not found": the namespace drops a path only if its under file system says that the path is gone.
 //
 // # Reads and changes
@@ -42,7 +42,7 @@
 // # Policies of a namespace
 //
 // Directories tell clients the write policy as an attribute, and clients obey it. The masters apply it to what is published
-// ([Master.writeTypeIn]), but a CreateFile without a write type is MUST_CACHE, because no stream to the under file system would follow it. A file
+// ([core.Core.WriteTypeIn]), but a CreateFile without a write type is MUST_CACHE, because no stream to the under file system would follow it. A file
 // that is not to be cached is marked so, and clients pass that on to workers. Calls of official clients that name no
 // under file system to the worker say nothing of caching, so what they read is kept.
 package master

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/workers"
 )
 
@@ -20,7 +21,7 @@ type durableCopies struct {
 
 // run checks until the leader's term ends. Like the check of copies that are set for paths, it takes a tenth of the time at most.
 func (d durableCopies) run(ctx context.Context) {
-	for round, took := 0, time.Duration(0); pause(ctx, max(d.every, 9*took)); round++ {
+	for round, took := 0, time.Duration(0); sleep.For(ctx, max(d.every, 9*took)); round++ {
 		began := time.Now()
 		files, err := d.unpersisted(ctx)
 		if err != nil && ctx.Err() == nil {

@@ -1,7 +1,29 @@
 package master
 
+import (
+	"testing"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+)
+
 // AskingForTree is how many callers wait for the listing of a tree that is under way.
-func (m *Master) AskingForTree(at string) int { return m.metadata.AskingForTree(at) }
+func (m *Master) AskingForTree(at string) int { return m.core.Metadata.AskingForTree(at) }
 
 // LastApplied is the index of the last entry of the journal.
-func (m *Master) LastApplied() uint64 { return m.store.LastApplied() }
+func (m *Master) LastApplied() uint64 { return m.core.Store.LastApplied() }
+
+// newCore returns a core with an empty namespace, and no journal.
+func newCore(t *testing.T, o Options) *core.Core {
+	store, err := metastore.Open(t.TempDir(), metastore.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	co := core.New(t.Context(), o.WithDefaults().coreOptions(Member{}), func(run func()) { go run() })
+	co.Open(store)
+	t.Cleanup(func() {
+		co.Sources.Close()
+		store.Close()
+	})
+	return co
+}

@@ -25,7 +25,7 @@ func (m *Master) fence(witness string) {
 		return
 	}
 	m.cancel()
-	m.endTerm()
+	m.core.EndTerm()
 	m.log.Error("this master is fenced: its cluster was recovered without it", "witness", witness)
 	if err := writeMarker(m.options.JournalDir, fencedFile, []byte(witness+" knows of a recovery without this master\n")); err != nil {
 		m.fail(fmt.Errorf("this master is fenced, and cannot note that: %w", err))
@@ -47,7 +47,7 @@ func (m *Master) loadFence() error {
 func (m *Master) introduce(mode membership.Mode) {
 	defer close(m.introduced)
 	if mode == membership.Resume {
-		m.quorum.Introduce(m.ctx)
+		m.core.Quorum.Introduce(m.ctx)
 	}
 }
 
@@ -64,12 +64,12 @@ func (m *Master) unfenced(ctx context.Context) bool {
 // leaveOldEpoch waits until the recovered cluster has a leader. Then it empties the folders of this fenced master, if the recovery has
 // kept all that they hold. If not, they are the only record of lost changes, and an administrator decides.
 func (m *Master) leaveOldEpoch(ctx context.Context) error {
-	o, old := m.options, m.identity
+	o, old := m.options, m.core.Identity
 	last, err := raftlog.End(o.JournalDir)
 	if err != nil {
 		return err
 	}
-	recovery, found := m.quorum.AwaitRecovery(ctx, old)
+	recovery, found := m.core.Quorum.AwaitRecovery(ctx, old)
 	if !found {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (m *Master) leaveOldEpoch(ctx context.Context) error {
 	if err := raftlog.Format(o.JournalDir); err != nil {
 		return err
 	}
-	m.quorum.SetFolder(nil)
+	m.core.Quorum.SetFolder(nil)
 	m.fenced.Store(false)
 	return nil
 }

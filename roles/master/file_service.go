@@ -2,25 +2,24 @@ package master
 
 import (
 	"context"
-	"math"
-	"time"
-
-	"goosefs/metastore"
-	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire"
-	"goosefs/wire/pb"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/core"
+	"goosefs/wire"
+	"goosefs/wire/pb"
 )
 
 // fileService is GooseFS's service about files for clients. Each operation has a file of its own. What is not built
 // answers UNIMPLEMENTED by name.
 type fileService struct {
 	pb.UnimplementedFileSystemMasterClientServiceServer
-	*Master
+	core     *core.Core
+	unfenced func(context.Context) bool // see [Master.unfenced]
 }
 
 // GetStatus answers what path is.
@@ -28,7 +27,7 @@ func (s *fileService) GetStatus(ctx context.Context, req *pb.GetStatusPRequest) 
 	if wire.AsksForKnown(ctx) {
 		return s.followerStatus(ctx, req)
 	}
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	info, err := s.status(ctx, req.GetPath(), req.GetOptions())
@@ -36,7 +35,7 @@ func (s *fileService) GetStatus(ctx context.Context, req *pb.GetStatusPRequest) 
 		return nil, err
 	}
 	access.AddACL(info)
-	s.infosGot.Add(1)
+	s.core.InfosGot.Add(1)
 	return &pb.GetStatusPResponse{FileInfo: info}, nil
 }
 
@@ -44,7 +43,7 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	if o == nil {
 		o = &pb.GetStatusPOptions{}
 	}
-	r, err := s.metadata.Stat(ctx, p, s.maxAgeForRead(p, o.LoadMetadataType, o.CommonOptions))
+	r, err := s.core.Metadata.Stat(ctx, p, s.core.MaxAgeForRead(p, o.LoadMetadataType, o.CommonOptions))
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +53,7 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	if err := resolvable(r, o); err != nil {
 		return nil, err
 	}
-	return s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath), nil
+	return s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath), nil
 }
 
 // batchAtOnce is how many paths of one batch are looked up at the same time.
@@ -65,7 +64,7 @@ func (s *fileService) GetStatusBatch(ctx context.Context, req *pb.GetStatusBatch
 	if wire.AsksForKnown(ctx) {
 		return s.followerStatusBatch(ctx, req)
 	}
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	infos := make([]*pb.FileInfo, len(req.GetPaths()))
@@ -92,7 +91,7 @@ func (s *fileService) GetStatusBatch(ctx context.Context, req *pb.GetStatusBatch
 			reply.FileInfos = append(reply.FileInfos, info)
 		}
 	}
-	s.infosGot.Add(int64(len(reply.FileInfos)))
+	s.core.InfosGot.Add(int64(len(reply.FileInfos)))
 	return reply, nil
 }
 
@@ -102,22 +101,22 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 	if wire.AsksForKnown(ctx) {
 		return s.followerList(ctx, req, stream)
 	}
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return err
 	}
 	o := req.GetOptions()
 	if o == nil {
 		o = &pb.ListStatusPOptions{}
 	}
-	max := s.maxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
+	max := s.core.MaxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
 	if o.GetLoadMetadataOnly() {
-		_, r, err := s.metadata.Prepare(ctx, req.GetPath(), max)
+		_, r, err := s.core.Metadata.Prepare(ctx, req.GetPath(), max)
 		if err == nil && r.Inode == nil {
 			err = r.Absent("list")
 		}
 		return err
 	}
-	l, err := s.metadata.Listing(ctx, req.GetPath(), max)
+	l, err := s.core.Metadata.Listing(ctx, req.GetPath(), max)
 	if err != nil {
 		return err
 	}
@@ -131,12 +130,12 @@ func (s *fileService) sendList(l *metastore.Listing, send func(*pb.ListStatusPRe
 	}
 	pages := &pages{send: send}
 	if !l.Inode.Dir {
-		if err := pages.add(s.fileInfo(l.Inode, l.Path, l.Mount, l.UFSPath)); err != nil {
+		if err := pages.add(s.core.FileInfo(l.Inode, l.Path, l.Mount, l.UFSPath)); err != nil {
 			return err
 		}
 	}
 	for n := range l.Children() {
-		if err := pages.add(s.childInfo(l, n)); err != nil {
+		if err := pages.add(childInfo(s.core, l, n)); err != nil {
 			return err
 		}
 	}
@@ -174,32 +173,17 @@ func (p *pages) flush() error {
 	return p.send(full)
 }
 
-// maxAgeForRead is what the options of a call that reads p demand: load, if it is set, and common.
-func (m *Master) maxAgeForRead(p string, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
-	switch {
-	case load != nil && *load == pb.LoadMetadataPType_NEVER:
-		return metasync.CachedOnly
-	case load != nil && *load == pb.LoadMetadataPType_ALWAYS:
-		return 0
-	}
-	return m.maxAgeFor(p, common)
+// CreateDirectory makes a directory.
+func (s *fileService) CreateDirectory(ctx context.Context, req *pb.CreateDirectoryPRequest) (*pb.CreateDirectoryPResponse, error) {
+	return s.core.CreateDirectory(ctx, req)
 }
 
-// maxAgeFor is what the options of a call about p demand, or else the policy of its namespace, or else the configuration.
-func (m *Master) maxAgeFor(p string, o *pb.FileSystemMasterCommonPOptions) metasync.MaxAge {
-	if o == nil || o.SyncIntervalMs == nil {
-		if age, set := m.settings.maxAgeAt(p); set {
-			return age
-		}
-		mount := m.store.MountAt(p)
-		if m.settings.policyAt(p, mount.Policy).Read.Consistent() {
-			return 0
-		}
-		return m.defaultAge(mount)
-	}
-	ms := o.GetSyncIntervalMs()
-	if ms < 0 || ms > math.MaxInt64/int64(time.Millisecond) {
-		return metasync.AnyAge
-	}
-	return metasync.MaxAge(time.Duration(ms) * time.Millisecond)
+// CreateSymlink makes a symbolic link.
+func (s *fileService) CreateSymlink(ctx context.Context, req *pb.CreateSymlinkPRequest) (*pb.CreateSymlinkPResponse, error) {
+	return s.core.CreateSymlink(ctx, req)
+}
+
+// CompleteFile gives a file its length.
+func (s *fileService) CompleteFile(ctx context.Context, req *pb.CompleteFilePRequest) (*pb.CompleteFilePResponse, error) {
+	return s.core.CompleteFile(ctx, req)
 }

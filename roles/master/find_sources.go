@@ -4,6 +4,7 @@ import (
 	"context"
 	"syscall"
 
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -17,9 +18,9 @@ type sourcesService struct {
 // FindSources describes those of the files that are in their under file system.
 func (s *sourcesService) FindSources(ctx context.Context, req *clusterpb.FileIDs) (*clusterpb.FoundSources, error) {
 	if len(req.GetIds()) > wire.MaxPrefetch {
-		return nil, pathErr("source", "too many files", syscall.EINVAL)
+		return nil, fserr.Path("source", "too many files", syscall.EINVAL)
 	}
-	if err := s.workers.linearize(ctx); err != nil {
+	if err := s.workers.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	found := &clusterpb.FoundSources{}

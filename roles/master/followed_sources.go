@@ -6,7 +6,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/core"
 	"goosefs/ufs/scheme"
 )
 
@@ -14,28 +14,20 @@ import (
 const defaultFollowInterval = time.Minute
 
 func followInterval(c *conf.Conf) time.Duration {
-	if c.Set(syncIntervalProperty) {
-		return c.Duration(syncIntervalProperty)
+	if c.Set(core.SyncIntervalProperty) {
+		return c.Duration(core.SyncIntervalProperty)
 	}
 	return defaultFollowInterval
 }
 
 // followsNew reports whether a source that is mounted now is to be followed. Frozen trees, snapshots and commits of the hub never change.
-func (m *Master) followsNew(ctx context.Context, path, kind string) bool {
-	if m.options.FollowInterval == 0 || kind == scheme.KindFrozen || kind == scheme.KindSnapshot || kind == scheme.KindHub {
+func followsNew(ctx context.Context, co *core.Core, path, kind string) bool {
+	if co.Options.FollowInterval == 0 || kind == scheme.KindFrozen || kind == scheme.KindSnapshot || kind == scheme.KindHub {
 		return false
 	}
-	step := m.meetFormat(ctx, metastore.FollowedFormat)
-	if step.refusal != "" {
-		m.log.Warn("a new source gets no sync interval by default; set one with goosefs fs startSync", "mount", path, "reason", step.refusal)
+	step := co.MeetFormat(ctx, metastore.FollowedFormat)
+	if step.Refusal != "" {
+		co.Log.Warn("a new source gets no sync interval by default; set one with goosefs fs startSync", "mount", path, "reason", step.Refusal)
 	}
-	return step.refusal == ""
-}
-
-// defaultAge is the sync interval of a source where nothing is set for the path or the namespace.
-func (m *Master) defaultAge(mount metastore.Mount) metasync.MaxAge {
-	if mount.Followed && m.options.FollowInterval != 0 {
-		return metasync.MaxAge(m.options.FollowInterval)
-	}
-	return metasync.MaxAge(m.options.SyncInterval)
+	return step.Refusal == ""
 }

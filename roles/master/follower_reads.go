@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
 )
 
 // Our own clients may ask any master for what is known ([wire.Known]). A master that does not lead asks the leader how
@@ -19,14 +19,15 @@ import (
 // the leader knows whether it is fresh. It is asked to vouch for all such paths of a call at once, before the master catches up.
 
 // catchUp returns when the store of this master, leading or not, has all that anybody was told before the call.
-func (m *Master) catchUp(ctx context.Context) error {
-	if _, err := m.leads(); err == nil {
-		return m.linearize(ctx)
+func (s *fileService) catchUp(ctx context.Context) error {
+	co := s.core
+	if _, err := co.Leads(); err == nil {
+		return co.Confirm(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.options.Election)
+	ctx, cancel := context.WithTimeout(ctx, co.Options.Election)
 	defer cancel()
-	if !m.unfenced(ctx) || m.raft.ReadIndex(ctx) != nil {
-		return wire.NotLeader(m.leaderAddress()) // there is none, or no way to it: clients look for another master
+	if !s.unfenced(ctx) || co.Raft.ReadIndex(ctx) != nil {
+		return co.NotLeader() // there is none, or no way to it: clients look for another master
 	}
 	return nil
 }
@@ -48,29 +49,29 @@ func (f freshness) of(p string) metasync.MaxAge {
 
 // prepareRead has the leader vouch for the paths that need it, and catches up.
 func (s *fileService) prepareRead(ctx context.Context, paths []string, listing bool, load *pb.LoadMetadataPType, common *pb.FileSystemMasterCommonPOptions) (freshness, error) {
-	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.maxAgeForRead(p, load, common) }}
-	if s.currentTerm() == nil {
+	f := freshness{ageOf: func(p string) metasync.MaxAge { return s.core.MaxAgeForRead(p, load, common) }}
+	if s.core.CurrentTerm() == nil {
 		req := &clusterpb.VouchRequest{Listing: listing}
 		for _, p := range paths {
 			if max := f.ageOf(p); max.Refreshed() {
 				req.Lookups = append(req.Lookups, &clusterpb.AgedPath{Path: []byte(p), MaxAgeMs: time.Duration(max).Milliseconds()})
 			}
 		}
-		f.vouched = s.askToVouch(ctx, req)
+		f.vouched = askToVouch(ctx, s.core, req)
 	}
 	return f, s.catchUp(ctx)
 }
 
 // askToVouch returns the lookups that the leader finds fresh. One that is out of reach, or of an earlier version, vouches for none.
-func (m *Master) askToVouch(ctx context.Context, req *clusterpb.VouchRequest) map[string]metasync.MaxAge {
+func askToVouch(ctx context.Context, co *core.Core, req *clusterpb.VouchRequest) map[string]metasync.MaxAge {
 	if len(req.Lookups) == 0 {
 		return nil
 	}
-	conn, err := m.quorum.LeaderConn()
+	conn, err := co.Quorum.LeaderConn()
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.options.Election)
+	ctx, cancel := context.WithTimeout(ctx, co.Options.Election)
 	defer cancel()
 	reply, err := clusterpb.NewStandbyClient(conn).Vouch(ctx, req)
 	if err != nil || len(reply.GetFresh()) != len(req.Lookups) {
@@ -95,16 +96,16 @@ func (s *fileService) prepareStatus(ctx context.Context, paths []string, o *pb.G
 
 // resolveLocally resolves a path. ok is false if its under file system would have to be asked first.
 func (s *fileService) resolveLocally(p string, f freshness) (r metastore.Resolution, ok bool, err error) {
-	if r, err = s.store.Resolve(p); err != nil {
+	if r, err = s.core.Store.Resolve(p); err != nil {
 		return r, true, err
 	}
 	max := f.of(p)
-	return r, s.mayAnswer(r, max) && s.metadata.Fresh(r, max), nil
+	return r, s.mayAnswer(r, max) && s.core.Metadata.Fresh(r, max), nil
 }
 
 // mayAnswer reports whether this master may answer for a path that is known well enough.
 func (s *fileService) mayAnswer(r metastore.Resolution, max metasync.MaxAge) bool {
-	return r.Mount.ID != 0 && (!max.Refreshed() || s.currentTerm() != nil)
+	return r.Mount.ID != 0 && (!max.Refreshed() || s.core.CurrentTerm() != nil)
 }
 
 func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequest) (*pb.GetStatusPResponse, error) {
@@ -117,14 +118,14 @@ func (s *fileService) followerStatus(ctx context.Context, req *pb.GetStatusPRequ
 	case err != nil:
 		return nil, err
 	case !ok:
-		return nil, wire.NotLeader(s.leaderAddress())
+		return nil, s.core.NotLeader()
 	case r.Inode == nil:
 		return nil, r.Absent("stat")
 	}
 	if err := resolvable(r, req.GetOptions()); err != nil {
 		return nil, err
 	}
-	return &pb.GetStatusPResponse{FileInfo: s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)}, nil
+	return &pb.GetStatusPResponse{FileInfo: s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)}, nil
 }
 
 // followerStatusBatch names all paths that it cannot tell of, be it that they do not exist.
@@ -140,7 +141,7 @@ func (s *fileService) followerStatusBatch(ctx context.Context, req *pb.GetStatus
 			reply.FailedPaths = append(reply.FailedPaths, p)
 			continue
 		}
-		reply.FileInfos = append(reply.FileInfos, s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath))
+		reply.FileInfos = append(reply.FileInfos, s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath))
 	}
 	return reply, nil
 }
@@ -155,23 +156,23 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 		return err
 	}
 	max := fresh.of(req.GetPath())
-	r, err := s.store.Resolve(req.GetPath()) // first, so that nothing is listed in vain
+	r, err := s.core.Store.Resolve(req.GetPath()) // first, so that nothing is listed in vain
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(r, max) || !s.metadata.ListingFresh(r, max):
-		return wire.NotLeader(s.leaderAddress())
+	case !s.mayAnswer(r, max) || !s.core.Metadata.ListingFresh(r, max):
+		return s.core.NotLeader()
 	case r.Inode == nil:
 		return r.Absent("list")
 	case o.GetLoadMetadataOnly():
 		return nil
 	}
-	l, err := s.store.Listing(req.GetPath())
+	l, err := s.core.Store.Listing(req.GetPath())
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(l.Resolution, max) || !s.metadata.ListingFresh(l.Resolution, max):
-		return wire.NotLeader(s.leaderAddress())
+	case !s.mayAnswer(l.Resolution, max) || !s.core.Metadata.ListingFresh(l.Resolution, max):
+		return s.core.NotLeader()
 	}
 	return s.sendList(&l, stream.Send)
 }

@@ -4,27 +4,30 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 )
 
 // forgetWorkers drops workers that are gone for good from the reports. One that has the only copy of a file stays, because
 // it is named to those who miss the file.
-func (m *Master) forgetWorkers(now time.Time) {
-	for id, files := range m.registry.GoneWorkers(now) {
-		if slices.ContainsFunc(files, func(file int64) bool { return m.missing(file, now) }) {
+func forgetWorkers(co *core.Core, now time.Time) {
+	for id, files := range co.Workers.GoneWorkers(now) {
+		if slices.ContainsFunc(files, func(file int64) bool { return hasLostBlocks(co, file, now) }) {
 			continue
 		}
-		if host := m.registry.Forget(id); host != "" {
-			m.log.Info("a lost worker is no longer listed", "worker", host, "id", id)
+		if host := co.Workers.Forget(id); host != "" {
+			co.Log.Info("a lost worker is no longer listed", "worker", host, "id", id)
 		}
 	}
 }
 
-// missing says whether a file has lost blocks that no under file system has.
-func (m *Master) missing(file int64, now time.Time) bool {
-	n, _, err := m.store.Get(file)
+// hasLostBlocks says whether a file has lost blocks that no under file system has.
+func hasLostBlocks(co *core.Core, file int64, now time.Time) bool {
+	n, _, err := co.Store.Get(file)
 	if err != nil {
-		return errnoOf(err) != syscall.ENOENT
+		return fserr.Errno(err) != syscall.ENOENT
 	}
-	_, lost := m.firstLostBlock(&n, now)
+	_, lost := co.FirstLostBlock(&n, now)
 	return lost
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -45,16 +46,16 @@ func TestForgetWorkers(t *testing.T) {
 	cached, persisted := file(2, "/cached", metastore.NotPersisted), file(4, "/persisted", metastore.Persisted)
 	now := time.Now()
 	registry := workers.New(time.Minute, 100, now)
-	m := &Master{registry: registry, store: store, log: slog.New(slog.DiscardHandler)}
+	co := &core.Core{Workers: registry, Store: store, Log: slog.New(slog.DiscardHandler)}
 	registry.CloseSession(reportBlocks(registry, now, 1, cached, persisted))
 	registry.CloseSession(reportBlocks(registry, now, 2, persisted))
 	now = now.Add(101 * time.Minute)
-	m.forgetWorkers(now)
+	forgetWorkers(co, now)
 	if left := registry.Status(now); len(left) != 1 || left[0].GetHost() != "w1" {
 		t.Errorf("listed: %v", left)
 	}
 	store.Apply(5, [][]byte{metastore.Delete{Path: "/cached"}.Encode()})
-	m.forgetWorkers(now)
+	forgetWorkers(co, now)
 	if left := registry.Status(now); len(left) != 0 {
 		t.Errorf("listed when nobody misses a file: %v", left)
 	}

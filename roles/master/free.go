@@ -7,7 +7,9 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-	"goosefs/wire"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/pb"
 )
 
@@ -16,10 +18,10 @@ const freeBatch = 50_000
 
 // Free drops the cached bytes of a path on all workers. What the caller may not free stays, and the call fails when the rest is done.
 func (s *fileService) Free(ctx context.Context, req *pb.FreePRequest) (*pb.FreePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.store.Resolve(req.GetPath())
+	r, err := s.core.Store.Resolve(req.GetPath())
 	if err != nil {
 		return nil, err
 	}
@@ -29,21 +31,21 @@ func (s *fileService) Free(ctx context.Context, req *pb.FreePRequest) (*pb.FreeP
 	if r.Inode.Children > 0 && !req.GetOptions().GetRecursive() {
 		return nil, &metastore.Error{
 			Text: "Cannot free directory " + r.Path + " which is not empty. Please set the \"recursive\" flag of free operation to true.",
-			Err:  pathErr("free", r.Path, syscall.ENOTEMPTY),
+			Err:  fserr.Path("free", r.Path, syscall.ENOTEMPTY),
 		}
 	}
-	t, err := s.leads()
+	t, err := s.core.Leads()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(t.ctx, cancel)()
+	defer context.AfterFunc(t.Ctx, cancel)()
 	var kept refusals
 	err = inBatches(freeBatch, func(add func(id int64) error) error { return s.eachFreeable(ctx, *r.Inode, r.Path, &kept, add) },
-		func(files []int64) error { return s.registry.FreeAndWait(ctx, r.Path, files) })
-	if err != nil && t.ctx.Err() != nil {
-		err = wire.NotLeader(s.leaderAddress()) // the next leader has to wait for workers that this one does not hear of
+		func(files []int64) error { return s.core.Workers.FreeAndWait(ctx, r.Path, files) })
+	if err != nil && t.Ctx.Err() != nil {
+		err = s.core.NotLeader() // the next leader has to wait for workers that this one does not hear of
 	}
 	if err == nil {
 		err = kept.errorOf(r.Path)
@@ -73,7 +75,7 @@ func (r *refusals) errorOf(p string) error {
 		return r.first
 	}
 	text := fmt.Sprintf("%v; %d files and directories of %s were not freed", r.first, r.count, p)
-	return &metastore.Error{Text: text, Err: pathErr("free", p, errnoOf(r.first))}
+	return &metastore.Error{Text: text, Err: fserr.Path("free", p, fserr.Errno(r.first))}
 }
 
 // inBatches calls do with what find adds, so many at a time.
@@ -98,19 +100,19 @@ func inBatches(size int, find func(add func(id int64) error) error, do func(batc
 func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p string, kept *refusals, do func(id int64) error) error {
 	if !n.Dir {
 		if n.Persistence != metastore.Persisted {
-			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: pathErr("free", p, syscall.EBUSY)}
+			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: fserr.Path("free", p, syscall.EBUSY)}
 		}
-		if kept.note(s.checker.Check(ctx, access.Free, p)) {
+		if kept.note(s.core.Rights.Check(ctx, access.Free, p)) {
 			return nil
 		}
 		return do(n.ID)
 	}
-	if kept.note(s.checker.Check(ctx, access.List, p)) {
+	if kept.note(s.core.Rights.Check(ctx, access.List, p)) {
 		return nil
 	}
 	for after := ""; ; {
-		children, err := s.store.List(n.ID, after, listPage)
-		if isGone(err) || err == nil && len(children) == 0 {
+		children, err := s.core.Store.List(n.ID, after, core.ListPage)
+		if fserr.IsGone(err) || err == nil && len(children) == 0 {
 			return nil
 		}
 		if err != nil {
@@ -121,7 +123,7 @@ func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p str
 				return ctx.Err()
 			}
 			if c.Dir || c.Persistence == metastore.Persisted {
-				if err := s.eachFreeable(ctx, c, child(p, c.Name), kept, do); err != nil {
+				if err := s.eachFreeable(ctx, c, nspath.Child(p, c.Name), kept, do); err != nil {
 					return err
 				}
 			}

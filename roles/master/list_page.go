@@ -6,9 +6,9 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/access"
-	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/workers"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -18,28 +18,19 @@ const sumsOfPage = 50_000
 
 // pager lists parts of directories. A page costs the same however large its directory is, unless it is asked for by the name behind it.
 type pager struct {
-	master interface {
-		linearize(context.Context) error
-		maxAgeFor(string, *pb.FileSystemMasterCommonPOptions) metasync.MaxAge
-		fileInfo(n *metastore.Inode, p string, mount metastore.Mount, ufsPath string) *pb.FileInfo
-	}
-	metadata *metasync.Syncer
-	store    *metastore.Store
-	checker  *access.Checker
-	registry *workers.Registry
-	stripe   int64
+	core *core.Core
 }
 
 func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clusterpb.ListedPage, error) {
 	most := int(req.GetMost())
 	if most < 0 || most > pageEntries {
-		return nil, pathErr("list", req.GetPath(), syscall.EINVAL)
+		return nil, fserr.Path("list", req.GetPath(), syscall.EINVAL)
 	}
 	r, err := p.resolve(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	page := &clusterpb.ListedPage{Info: p.master.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)}
+	page := &clusterpb.ListedPage{Info: p.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)}
 	if !r.Inode.Dir || most == 0 {
 		return page, nil
 	}
@@ -47,7 +38,7 @@ func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clust
 	if before := string(req.GetBefore()); before != "" {
 		children, err = p.lastBefore(ctx, r.Inode.ID, before, most)
 	} else {
-		children, err = p.store.List(r.Inode.ID, string(req.GetAfter()), most)
+		children, err = p.core.Store.List(r.Inode.ID, string(req.GetAfter()), most)
 	}
 	dirs := 0
 	for _, n := range children {
@@ -56,8 +47,8 @@ func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clust
 		}
 	}
 	for i := range children {
-		n, at := &children[i], child(r.Path, children[i].Name)
-		e := &clusterpb.PageEntry{Info: p.master.fileInfo(n, at, p.store.MountAt(at), "")}
+		n, at := &children[i], nspath.Child(r.Path, children[i].Name)
+		e := &clusterpb.PageEntry{Info: p.core.FileInfo(n, at, p.core.Store.MountAt(at), "")}
 		if e.Info.BlockIds, e.Info.FileBlockInfos = nil, nil; n.Dir {
 			left := int64(sumsOfPage / dirs)
 			p.sum(ctx, e, n, at, &left)
@@ -69,14 +60,14 @@ func (p pager) page(ctx context.Context, req *clusterpb.ListPageRequest) (*clust
 
 // resolve finds the path. Its children are loaded only if some are wanted.
 func (p pager) resolve(ctx context.Context, req *clusterpb.ListPageRequest) (r metastore.Resolution, err error) {
-	if err := p.master.linearize(ctx); err != nil {
+	if err := p.core.Confirm(ctx); err != nil {
 		return r, err
 	}
-	age := p.master.maxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	age := p.core.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
 	if req.GetMost() == 0 {
-		r, err = p.metadata.Stat(ctx, req.GetPath(), age)
+		r, err = p.core.Metadata.Stat(ctx, req.GetPath(), age)
 	} else {
-		_, r, err = p.metadata.Prepare(ctx, req.GetPath(), age)
+		_, r, err = p.core.Metadata.Prepare(ctx, req.GetPath(), age)
 	}
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")
@@ -87,7 +78,7 @@ func (p pager) resolve(ctx context.Context, req *clusterpb.ListPageRequest) (r m
 // lastBefore lists the last children before a name. The store lists only forward.
 func (p pager) lastBefore(ctx context.Context, dir int64, before string, most int) (last []metastore.Inode, err error) {
 	for after := ""; ctx.Err() == nil; after = last[len(last)-1].Name {
-		some, err := p.store.List(dir, after, pageEntries)
+		some, err := p.core.Store.List(dir, after, pageEntries)
 		some = slices.DeleteFunc(some, func(n metastore.Inode) bool { return n.Name >= before })
 		last = append(last, some...)
 		if last = last[max(0, len(last)-most):]; err != nil || len(some) < pageEntries {
@@ -99,11 +90,11 @@ func (p pager) lastBefore(ctx context.Context, dir int64, before string, most in
 
 // sum adds the known files below a directory to e, as far as the caller may list them and left lasts. It asks no under file system.
 func (p pager) sum(ctx context.Context, e *clusterpb.PageEntry, dir *metastore.Inode, at string, left *int64) {
-	if *left <= 0 || p.checker.Allow(ctx, &clusterpb.ListPageRequest{Path: at}) != nil {
+	if *left <= 0 || p.core.Rights.Allow(ctx, &clusterpb.ListPageRequest{Path: at}) != nil {
 		e.Partial = true
 		return
 	}
-	children, err := p.store.List(dir.ID, "", int(*left))
+	children, err := p.core.Store.List(dir.ID, "", int(*left))
 	*left -= int64(len(children))
 	if err != nil || int64(len(children)) < dir.Children || !dir.ChildrenLoaded && dir.Persistence == metastore.Persisted {
 		e.Partial = true
@@ -111,12 +102,12 @@ func (p pager) sum(ctx context.Context, e *clusterpb.PageEntry, dir *metastore.I
 	for i := range children {
 		switch n := &children[i]; {
 		case n.Dir:
-			p.sum(ctx, e, n, child(at, n.Name), left)
+			p.sum(ctx, e, n, nspath.Child(at, n.Name), left)
 		case n.Symlink != "":
-		case n.Length > 0 && !blocksListed(n), *left < 0:
+		case n.Length > 0 && !core.BlocksListed(n), *left < 0:
 			e.Partial = true
 		default:
-			blocks, cached := p.registry.Locate(n.ID, n.Length, n.BlockSize, p.stripe)
+			blocks, cached := p.core.Workers.Locate(n.ID, n.Length, n.BlockSize, p.core.Options.StripeSize)
 			*left -= max(0, int64(len(blocks))-1)
 			e.Files, e.Bytes, e.Cached = e.Files+1, e.Bytes+n.Length, e.Cached+min(cached, n.Length)
 		}

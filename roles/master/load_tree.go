@@ -10,10 +10,10 @@ import (
 // LoadTree brings all that is below a directory into the namespace, if the under file system lists a tree as fast as a
 // directory. If not, each directory is to be listed.
 func (s *clusterService) LoadTree(ctx context.Context, req *clusterpb.LoadTreeRequest) (*clusterpb.TreeLoaded, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	max := s.maxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
-	loaded, err := s.metadata.LoadTree(ctx, req.GetPath(), max)
+	max := s.core.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	loaded, err := s.core.Metadata.LoadTree(ctx, req.GetPath(), max)
 	return &clusterpb.TreeLoaded{Loaded: loaded}, err
 }

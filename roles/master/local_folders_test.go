@@ -23,9 +23,9 @@ func TestFolderOfAnotherHost(t *testing.T) {
 	})
 	var said bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&said, nil))
-	m := &Master{store: store, log: log, sources: newSources(Options{Log: log}.WithDefaults())}
-	defer m.sources.close()
-	m.checkLocalFolders()
+	co := newCore(t, Options{Log: log})
+	co.Store = store
+	checkLocalFolders(co)
 	if text := said.String(); strings.Count(text, "level=WARN") != 1 || !strings.Contains(text, "mount=/there") || !strings.Contains(text, elsewhere) {
 		t.Errorf("the log says:\n%s", text)
 	}

@@ -17,11 +17,11 @@ func (s *writesService) MakeDirectory(ctx context.Context, req *pb.CreateDirecto
 
 // describeChanged tells a caller what its change has left at a path; nothing if another kind of entry, or none, is there by now.
 func (s *writesService) describeChanged(path string, dir bool) *pb.GetStatusPResponse {
-	r, err := s.store.Resolve(path)
+	r, err := s.core.Store.Resolve(path)
 	if err != nil || r.Inode == nil || r.Inode.Dir != dir {
 		return &pb.GetStatusPResponse{}
 	}
-	info := s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)
+	info := s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)
 	access.AddACL(info)
 	return &pb.GetStatusPResponse{FileInfo: info}
 }

@@ -14,31 +14,25 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"goosefs/conf"
 	"goosefs/internal/history"
 	"goosefs/internal/limits"
 	"goosefs/internal/visitors"
-	"goosefs/metastore"
-	"goosefs/raftlog"
 	"goosefs/roles/inspect"
-	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/audit"
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/health"
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
-	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/objects"
 	"goosefs/roles/master/internal/readthrough"
-	"goosefs/roles/master/internal/sealing"
-	"goosefs/roles/master/internal/writeback"
-	"goosefs/roles/master/workers"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc"
 )
 
 // Master is one master process.
@@ -47,42 +41,20 @@ type Master struct {
 	conf    atomic.Pointer[conf.Conf] // as it is now, see [Master.Reload]; nil in tests
 	self    Member
 	log     *slog.Logger
-	started time.Time
-	now     func() time.Time
 
-	// Who this master is, and what it has once it belongs to a cluster (bootstrap.go). Valid once the quorum has joined.
-	quorum         *membership.Quorum
-	identity       raftlog.Identity
+	core           *core.Core
 	createdCluster bool // by this process
-	store          *metastore.Store
-	raft           *raftlog.Log
 
 	introduced chan struct{} // closed when the other masters had their chance to fence this one
 	fenced     atomic.Bool   // see fence.go
 	recovering sync.Mutex    // held while a recovery is decided
 
-	history history.Name // of the open journal
-
-	leadership    leadership
-	retryCache    *retryCache
-	keys          *sealing.Keyring
 	purges        purgeState
-	sources       *sources
-	metadata      *metasync.Syncer
-	registry      *workers.Registry
 	jobs          *jobs.Service
-	invalidations *invalidations
 	calls         metrics.Calls
 	audit         *audit.Log // nil: there is none
 	limiter       *limits.Limiter
-	infosGot      atomic.Int64 // what files are, as clients were told
 	clientMetrics *clientMetrics
-	settings      *pathSettings
-	expiries      *semaphore.Weighted // one for each file that is removed because its time is over, of ttlRemovals
-	mounting      sync.RWMutex        // of a read-only master: a change holds it for reading from its check on, a new mount for writing
-	quotas        quotas
-	reservations  reservations
-	checker       *access.Checker
 	visitors      *visitors.Desk
 	health        *health.Service
 	readThrough   *readthrough.Service
@@ -108,19 +80,17 @@ func Start(o Options) (*Master, error) {
 		return nil, err
 	}
 	m := &Master{
-		options: o, self: self, log: o.Log, started: time.Now(), now: time.Now, failed: make(chan struct{}), introduced: make(chan struct{}),
-		retryCache: &retryCache{}, sources: newSources(o), invalidations: newInvalidations(), clientMetrics: newClientMetrics(),
-		registry: workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()),
+		options: o, self: self, log: o.Log, failed: make(chan struct{}), introduced: make(chan struct{}),
+		clientMetrics: newClientMetrics(),
 	}
-	m.keys, m.audit = m.sources.keys, openAudit(o)
+	m.audit = openAudit(o)
 	m.conf.Store(o.Conf)
 	m.limiter = limits.New(o.Limits, o.Log)
 	m.visitors = visitors.NewDesk(m.gateOptions(), visitors.Rules{Permissions: o.Permissions, Login: o.ConsoleLogin}, o.Network)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.core = core.New(m.ctx, o.coreOptions(self), m.wg.Go)
 	m.health, m.readThrough = m.newHealth(), m.newReadThrough()
-	m.quorum = m.newQuorum()
-	m.settings = &pathSettings{Master: m}
-	m.expiries = semaphore.NewWeighted(ttlRemovals)
+	m.core.Quorum = m.newQuorum()
 	if err := m.start(); err != nil {
 		m.Close()
 		return nil, err
@@ -170,49 +140,49 @@ func (m *Master) start() error {
 // serveJournal listens on the address for other masters.
 func (m *Master) serveJournal() error {
 	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
-	m.quorum.Register(server)
-	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.leads, isFresh: m.isFresh})
+	m.core.Quorum.Register(server)
+	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.core.Leads, isFresh: m.core.IsFresh})
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }
 
 // serveClients listens on the address for clients and workers.
 func (m *Master) serveClients() error {
 	gate := auth.NewGate(m.gateOptions())
-	guard := history.Guard{Own: func() history.Name { return m.history }, Defer: func() error {
-		_, err := m.leads()
+	guard := history.Guard{Own: func() history.Name { return m.core.History }, Defer: func() error {
+		_, err := m.core.Leads()
 		return err
 	}}
 	server := wire.NewServer(m.log, slices.Concat(
-		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), m.checker.ServerOptions(), m.explainingMoves(),
+		m.calls.ServerOptions(), m.audited(gate.ServerOptions()), guard.ServerOptions(), m.limiter.ServerOptions(), m.core.Rights.ServerOptions(), explainingMoves(m.core),
 	)...)
 	gate.Register(server)
 	services := m.limiter.Registrar(server, gate)
-	pb.RegisterFileSystemMasterClientServiceServer(services, &fileService{Master: m})
-	pb.RegisterWorkerManagerMasterClientServiceServer(services, &workerManagerService{Master: m})
+	pb.RegisterFileSystemMasterClientServiceServer(services, &fileService{core: m.core, unfenced: m.unfenced})
+	pb.RegisterWorkerManagerMasterClientServiceServer(services, &workerManagerService{core: m.core})
 	pb.RegisterMetricsMasterClientServiceServer(services, &metricsService{Master: m})
-	pb.RegisterServiceVersionClientServiceServer(services, &versionService{Master: m})
+	pb.RegisterServiceVersionClientServiceServer(services, &versionService{core: m.core})
 	clusterpb.RegisterClusterServer(services, &clusterService{Master: m})
 	clusterpb.RegisterWorkersServer(services, &workersService{Master: m})
 	clusterpb.RegisterFileSourcesServer(services, &sourcesService{workers: &workersService{Master: m}})
-	clusterpb.RegisterAccessServer(services, &accessService{m: m})
+	clusterpb.RegisterAccessServer(services, &accessService{core: m.core})
 	clusterpb.RegisterAdminServer(services, &adminService{Master: m})
-	clusterpb.RegisterPathsServer(services, &pathsService{Master: m})
+	clusterpb.RegisterPathsServer(services, &pathsService{core: m.core})
 	inspect.Register(server, m.conf.Load, hostOf(m.self.Address), m.log, nil)
 	clusterpb.RegisterJobsServer(services, m.jobs)
-	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{Master: m}})
-	clusterpb.RegisterWritebackServer(services, &writebackService{master: m, header: logLeader{m}.Header})
-	clusterpb.RegisterFilesServer(services, &filesService{m: m})
-	objects := m.newObjects()
+	clusterpb.RegisterWritesServer(services, &writesService{fileService: &fileService{core: m.core, unfenced: m.unfenced}})
+	clusterpb.RegisterWritebackServer(services, &writebackService{core: m.core})
+	clusterpb.RegisterFilesServer(services, &filesService{core: m.core})
+	objects := objects.New(m.core, m.options.MultipartAfter)
 	clusterpb.RegisterObjectsServer(services, objects)
 	clusterpb.RegisterDescriptionsServer(services, objects)
 	clusterpb.RegisterSnapshotsServer(services, m.newSnapshots())
 	clusterpb.RegisterFeedServer(services, m.newFeed())
 	clusterpb.RegisterHealthServer(services, m.health)
 	pb.RegisterBlockWorkerServer(services, m.readThrough)
-	clusterpb.RegisterLocksServer(services, &locksService{Master: m})
+	clusterpb.RegisterLocksServer(services, &locksService{core: m.core})
 	clusterpb.RegisterConsoleServer(services, m.newConsoleService())
 	certificates := m.serveCertificates(server)
-	clusterpb.RegisterAccessKeysServer(services, &accessKeysService{m: m, revoked: certificates.noteRevokedKey})
+	clusterpb.RegisterAccessKeysServer(services, &accessKeysService{core: m.core, revoked: certificates.noteRevokedKey})
 	return m.serve(server, m.self.Address, m.options.Bind, "goosefs.master.rpc.port")
 }
 
@@ -252,10 +222,10 @@ func (m *Master) listen(addr, bind, property string) (net.Listener, error) {
 // watchDisks ends the master when the log or the store cannot go on.
 func (m *Master) watchDisks() {
 	select {
-	case <-m.raft.Failed():
-		m.fail(m.raft.Err())
-	case <-m.store.Failed():
-		m.fail(m.store.Err())
+	case <-m.core.Raft.Failed():
+		m.fail(m.core.Raft.Err())
+	case <-m.core.Store.Failed():
+		m.fail(m.core.Store.Err())
 	case <-m.ctx.Done():
 	}
 }
@@ -286,14 +256,14 @@ func (m *Master) Close() error {
 		m.cancelBootstrap()
 	}
 	m.bootstrapping.Wait()
-	if t := m.currentTerm(); t != nil && m.options.NewMountsOnly { // or the next process waits for a mount that has just ended
-		ctx, cancel := context.WithTimeout(t.ctx, time.Second)
-		t.keeper.Table.Record(ctx)
+	if t := m.core.CurrentTerm(); t != nil && m.options.NewMountsOnly { // or the next process waits for a mount that has just ended
+		ctx, cancel := context.WithTimeout(t.Ctx, time.Second)
+		t.Keeper.Table.Record(ctx)
 		cancel()
 	}
 	var err error
-	if m.raft != nil {
-		err = m.raft.Close()
+	if m.core.Raft != nil {
+		err = m.core.Raft.Close()
 	}
 	m.cancel()
 	m.mu.Lock()
@@ -302,113 +272,15 @@ func (m *Master) Close() error {
 	for _, s := range servers {
 		s.Stop()
 	}
-	m.quorum.Stop()
+	m.core.Quorum.Stop()
 	m.wg.Wait()
-	m.quorum.Close()
+	m.core.Quorum.Close()
 	if m.audit != nil {
 		m.audit.Close()
 	}
-	if m.store != nil {
-		err = errors.Join(err, m.store.Close())
+	if m.core.Store != nil {
+		err = errors.Join(err, m.core.Store.Close())
 	}
-	m.sources.close()
+	m.core.Sources.Close()
 	return err
-}
-
-// command is a command of the metastore.
-type command = writeback.Command
-
-// propose makes a command happen on all masters, has workers drop what it removed, and tells mounts that the paths and
-// the listings that they are in are not what they were.
-func (m *Master) propose(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
-	if err := m.checkDiskSpace(); err != nil && !m.logsOnFullDisk(c) {
-		return nil, err
-	}
-	return m.proposeDone(ctx, c, paths...)
-}
-
-// proposeDone is propose for a command that tells of a change in an under file system, which has happened: a disk that is
-// full by now has space in reserve for it.
-func (m *Master) proposeDone(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
-	c, err := m.sealed(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	if format := metastore.FormatOf(c); format > 1 {
-		if err := m.wantFormat(ctx, format); err != nil {
-			return nil, err
-		}
-	}
-	t := m.currentTerm()
-	settled, done := t.beginSettling(m.store, c)
-	defer done()
-	v, err := m.raft.ProposeReserved(ctx, c.Encode())
-	if err != nil {
-		m.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
-		return nil, m.notLeading(err)
-	}
-	if held, busy := v.(*metastore.HeldError); busy {
-		if err := m.withLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held) }); err != nil {
-			return nil, err
-		}
-		return m.proposeDone(ctx, c, paths...)
-	}
-	if err, failed := v.(error); failed {
-		return nil, err
-	}
-	result := v.(*metastore.Result)
-	if result.Held != 0 {
-		return result, nil // nothing has changed yet
-	}
-	change := changeOf(ctx, m.store, c, result, paths, settled)
-	pending := m.notifyMounts(t, change)
-	m.useChanged(settled)
-	if awaited(c) {
-		m.useChanged(change.Paths)
-		t.awaitMounts(ctx, pending)
-	}
-	m.registry.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions
-	if result.Unreaped {
-		if t, err := m.leads(); err == nil {
-			t.wakeReaper()
-		}
-	}
-	m.awaitNameLeases(ctx, t, namesAddedBy(c, paths))
-	return result, nil
-}
-
-// notLeading words an error of the log for clients: what another master can do better is UNAVAILABLE, with a hint.
-func (m *Master) notLeading(err error) error {
-	for _, elsewhere := range []error{raftlog.ErrNotLeader, raftlog.ErrUnknown, raftlog.ErrClosed, raftlog.ErrBusy} {
-		if errors.Is(err, elsewhere) {
-			return wire.NotLeader(m.leaderAddress())
-		}
-	}
-	return err
-}
-
-// leaderAddress is where clients find the leader, as far as this master knows.
-func (m *Master) leaderAddress() string { return m.quorum.LeaderAddress() }
-
-// head is the header of a command that makes nothing which somebody would own, with the caller's operation id, if any.
-// [Master.headOf] is for the others.
-func (m *Master) head(o *pb.FileSystemMasterCommonPOptions) metastore.Header {
-	h := metastore.Header{Time: m.now().UnixMilli(), User: m.options.User, Group: m.options.User}
-	if id := o.GetOperationId(); id != nil {
-		putInt64(h.OpID[:8], id.GetMostSignificantBits())
-		putInt64(h.OpID[8:], id.GetLeastSignificantBits())
-	}
-	return h
-}
-
-// headOf is the header of a command for the caller with the context ctx, who owns what it makes, with his own group.
-func (m *Master) headOf(ctx context.Context, o *pb.FileSystemMasterCommonPOptions) metastore.Header {
-	h := m.head(o)
-	if id, ok := auth.Of(ctx); ok {
-		h.User, h.Group = id.User, id.User
-		if groups := m.options.Auth.Groups.Of(id.User); len(groups) > 0 {
-			h.Group = groups[0]
-		}
-	}
-	return h
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/metrics"
 	"goosefs/wire/clusterpb"
@@ -17,22 +18,22 @@ func (m *Master) Metrics(p *metrics.Page) {
 	for _, o := range m.operations() {
 		p.Counter("Master_"+o.name, o.help, float64(o.count))
 	}
-	_, requests := m.sources.meters.Counts()
+	_, requests := m.core.Sources.Meters.Counts()
 	p.Requests(requests)
 	p.Counter("goosefs_master_read_through_bytes_total", "Bytes that this master has read from sources for clients that reached no worker.", float64(m.readThrough.Sent()))
-	if !m.quorum.Joined() {
+	if !m.core.Quorum.Joined() {
 		return
 	}
-	role, _ := m.raft.Watch()
-	m.raftMetrics(p, role)
-	m.namespaceMetrics(p)
-	if role.Leader == m.identity.ID {
+	role, _ := m.core.Raft.Watch()
+	raftMetrics(m.core, p, role)
+	namespaceMetrics(m.core, p)
+	if role.Leader == m.core.Identity.ID {
 		m.clusterMetrics(p)
-		m.writebackMetrics(p)
+		writebackMetrics(m.core, p)
 		m.healthMetrics(p)
 	}
-	if t := m.currentTerm(); t != nil {
-		t.sessionMetrics(p)
+	if t := m.core.CurrentTerm(); t != nil {
+		t.SessionMetrics(p)
 	}
 }
 
@@ -52,7 +53,7 @@ func (m *Master) operations() []operation {
 		{"CreateFileOps", "Calls to create a file.", all(pb.FileSystemMasterClientService_CreateFile_FullMethodName)},
 		{"DeletePathOps", "Calls to remove a file or directory.", all(pb.FileSystemMasterClientService_Remove_FullMethodName)},
 		{"DirectoriesCreated", "Calls that created a directory.", done(pb.FileSystemMasterClientService_CreateDirectory_FullMethodName)},
-		{"FileInfosGot", "Files and directories of which clients were told what they are.", m.infosGot.Load()},
+		{"FileInfosGot", "Files and directories of which clients were told what they are.", m.core.InfosGot.Load()},
 		{"FilesFreed", "Calls that freed the cache of a file or directory.", done(pb.FileSystemMasterClientService_Free_FullMethodName)},
 		{"MountOps", "Calls to mount an under file system.", all(pb.FileSystemMasterClientService_Mount_FullMethodName)},
 		{"RenamePathOps", "Calls to rename a file or directory.", all(pb.FileSystemMasterClientService_Rename_FullMethodName)},
@@ -60,21 +61,21 @@ func (m *Master) operations() []operation {
 	}
 }
 
-func (m *Master) raftMetrics(p *metrics.Page, role raftlog.Role) {
-	status := m.raft.Status()
+func raftMetrics(co *core.Core, p *metrics.Page, role raftlog.Role) {
+	status := co.Raft.Status()
 	p.Gauge("goosefs_raft_leading", "Whether this master leads.", metrics.Truth(role.Leading))
 	p.Gauge("goosefs_raft_leader_known", "Whether this master knows a leading master.", metrics.Truth(status.Leader != 0))
 	p.Gauge("goosefs_raft_members", "Masters that belong to the cluster.", float64(len(status.Members)))
 	p.Gauge("goosefs_raft_term", "The term: it grows with each election.", float64(status.Term))
 	p.Gauge("goosefs_raft_committed_index", "The last entry that a majority of masters is known to have.", float64(status.Commit))
-	p.Gauge("goosefs_raft_applied_index", "The last entry that is in this master's namespace.", float64(m.store.Stats().Applied))
-	p.Gauge("goosefs_raft_disk_full", "Whether this master's disk is too full for changes.", metrics.Truth(status.Full || m.store.Full()))
-	p.Histogram("goosefs_raft_commit_duration_seconds", "Time until a change that this master proposed was agreed on and applied.", m.raft.CommitLatency())
-	p.Histogram("goosefs_raft_sync_duration_seconds", "Time to write and sync a batch of the journal to the disk.", m.raft.SyncLatency())
+	p.Gauge("goosefs_raft_applied_index", "The last entry that is in this master's namespace.", float64(co.Store.Stats().Applied))
+	p.Gauge("goosefs_raft_disk_full", "Whether this master's disk is too full for changes.", metrics.Truth(status.Full || co.Store.Full()))
+	p.Histogram("goosefs_raft_commit_duration_seconds", "Time until a change that this master proposed was agreed on and applied.", co.Raft.CommitLatency())
+	p.Histogram("goosefs_raft_sync_duration_seconds", "Time to write and sync a batch of the journal to the disk.", co.Raft.SyncLatency())
 }
 
-func (m *Master) namespaceMetrics(p *metrics.Page) {
-	stats := m.store.Stats()
+func namespaceMetrics(co *core.Core, p *metrics.Page) {
+	stats := co.Store.Stats()
 	p.Gauge("goosefs_namespace_files", "Files in the namespace.", float64(stats.Files))
 	p.Gauge("goosefs_namespace_directories", "Directories in the namespace.", float64(stats.Dirs))
 	p.Gauge("goosefs_namespace_mounts", "Under file systems that are mounted.", float64(stats.Mounts))
@@ -84,9 +85,9 @@ func (m *Master) namespaceMetrics(p *metrics.Page) {
 }
 
 // writebackMetrics tells the pending changes of every mount, also where there are none. If they cannot be counted it tells nothing.
-func (m *Master) writebackMetrics(p *metrics.Page) {
+func writebackMetrics(co *core.Core, p *metrics.Page) {
 	var report *clusterpb.BacklogReport
-	if m.withLog(func(l *writeback.Log) (err error) {
+	if co.WithLog(func(l *writeback.Log) (err error) {
 		report, err = l.Backlog(context.Background(), &clusterpb.BacklogRequest{Path: "/"})
 		return err
 	}) != nil {
@@ -96,7 +97,7 @@ func (m *Master) writebackMetrics(p *metrics.Page) {
 	for _, b := range report.GetMounts() {
 		byPath[b.GetPath()] = b
 	}
-	for _, mount := range m.store.Mounts() {
+	for _, mount := range co.Store.Mounts() {
 		b, p := byPath[mount.Path], p.With("path", mount.Path)
 		p.Gauge("goosefs_writeback_changes", "Changes that the under file system of a mount has yet to follow.", float64(b.GetChanges()))
 		p.Gauge("goosefs_writeback_bytes", "Bytes of files that the under file system of a mount has not got.", float64(b.GetBytes()))

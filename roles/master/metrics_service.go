@@ -39,7 +39,7 @@ func (s *metricsService) GetMetrics(context.Context, *pb.GetMetricsPOptions) (*p
 		}
 		all["Master."+o.name] = &pb.MetricValue{DoubleValue: proto.Float64(float64(o.count)), MetricType: pb.MetricType_COUNTER.Enum()}
 	}
-	_, rate := s.localReads(s.now())
+	_, rate := s.localReads(s.core.Now())
 	all["Cluster.BytesReadLocalThroughput"] = &pb.MetricValue{DoubleValue: proto.Float64(float64(rate)), MetricType: pb.MetricType_GAUGE.Enum()}
 	return &pb.GetMetricsPResponse{Metrics: all}, nil
 }
@@ -49,7 +49,7 @@ func (s *metricsService) ClearMetrics(context.Context, *pb.ClearMetricsPRequest)
 	operations := s.operations()
 	s.cleared.Store(&operations)
 	s.clientMetrics.clear()
-	s.sources.meters.Clear()
+	s.core.Sources.Meters.Clear()
 	return &pb.ClearMetricsPResponse{}, nil
 }
 

@@ -9,14 +9,16 @@ import (
 	"slices"
 	"syscall"
 
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/secrets"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // A namespace is a mount directly below "/", see [metastore.Mount]. Its calls are those of mounts, by name, and what mounts
@@ -24,7 +26,7 @@ import (
 
 // CreateNamespace mounts an under file system, which must be there and be readable, at "/" and the namespace's name.
 func (s *fileService) CreateNamespace(ctx context.Context, req *pb.CreateNamespacePRequest) (*pb.CreateNamespacePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	o := req.GetOptions()
@@ -37,7 +39,7 @@ func (s *fileService) CreateNamespace(ctx context.Context, req *pb.CreateNamespa
 		return nil, err
 	}
 	return &pb.CreateNamespacePResponse{}, s.mount(ctx, metastore.AddMount{
-		Header: s.headOf(ctx, o.GetCommonOptions()), Path: at, UFS: req.GetUfsPath(),
+		Header: s.core.HeaderOf(ctx, o.GetCommonOptions()), Path: at, UFS: req.GetUfsPath(),
 		ReadOnly: o.GetReadOnly(), Shared: o.GetShared(), Options: o.GetProperties(), Secrets: o.GetSecrets(),
 		Write: writePolicy(write), Read: readPolicy(read),
 	})
@@ -45,27 +47,27 @@ func (s *fileService) CreateNamespace(ctx context.Context, req *pb.CreateNamespa
 
 // DeleteNamespace unmounts a namespace. The under file system is not touched.
 func (s *fileService) DeleteNamespace(ctx context.Context, req *pb.DeleteNamespacePRequest) (*pb.DeleteNamespacePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	remove := metastore.RemoveMount{Header: s.head(req.GetOptions().GetCommonOptions()), Path: "/" + req.GetNamespace()}
-	if !s.retryCache.applied(remove.OpID, s.now()) {
+	remove := metastore.RemoveMount{Header: s.core.HeaderWith(req.GetOptions().GetCommonOptions()), Path: "/" + req.GetNamespace()}
+	if !s.core.Applied(remove.OpID) {
 		if _, err := s.namespace("delete", req.GetNamespace()); err != nil {
 			return nil, err
 		}
 	}
-	_, refused := s.unmount(ctx, remove, false)
+	_, refused := s.core.Unmount(ctx, remove, false)
 	return &pb.DeleteNamespacePResponse{}, refused
 }
 
 // UpdateNamespace changes what is given and leaves the rest: a property that has no value is removed. The under file system
 // must be readable with what it is changed to.
 func (s *fileService) UpdateNamespace(ctx context.Context, req *pb.UpdateNamespacePRequest) (*pb.UpdateNamespacePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	o := req.GetOptions()
-	set := metastore.SetNamespace{Header: s.head(o.GetCommonOptions()), Name: req.GetNamespace(), Secrets: o.GetSecrets()}
+	set := metastore.SetNamespace{Header: s.core.HeaderWith(o.GetCommonOptions()), Name: req.GetNamespace(), Secrets: o.GetSecrets()}
 	if o != nil {
 		set.ReadOnly, set.Shared = o.ReadOnly, o.Shared
 	}
@@ -79,7 +81,7 @@ func (s *fileService) UpdateNamespace(ctx context.Context, req *pb.UpdateNamespa
 			set.SetOptions[name] = value
 		}
 	}
-	if !s.retryCache.applied(set.OpID, s.now()) {
+	if !s.core.Applied(set.OpID) {
 		m, err := s.namespace("update", set.Name)
 		if err != nil {
 			return nil, err
@@ -96,13 +98,13 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 	if set.SetOptions == nil && set.RemoveOptions == nil && set.ReadOnly == nil {
 		return nil
 	}
-	if s.options.ReadOnly && set.ReadOnly != nil && !*set.ReadOnly {
+	if s.core.Options.ReadOnly && set.ReadOnly != nil && !*set.ReadOnly {
 		return staysReadOnly("update", m.Path)
 	}
 	if err := sealing.CheckGiven(metastore.Mount{Path: m.Path, Options: set.SetOptions}); err != nil {
 		return err
 	}
-	m, _ = s.keys.Open(m) // what stays sealed makes the probe fail
+	m, _ = s.core.Keys.Open(m) // what stays sealed makes the probe fail
 	options := set.Changed(m).Options
 	if err := checkPins(m, options); err != nil {
 		return err
@@ -111,7 +113,7 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 	if err == nil && set.ReadOnly != nil && !*set.ReadOnly && readOnlyKind(kind) {
 		err = &metastore.Error{
 			Text: fmt.Sprintf("Namespace %s cannot be written: its under file system %s is of the kind %s, which is readonly", set.Name, secrets.MaskURI(m.UFS), kind),
-			Err:  pathErr("update", m.Path, syscall.EROFS),
+			Err:  fserr.Path("update", m.Path, syscall.EROFS),
 		}
 	}
 	return err
@@ -119,7 +121,7 @@ func (s *fileService) probeUpdate(ctx context.Context, m metastore.Mount, set me
 
 // SetNamespaceAttribute changes what is given: policies (those of type 0 become the default), time to live, owner, group, mode.
 func (s *fileService) SetNamespaceAttribute(ctx context.Context, req *pb.SetNamespaceAttributePRequest) (*pb.SetNamespaceAttributePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	o := req.GetOptions()
@@ -133,7 +135,7 @@ func (s *fileService) SetNamespaceAttribute(ctx context.Context, req *pb.SetName
 	if err := attributesAllowed(at, o); err != nil {
 		return nil, err
 	}
-	set := metastore.SetNamespace{Header: s.head(o.CommonOptions), Name: req.GetNamespace(), Owner: o.Owner, Group: o.Group}
+	set := metastore.SetNamespace{Header: s.core.HeaderWith(o.CommonOptions), Name: req.GetNamespace(), Owner: o.Owner, Group: o.Group}
 	if o.WritePType != nil {
 		set.Write = new(writePolicy(o.GetWritePType()))
 	}
@@ -146,16 +148,16 @@ func (s *fileService) SetNamespaceAttribute(ctx context.Context, req *pb.SetName
 	switch {
 	case o.TtlAction != nil:
 		set.Action = new(metastore.TTLAction(o.GetTtlAction()))
-	case o.GetTtl() > 0 && s.store.MountAt(at).Policy.TTL == 0:
+	case o.GetTtl() > 0 && s.core.Store.MountAt(at).Policy.TTL == 0:
 		set.Action = new(metastore.ActionFree) // nothing is deleted that nobody asked to delete
 	}
 	if set.Action != nil && *set.Action == metastore.ActionDelete || o.Owner != nil || o.Group != nil || o.Mode != nil {
-		if err := s.checkWritable("set", at, false); err != nil {
+		if err := s.core.CheckWritable("set", at, false); err != nil {
 			return nil, err
 		}
 	}
 	if o.Mode != nil {
-		set.Mode = proto.Uint32(modeOf(o.GetMode()))
+		set.Mode = proto.Uint32(core.ModeOf(o.GetMode()))
 	}
 	return &pb.SetNamespaceAttributePResponse{}, s.setNamespace(ctx, set)
 }
@@ -165,7 +167,7 @@ const noTTL = -1
 
 func attributesAllowed(at string, o *pb.SetNamespaceAttributePOptions) error {
 	refuse := func(errno syscall.Errno, format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr("set", at, errno)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("set", at, errno)}
 	}
 	switch {
 	case o.GetPersisted():
@@ -182,16 +184,16 @@ func attributesAllowed(at string, o *pb.SetNamespaceAttributePOptions) error {
 
 // setNamespace changes a namespace, and has mounts forget what they know of its files.
 func (s *fileService) setNamespace(ctx context.Context, set metastore.SetNamespace) error {
-	_, err := s.propose(ctx, set, "/"+set.Name)
+	_, err := s.core.Propose(ctx, set, "/"+set.Name)
 	if err == nil && (set.TTL != nil || set.Action != nil) {
-		err = s.awaitExpiries(ctx)
+		err = s.core.AwaitExpiries(ctx)
 	}
 	return err
 }
 
 // StatNamespace tells of one namespace: of its directory, and how long its files live.
 func (s *fileService) StatNamespace(ctx context.Context, req *pb.StatNamespacePRequest) (*pb.StatNamespacePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	m, err := s.namespace("stat", req.GetNamespace())
@@ -207,11 +209,11 @@ const namespacePage = 500
 
 // ListNamespace streams all namespaces, by name.
 func (s *fileService) ListNamespace(_ *pb.ListNamespacePRequest, stream grpc.ServerStreamingServer[pb.ListNamespacePResponse]) error {
-	if err := s.linearize(stream.Context()); err != nil {
+	if err := s.core.Confirm(stream.Context()); err != nil {
 		return err
 	}
 	var infos []*pb.FileInfo
-	for _, m := range s.store.Mounts() {
+	for _, m := range s.core.Store.Mounts() {
 		if _, ok := m.Namespace(); !ok || frozen.Is(m.UFS) || frozen.IsSnapshot(m.UFS) {
 			continue
 		}
@@ -234,14 +236,14 @@ func (s *fileService) ListNamespace(_ *pb.ListNamespacePRequest, stream grpc.Ser
 
 // namespaceInfo is a namespace as clients see it: its directory, whose attributes say the policies, and its time to live.
 func (s *fileService) namespaceInfo(m metastore.Mount) (*pb.FileInfo, error) {
-	r, err := s.store.Resolve(m.Path)
+	r, err := s.core.Store.Resolve(m.Path)
 	if err != nil {
 		return nil, err
 	}
 	if r.Inode == nil || r.Mount.ID != m.ID {
 		return nil, r.Absent("stat")
 	}
-	info := s.fileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)
+	info := s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath)
 	info.Ttl = proto.Int64(cmp.Or(r.Mount.Policy.TTL, noTTL))
 	info.TtlAction = pb.TtlAction(r.Mount.Policy.Action).Enum()
 	return info, nil
@@ -253,7 +255,7 @@ func (s *fileService) namespace(op, name string) (metastore.Mount, error) {
 	if err != nil {
 		return metastore.Mount{}, err
 	}
-	if m := s.store.MountAt(at); m.Path == at {
+	if m := s.core.Store.MountAt(at); m.Path == at {
 		return m, nil
 	}
 	return metastore.Mount{}, metastore.NoNamespace(op, name)
@@ -263,7 +265,7 @@ func (s *fileService) namespace(op, name string) (metastore.Mount, error) {
 func namespacePath(op, name string) (string, error) {
 	at, err := metastore.NamespacePath(op, name)
 	if err == nil {
-		err = nameable(op, at)
+		err = core.Nameable(op, at)
 	}
 	return at, err
 }
@@ -271,10 +273,10 @@ func namespacePath(op, name string) (string, error) {
 // policiesExist refuses numbers that stand for no policy. 0 is the default.
 func policiesExist(at string, write pb.WritePType, read pb.ReadPType) error {
 	if write < 0 || write > pb.WritePType_NONE {
-		return &metastore.Error{Text: fmt.Sprintf("Invalid write policy %d of %s: it is 1 to %d", write, at, pb.WritePType_NONE), Err: pathErr("policy", at, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("Invalid write policy %d of %s: it is 1 to %d", write, at, pb.WritePType_NONE), Err: fserr.Path("policy", at, syscall.EINVAL)}
 	}
 	if read < 0 || read > pb.ReadPType_CACHE_CONSISTENT {
-		return &metastore.Error{Text: fmt.Sprintf("Invalid read policy %d of %s: it is 1 to %d", read, at, pb.ReadPType_CACHE_CONSISTENT), Err: pathErr("policy", at, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf("Invalid read policy %d of %s: it is 1 to %d", read, at, pb.ReadPType_CACHE_CONSISTENT), Err: fserr.Path("policy", at, syscall.EINVAL)}
 	}
 	return nil
 }

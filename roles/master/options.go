@@ -16,6 +16,8 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 	"goosefs/wire"
@@ -354,4 +356,24 @@ func trimmed(c *conf.Conf, prefix string) map[string]string {
 func (o Options) hasTLS() bool {
 	_, has := o.Network.(*wire.TLS)
 	return has
+}
+
+// OpenUFS opens the under file system at uri and names its kind. What it returns may be an io.Closer.
+type OpenUFS func(uri string, options map[string]string) (u ufs.UFS, kind string, err error)
+
+// coreOptions are those that the core and the services read.
+func (o Options) coreOptions(self Member) core.Options {
+	return core.Options{
+		Address: self.Address, Log: o.Log,
+		Sources: sources.Options{
+			OpenUFS: o.OpenUFS, UFSOptions: o.UFSOptions, UFSCalls: o.UFSCalls, UFSTimeout: o.UFSTimeout, OutageWait: o.OutageWait, KeyFile: o.KeyFile,
+		},
+		ReadOnly: o.ReadOnly, SyncInterval: o.SyncInterval, SyncAtStart: o.SyncAtStart, FollowInterval: o.FollowInterval,
+		ReadThroughRate: o.ReadThroughRate, BlockSize: o.BlockSize, ContentBytes: o.ContentBytes, StripeSize: o.StripeSize,
+		VirtualNodes: o.VirtualNodes, WorkerTimeout: o.WorkerTimeout, NewMountsOnly: o.NewMountsOnly, AbandonedAfter: o.AbandonedAfter,
+		TTLEvery: o.TTLEvery, CopiesEvery: o.CopiesEvery, BacklogChanges: o.BacklogChanges, BacklogBytes: o.BacklogBytes,
+		PersistEvery: o.PersistEvery, PersistTries: o.PersistTries, NameLease: o.NameLease, Election: o.Election,
+		Heartbeat: o.Heartbeat, CacheShares: o.CacheShares, Auth: o.Auth, Permissions: o.Permissions,
+		Supergroup: o.Supergroup, User: o.User, Release: o.Release, Format: o.Format,
+	}
 }

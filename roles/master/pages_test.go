@@ -6,24 +6,20 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
-	"goosefs/roles/master/workers"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
 	"goosefs/wire"
 	"goosefs/wire/pb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // Messages of a listing have at most a thousand entries and stay below what clients take, whatever the files are like.
 func TestPages(t *testing.T) {
-	m := &Master{now: time.Now, sources: sourcesOver(map[string]ufs.UFS{"u": mem.New()}), registry: workers.New(time.Minute, 100, time.Now())}
-	m.options.StripeSize = 1 << 30
-	m.settings = &pathSettings{Master: m}
-	m.settings.known.Store(&knownSettings{read: time.Now().Add(time.Hour)}) // nothing is set for paths
+	co := newCore(t, Options{OpenUFS: func(string, map[string]string) (ufs.UFS, string, error) { return mem.New(), "mem", nil }})
 	mount := metastore.Mount{ID: 1, UFS: "u"}
-	reportBlocks(m.registry, time.Now(), 1)
+	reportBlocks(co.Workers, time.Now(), 1)
 	for _, c := range []struct {
 		what            string
 		files           int
@@ -43,7 +39,7 @@ func TestPages(t *testing.T) {
 		}}
 		for i := range c.files {
 			n := &metastore.Inode{ID: int64(i+1)<<24 | wire.BlockMask, Name: fmt.Sprint(i), Length: c.blocks * 64 << 20, BlockSize: 64 << 20}
-			info := m.fileInfo(n, "/"+n.Name, mount, "u/"+n.Name)
+			info := co.FileInfo(n, "/"+n.Name, mount, "u/"+n.Name)
 			if want := int(c.blocks) * c.perBlock; len(info.GetFileBlockInfos()) != want || len(info.GetBlockIds()) != want {
 				t.Fatalf("%s: %d blocks are told, want %d", c.what, len(info.GetFileBlockInfos()), want)
 			}

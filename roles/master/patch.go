@@ -7,6 +7,8 @@ import (
 
 	"goosefs/internal/extent"
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -22,7 +24,7 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if err != nil {
 		return nil, err
 	}
-	kind := s.m.writeType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)
+	kind := s.core.WriteType(ctx, path.Dir(f.Path), pb.WritePType_MUST_CACHE)
 	c, err := s.patchOf(ctx, req, f, kind)
 	if err != nil {
 		return nil, err
@@ -34,37 +36,37 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	defer end()
 	makesBase := c.Same && c.Persist && f.Persistence == metastore.Persisted
 	if makesBase {
-		_ = s.m.withLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
 	}
-	result, err := s.m.change(wire.WithQuiet(ctx, req.GetQuiet()), writeback.Change{
+	result, err := s.core.Change(wire.WithQuiet(ctx, req.GetQuiet()), writeback.Change{
 		Path: f.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Size > 0,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	if !c.Same && err == nil || makesBase && err != nil {
-		_ = s.m.withLog(func(l *writeback.Log) error { l.Patched(c.Number); return nil }) // another leader does not wait
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.Patched(c.Number); return nil }) // another leader does not wait
 	}
 	if err != nil {
 		return nil, err
 	}
 	n, reply := &result.Inode, &clusterpb.PatchedFile{}
-	if t := s.m.currentTerm(); t != nil && cutsRival(c) {
-		t.rivals.record(s.m.log, f, n)
+	if t := s.core.CurrentTerm(); t != nil && cutsRival(c) {
+		t.Rivals.Record(s.core.Log, f, n)
 	}
 	switch {
 	case !c.Persist:
-	case writesThrough(kind) && !req.GetUnasked():
-		if err := s.m.awaitFile(ctx, n.ID, result.Path); err != nil {
+	case core.WritesThrough(kind) && !req.GetUnasked():
+		if err := s.core.AwaitFile(ctx, n.ID, result.Path); err != nil {
 			if _, failed := errors.AsType[*metastore.Error](err); !failed {
 				return nil, err
 			}
-			reply.Unstored, reply.UnstoredErrno = err.Error(), int32(errnoOf(err))
+			reply.Unstored, reply.UnstoredErrno = err.Error(), int32(fserr.Errno(err))
 		}
 	case req.GetUnasked() || req.GetOpen() && n.Patched && n.Length > metastore.OwnBytes:
 		reply.Unfinished = true
-		_ = s.m.withLog(func(l *writeback.Log) error { l.Open(n.ID); return nil }) // another leader does not wait
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.Open(n.ID); return nil }) // another leader does not wait
 	}
-	reply.Info = s.describe(n, result.Path)
-	reply.CrowdedFrom, reply.CrowdedTo = s.m.store.Crowded(n)
+	reply.Info = s.core.InfoAt(n, result.Path)
+	reply.CrowdedFrom, reply.CrowdedTo = s.core.Store.Crowded(n)
 	return reply, nil
 }
 
@@ -72,21 +74,26 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 func (s *filesService) patchOf(ctx context.Context, req *clusterpb.PatchRequest, f metastore.File, kind pb.WritePType) (metastore.PatchFile, error) {
 	b := req.GetBytes()
 	c := metastore.PatchFile{
-		Header: s.m.head(nil), Number: f.FileNumber(), ID: b.GetId(), Size: b.GetSize(), Content: b.GetContent(),
-		BlockSize: roundBlockSize(0, s.m.options.BlockSize), Base: req.GetBase(), Cut: req.Cut, WasEmpty: req.GetWasEmpty(), Least: req.GetLeast(),
+		Header: s.core.Header(), Number: f.FileNumber(), ID: b.GetId(), Size: b.GetSize(), Content: b.GetContent(),
+		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Base: req.GetBase(), Cut: req.Cut, WasEmpty: req.GetWasEmpty(), Least: req.GetLeast(),
 		Writes: extent.SpansOf(req.GetWrites()), Exact: req.GetExact(), Same: req.GetSame(), Rewrite: req.GetRewrite(), Replaces: req.GetReplaces(),
-		ModTime: req.GetModifiedMs(), ModNanos: s.m.nanos(req.GetModifiedNanos()), Persist: persists(kind) && s.m.store.MountAt(f.Path).ID != 0,
+		ModTime: req.GetModifiedMs(), ModNanos: journalNanos(s.core, req.GetModifiedNanos()), Persist: core.Persists(kind) && s.core.Store.MountAt(f.Path).ID != 0,
 	}
 	copy(c.OpID[:], req.GetOperation())
-	if !s.m.store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
+	if !s.core.Store.Reserved(c.ID) { // it is repeated, and the metastore has the answer
 		return c, nil
 	}
-	if err := s.checkBytes(f.Path, b, c.Persist); err != nil {
+	if err := s.core.CheckBytes(f.Path, b, c.Persist); err != nil {
 		return c, err
 	}
 	kept := f.Length
 	if c.Cut != nil {
 		kept = min(kept, *c.Cut)
 	}
-	return c, s.m.checkQuota(ctx, f.Path, max(kept, c.Least, c.Writes.End())+c.Size-c.Writes.Bytes()-f.Length)
+	return c, s.core.CheckQuota(ctx, f.Path, max(kept, c.Least, c.Writes.End())+c.Size-c.Writes.Bytes()-f.Length)
+}
+
+// cutsRival reports whether a patch is such a cut: it comes either with the shorter version, or after that was synced.
+func cutsRival(c metastore.PatchFile) bool {
+	return c.Replaces || c.Rewrite && c.Exact && c.Cut != nil && *c.Cut > 0
 }

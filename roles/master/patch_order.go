@@ -4,11 +4,11 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync"
 	"syscall"
 
 	"goosefs/internal/coherence"
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -42,42 +42,21 @@ func demandBefore(c metastore.PatchFile, n metastore.Inode) *clusterpb.Demand {
 // awaitOtherWriters returns when they have published what comes before a patch, or their time for that is over. Unless it fails, end is
 // called when the patch has been pushed.
 func (s *filesService) awaitOtherWriters(ctx context.Context, c metastore.PatchFile, f metastore.File, timed bool) (end func(), err error) {
-	t, d := s.m.currentTerm(), demandBefore(c, f.Inode)
+	t, d := s.core.CurrentTerm(), demandBefore(c, f.Inode)
 	if t != nil && (c.Cut != nil && !c.WasEmpty || c.Replaces) {
-		t.cuts.add(ctx, c.ID, c.Number)
+		t.Cuts.Add(ctx, c.ID, c.Number)
 	}
 	if t == nil || d == nil {
 		return func() {}, nil
 	}
-	d.Applied, d.Timed = slices.DeleteFunc(t.cuts.of(c.Number), s.m.store.Reserved), timed
+	d.Applied, d.Timed = slices.DeleteFunc(t.Cuts.Of(c.Number), s.core.Store.Reserved), timed
 	if !timed && d.CutBelow > 0 { // a timer comes again and again, and must not hold up the store
-		_ = s.m.withLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, coherence.DemandWait); return nil }) // or the change fails too
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.PatchDelayed(c.Number, coherence.DemandWait); return nil }) // or the change fails too
 	}
-	declined, end := t.keeper.Table.BeginPatch(ctx, wire.ClientOf(ctx), f.Path, d)
-	if declined && s.m.store.Reserved(c.ID) { // or an earlier try was applied
+	declined, end := t.Keeper.Table.BeginPatch(ctx, wire.ClientOf(ctx), f.Path, d)
+	if declined && s.core.Store.Reserved(c.ID) { // or an earlier try was applied
 		end()
-		return nil, refusal("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
+		return nil, fserr.New("patch", f.Path, syscall.EBUSY, "Another host is writing %s anew", f.Path)
 	}
 	return end, nil
-}
-
-// unansweredCuts are the patches under way that shorten a file. Their answer waits until other mounts have published their appended bytes.
-// So those must not wait for that answer, and a demand names the patches that are applied.
-type unansweredCuts struct {
-	files sync.Map // the file's number, by the id of the patch
-}
-
-// add notes a patch until its call ends.
-func (u *unansweredCuts) add(call context.Context, id, file int64) {
-	u.files.Store(id, file)
-	context.AfterFunc(call, func() { u.files.Delete(id) })
-}
-
-func (u *unansweredCuts) of(file int64) (ids []int64) {
-	for id, number := range u.files.Range {
-		if number == file {
-			ids = append(ids, id.(int64))
-		}
-	}
-	return ids
 }

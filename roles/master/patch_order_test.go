@@ -5,20 +5,22 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"goosefs/roles/master/internal/core"
 )
 
 func TestCutIsUnansweredUntilItsCallEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var cuts unansweredCuts
+		var cuts core.UnansweredCuts
 		call, answer := context.WithCancel(t.Context())
-		cuts.add(call, 7, 1)
-		cuts.add(call, 8, 2)
-		if ids := cuts.of(1); !slices.Equal(ids, []int64{7}) {
+		cuts.Add(call, 7, 1)
+		cuts.Add(call, 8, 2)
+		if ids := cuts.Of(1); !slices.Equal(ids, []int64{7}) {
 			t.Errorf("during the call: %v", ids)
 		}
 		answer()
-		if synctest.Wait(); len(cuts.of(1)) > 0 {
-			t.Errorf("after the call: %v", cuts.of(1))
+		if synctest.Wait(); len(cuts.Of(1)) > 0 {
+			t.Errorf("after the call: %v", cuts.Of(1))
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pathsettings"
 )
@@ -15,13 +16,13 @@ import (
 
 // expirePath looks for files whose time is over, below one path.
 func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSettings) {
-	r, err := s.store.Resolve(set.GetPath())
+	r, err := s.core.Store.Resolve(set.GetPath())
 	if err != nil || r.Inode == nil {
 		return // it was removed behind the masters' back
 	}
-	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, setter: pathsettings.SetterOf(set), now: s.now().UnixMilli()}
+	x := &ttlScan{fileService: s, mount: r.Mount, path: r.Path, setter: pathsettings.SetterOf(set), now: s.core.Now().UnixMilli()}
 	user := cmp.Or(x.setter, r.Inode.Owner)
-	ctx = actingFor(ctx, user)
+	ctx = core.ActingFor(ctx, user)
 	x.mount.Policy = metastore.Policy{TTL: set.GetTtlMs(), Action: metastore.TTLAction(set.GetTtlAction()), FreedUntil: set.GetFreedUntil()}
 	if r.Inode.Dir {
 		err = x.scan(ctx, r.Inode.ID, r.Path)
@@ -38,16 +39,16 @@ func (s *fileService) expirePath(ctx context.Context, set *clusterpb.PathSetting
 		err = x.mu.last
 	}
 	if err != nil {
-		s.log.Warn("cannot expire some files", "path", r.Path, "user", user, "action", x.mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
+		s.core.Log.Warn("cannot expire some files", "path", r.Path, "user", user, "action", x.mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
 	}
 	if x.mu.gone > 0 {
-		s.log.Info("files expired", "path", r.Path, "action", x.mount.Policy.Action, "files", x.mu.gone)
+		s.core.Log.Info("files expired", "path", r.Path, "action", x.mount.Policy.Action, "files", x.mu.gone)
 	}
 }
 
 // governs says whether the time that this scan is about is that of a file.
 func (x *ttlScan) governs(p string) bool {
-	set := x.settings.now().Of(p).TTL
+	set := x.core.Settings.Current().Of(p).TTL
 	if x.path == "" {
 		return set == nil
 	}
@@ -59,13 +60,13 @@ func (x *ttlScan) holds(r metastore.Resolution) bool {
 	if x.path == "" {
 		return x.governs(r.Path) && sameTTL(r.Mount, x.mount)
 	}
-	set := x.settings.reread().Of(r.Path).TTL
+	set := x.core.Settings.Reread().Of(r.Path).TTL
 	return set.GetPath() == x.path && set.GetTtlMs() == x.mount.Policy.TTL && metastore.TTLAction(set.GetTtlAction()) == x.mount.Policy.Action &&
 		pathsettings.SetterOf(set) == x.setter
 }
 
 func (x *ttlScan) notePathFreed(ctx context.Context, until int64) error {
-	return x.settings.change(ctx, func(s pathsettings.Settings) (pathsettings.Settings, bool, error) {
+	return x.core.Settings.Change(ctx, func(s pathsettings.Settings) (pathsettings.Settings, bool, error) {
 		s, changed := s.Freed(x.path, until)
 		return s, changed, nil
 	})

@@ -5,27 +5,28 @@ import (
 	"strconv"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // Persistence tells how the tries to persist a file went.
 func (s *clusterService) Persistence(_ context.Context, req *clusterpb.PersistenceRequest) (*clusterpb.PersistenceTries, error) {
-	t, err := s.leads()
+	t, err := s.core.Leads()
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.store.Resolve(req.GetPath())
+	r, err := s.core.Store.Resolve(req.GetPath())
 	if err != nil {
 		return nil, err
 	}
 	if r.Inode == nil {
 		return nil, r.Absent("persist")
 	}
-	return t.writeback.Tries(r.Inode.ID), nil
+	return t.Writeback.Tries(r.Inode.ID), nil
 }
 
 // failedPage is how many files one answer names at most.
@@ -34,14 +35,14 @@ const failedPage = 1000
 // ListFailedPersistence names the files that could not be persisted at the last try, in the order of their ids. The marker
 // of one answer asks for those behind it.
 func (s *fileService) ListFailedPersistence(ctx context.Context, req *pb.ListFailedPersistencePRequest) (*pb.ListFailedPersistencePResponse, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
 	after := int64(0)
 	if m := req.GetMarker(); m != "" {
 		var err error
 		if after, err = strconv.ParseInt(m, 10, 64); err != nil {
-			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: pathErr("list", m, syscall.EINVAL)}
+			return nil, &metastore.Error{Text: "Invalid marker " + strconv.Quote(m) + ": want one that an answer had", Err: fserr.Path("list", m, syscall.EINVAL)}
 		}
 	}
 	paths, ids, err := s.failedPaths(ctx, after)

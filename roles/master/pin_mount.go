@@ -1,28 +1,14 @@
 package master
 
 import (
-	"context"
 	"fmt"
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/ufs/scheme"
 )
-
-// pinned returns the options of a mount to be, with those that hold its source to one state. See [ufs.Pinner].
-func (src *source) pinned(ctx context.Context) (options map[string]string, err error) {
-	pinner, able := src.shared.UFS().(ufs.Pinner)
-	if !able {
-		return src.mount.Options, nil
-	}
-	err = src.call(ctx, func(ctx context.Context, _ ufs.UFS) error {
-		pins, err := pinner.Pin(ctx)
-		options = merged(src.mount.Options, pins)
-		return err
-	})
-	return options, err
-}
 
 // keepPins returns new options of a mount with the pins that it has. Other pins are refused: the namespace would mix two states.
 func keepPins(m metastore.Mount, options map[string]string) (map[string]string, error) {
@@ -30,7 +16,7 @@ func keepPins(m metastore.Mount, options map[string]string) (map[string]string, 
 	if len(pins) == 0 {
 		return options, nil
 	}
-	options = merged(pins, options)
+	options = sources.Merged(pins, options)
 	return options, checkPins(m, options)
 }
 
@@ -40,7 +26,7 @@ func checkPins(m metastore.Mount, options map[string]string) error {
 		if options[name] != value {
 			return &metastore.Error{
 				Text: fmt.Sprintf("the option %s of %s cannot be changed; unmount it and mount it again", name, m.Path),
-				Err:  pathErr("update", m.Path, syscall.EINVAL),
+				Err:  fserr.Path("update", m.Path, syscall.EINVAL),
 			}
 		}
 	}

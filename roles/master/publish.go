@@ -3,11 +3,13 @@ package master
 import (
 	"cmp"
 	"context"
-	"errors"
 	"path"
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -26,81 +28,72 @@ const publishTries = 16
 // Publish gives a path a file that was written under a reserved id, in one step. If the file is to be in the under file system
 // when it is closed, it returns when it is.
 func (s *writesService) Publish(ctx context.Context, req *clusterpb.PublishRequest) (*clusterpb.PublishedFile, error) {
-	t, err := s.leads()
+	t, err := s.core.Leads()
 	if err != nil {
 		return nil, err
 	}
 	p, err := s.placeOf(ctx, req)
 	if err == nil {
-		err = s.checkChosenType(ctx, "publish", p)
+		err = s.core.CheckChosenType(ctx, "publish", p)
 	}
 	if err != nil {
 		return nil, err
 	}
-	admitted, err := s.admitPublished(ctx, req, p)
+	admitted, err := admitPublished(ctx, s.core, req, p)
 	if err != nil {
 		return nil, err
 	}
 	defer admitted()
-	kind := s.writeType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
-	n, err := s.newVersion(ctx, t.writeback, req, p, kind)
+	kind := s.core.WriteType(ctx, path.Dir(p), cmp.Or(pb.WritePType(req.GetWriteType()), pb.WritePType_MUST_CACHE))
+	n, err := s.newVersion(ctx, t.Writeback, req, p, kind)
 	if err != nil {
 		return nil, err
 	}
-	if n.Persistence == metastore.ToBePersisted && writesThrough(kind) && !req.GetUnfinished() {
-		if err := s.awaitFile(ctx, n.ID, p); err != nil {
+	if n.Persistence == metastore.ToBePersisted && core.WritesThrough(kind) && !req.GetUnfinished() {
+		if err := s.core.AwaitFile(ctx, n.ID, p); err != nil {
 			return nil, err
 		}
 	}
-	r, err := s.store.Resolve(p)
+	r, err := s.core.Store.Resolve(p)
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.PublishedFile{Info: s.fileInfo(n, p, r.Mount, r.UFSPath), Lease: s.leaseNames(ctx, t, p, req)}, nil
-}
-
-// awaitFile returns when the under file system has a file, or a try has failed.
-func (m *Master) awaitFile(ctx context.Context, file int64, p string) error {
-	err := m.checker.Conceal(ctx, m.withLog(func(l *writeback.Log) error { return l.AwaitFile(ctx, file) }))
-	if failed, ok := errors.AsType[*metastore.Error](err); ok {
-		return &metastore.Error{Text: p + " is in the cache, and not yet in the under file system: " + failed.Text, Err: failed.Err}
-	}
-	return err
+	return &clusterpb.PublishedFile{Info: s.core.FileInfo(n, p, r.Mount, r.UFSPath), Lease: s.leaseNames(ctx, t, p, req)}, nil
 }
 
 // placeOf is the path that a file is published at: the version before, or the directory of a new file, may have been moved.
 func (s *writesService) placeOf(ctx context.Context, req *clusterpb.PublishRequest) (string, error) {
-	if err := nameable("publish", req.GetPath()); err != nil {
+	if err := core.Nameable("publish", req.GetPath()); err != nil {
 		return "", err
 	}
-	named := clean(req.GetPath())
+	named := path.Clean(req.GetPath())
 	p := named
 	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE {
-		if _, at, err := s.store.Get(req.GetReplaces()); err == nil {
+		if _, at, err := s.core.Store.Get(req.GetReplaces()); err == nil {
 			p = at
 		}
 	} else if req.GetDirectory() != 0 {
-		if _, at, err := s.store.Get(req.GetDirectory()); err == nil {
-			p = child(at, path.Base(p))
+		if _, at, err := s.core.Store.Get(req.GetDirectory()); err == nil {
+			p = nspath.Child(at, path.Base(p))
 		}
 	}
 	if p == named {
 		return p, nil
 	}
-	return p, s.checker.AllowFound(ctx, p, &clusterpb.PublishRequest{Path: p, Over: req.GetOver()})
+	return p, s.core.Rights.AllowFound(ctx, p, &clusterpb.PublishRequest{Path: p, Over: req.GetOver()})
 }
 
 // newVersion puts the file into the namespace, and tells mounts.
 func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (*metastore.Inode, error) {
 	if req.GetOver() == clusterpb.PublishRequest_THIS_FILE && req.GetId() == req.GetReplaces() {
-		if n, _, err := s.store.Get(req.GetId()); err == nil {
+		if n, _, err := s.core.Store.Get(req.GetId()); err == nil {
 			if !req.GetUnfinished() {
 				log.Closed(n.ID)
 			}
 			return &n, nil
 		}
 		if req.GetId() != 0 {
-			return nil, &metastore.Error{Text: p + " has another version by now", Err: pathErr("publish", p, syscall.EAGAIN)}
+			return nil, &metastore.Error{Text: p + " has another version by now", Err: fserr.Path("publish", p, syscall.EAGAIN)}
 		}
 	}
 	publish, err := s.commandOf(ctx, req, p, kind)
@@ -110,8 +103,8 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 	if publish.Persist && publish.ID != 0 && req.GetUnfinished() {
 		log.Open(publish.ID) // before it is in the log
 	}
-	if t := s.currentTerm(); t != nil && req.GetOver() == clusterpb.PublishRequest_NOTHING {
-		t.keeper.Table.Create(wire.ClientOf(ctx), publish.ID)
+	if t := s.core.CurrentTerm(); t != nil && req.GetOver() == clusterpb.PublishRequest_NOTHING {
+		t.Keeper.Table.Create(wire.ClientOf(ctx), publish.ID)
 	}
 	ctx = wire.WithQuiet(ctx, req.GetQuiet() && p == req.GetPath())
 	var result *metastore.Result
@@ -120,7 +113,7 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 		if result, err = s.publish(ctx, publish, req.GetOver()); err == nil || req.GetOver() != clusterpb.PublishRequest_ANY_FILE {
 			break
 		}
-		if errno := errnoOf(err); errno != syscall.EEXIST && errno != syscall.ESTALE && errno != syscall.ENOENT {
+		if errno := fserr.Errno(err); errno != syscall.EEXIST && errno != syscall.ESTALE && errno != syscall.ENOENT {
 			break
 		}
 	}
@@ -136,31 +129,31 @@ func (s *writesService) newVersion(ctx context.Context, log *writeback.Log, req 
 // commandOf is the command for a request that is not refused.
 func (s *writesService) commandOf(ctx context.Context, req *clusterpb.PublishRequest, p string, kind pb.WritePType) (metastore.PublishFile, error) {
 	c := metastore.PublishFile{
-		Header: s.headOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(),
-		BlockSize: roundBlockSize(0, s.options.BlockSize), Mode: req.GetMode(), ModTime: req.GetModifiedMs(),
-		Persist: persists(kind) && s.store.MountAt(p).ID != 0, Content: req.GetContent(),
+		Header: s.core.HeaderOf(ctx, nil), Path: p, ID: req.GetId(), Replaces: req.GetReplaces(), Length: req.GetLength(),
+		BlockSize: core.RoundBlockSize(0, s.core.Options.BlockSize), Mode: req.GetMode(), ModTime: req.GetModifiedMs(),
+		Persist: core.Persists(kind) && s.core.Store.MountAt(p).ID != 0, Content: req.GetContent(),
 	}
 	copy(c.OpID[:], req.GetOperation())
-	c.ModNanos = s.nanos(req.GetModifiedNanos())
-	if req.GetOwner()+req.GetGroup() != "" && s.checker.IsSuperuser(ctx) {
+	c.ModNanos = journalNanos(s.core, req.GetModifiedNanos())
+	if req.GetOwner()+req.GetGroup() != "" && s.core.Rights.IsSuperuser(ctx) {
 		c.User, c.Group = cmp.Or(req.GetOwner(), c.User), cmp.Or(req.GetGroup(), c.Group)
 	}
-	if s.retryCache.applied(c.OpID, s.now()) { // and counted
+	if s.core.Applied(c.OpID) { // and counted
 		return c, nil
 	}
 	if c.Persist && req.GetUnfinished() && c.Length == 0 && c.Replaces == 0 { // what has been written is kept, and can be renamed
-		if err := s.checkName("create", p, false); err != nil {
+		if err := s.core.CheckName("create", p, false); err != nil {
 			return c, err
 		}
 	}
 	// The blocks of a used id are those of another file. The namespace says that, and the client can go on from there.
-	if err := s.registry.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil && s.store.Reserved(c.ID) {
+	if err := s.core.Workers.CheckLength(p, c.ID, c.BlockSize, c.Length); err != nil && s.core.Store.Reserved(c.ID) {
 		return c, err
 	}
-	if err := s.checkContent(c.Path, c.Content, c.Persist); err != nil {
+	if err := s.core.CheckContent(c.Path, c.Content, c.Persist); err != nil {
 		return c, err
 	}
-	return c, s.checkQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
+	return c, s.core.CheckQuota(ctx, p, c.Length-s.replacedLength(c.Replaces))
 }
 
 // replacedLength is how long a file is that another takes the place of; 0 if there is none.
@@ -168,7 +161,7 @@ func (s *writesService) replacedLength(file int64) int64 {
 	if file == 0 {
 		return 0
 	}
-	n, _, err := s.store.Get(file)
+	n, _, err := s.core.Store.Get(file)
 	if err != nil {
 		return 0
 	}
@@ -176,9 +169,9 @@ func (s *writesService) replacedLength(file int64) int64 {
 }
 
 func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, over clusterpb.PublishRequest_Over) (*metastore.Result, error) {
-	if over != clusterpb.PublishRequest_THIS_FILE && !s.retryCache.applied(c.OpID, s.now()) {
+	if over != clusterpb.PublishRequest_THIS_FILE && !s.core.Applied(c.OpID) {
 		// What is only in the under file system so far is in the way as well, or is replaced.
-		r, err := s.metadata.Stat(ctx, c.Path, s.maxAgeFor(c.Path, nil))
+		r, err := s.core.Metadata.Stat(ctx, c.Path, s.core.MaxAgeFor(c.Path, nil))
 		if err != nil {
 			return nil, err
 		}
@@ -187,19 +180,8 @@ func (s *writesService) publish(ctx context.Context, c metastore.PublishFile, ov
 			c.Replaces = r.Inode.ID
 		}
 	}
-	return s.change(ctx, writeback.Change{
+	return s.core.Change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Length > 0,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
-}
-
-// writeTypeIn is where the bytes of a new file in a directory go, by the policy of its namespace, or otherwise.
-func (m *Master) writeTypeIn(dir string, otherwise pb.WritePType) pb.WritePType {
-	r, err := m.store.Resolve(dir)
-	if err != nil || !r.Deepest.Dir {
-		return otherwise
-	}
-	r.Mount.Policy = m.settings.policyAt(r.DeepestPath, r.Mount.Policy)
-	name := shownXattr(&r.Deepest, r.Mount)[metastore.InnerWriteType]
-	return cmp.Or(pb.WritePType(pb.WritePType_value[string(name)]), otherwise)
 }

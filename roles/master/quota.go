@@ -2,80 +2,19 @@ package master
 
 import (
 	"context"
-	"fmt"
-	"sync"
-	"syscall"
-	"time"
+	"path"
 
-	"goosefs/metastore"
 	"goosefs/wire/clusterpb"
-
-	"github.com/docker/go-units"
 )
-
-// A directory with a quota takes no file that would exceed it. The leader adds up what is there when a file is created or completed,
-// but not more often than is worth it: so files that are written at the same moment may exceed the quota by a little.
-
-// counted is how much was below a directory when it was added up, and what came since.
-type counted struct {
-	bytes int64
-	at    time.Time
-	took  time.Duration
-}
-
-type quotas struct {
-	mu   sync.Mutex
-	used map[int64]counted // by directory
-}
-
-const (
-	countedFor  = time.Second // how long the sum is believed at least
-	countedMore = 20          // and at most: so many times as long as adding up took
-)
-
-// checkQuota refuses more bytes at a clean path if a quota forbids them.
-func (m *Master) checkQuota(ctx context.Context, at string, more int64) error {
-	for _, set := range m.settings.now().Quotas(at) {
-		used, there, err := m.useQuota(ctx, set, more, true)
-		if err != nil {
-			return err
-		}
-		if there && used+more > set.GetQuota() {
-			return &metastore.Error{
-				Text: fmt.Sprintf("%s exceeds the quota of %s: %s of %s are used; remove files there, or raise it by goosefs fs setQuota",
-					at, set.GetPath(), units.BytesSize(float64(used)), units.BytesSize(float64(set.GetQuota()))),
-				Err: pathErr("write", at, syscall.EDQUOT),
-			}
-		}
-	}
-	return nil
-}
-
-// useQuota is [quotas.add] for the directory that has a quota, if it is still there. Without take nothing is counted on top.
-func (m *Master) useQuota(ctx context.Context, set *clusterpb.PathSettings, more int64, take bool) (used int64, there bool, err error) {
-	r, err := m.store.Resolve(set.GetPath())
-	if err != nil || r.Inode == nil || !r.Inode.Dir {
-		return 0, false, nil
-	}
-	most := set.GetQuota()
-	if !take {
-		more, most = 0, most-more
-	}
-	used, err = m.quotas.add(r.Inode.ID, more, most, m.now(), func() (sum int64, err error) {
-		err = m.walkFrom(ctx, r.Inode.ID, r.Path, func(_ string, n *metastore.Inode) { sum += n.Length })
-		return sum, err
-	})
-	return used, true, err
-}
 
 // GetQuota tells the quota that leaves the least room at a path.
 func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequest) (*clusterpb.QuotaUsage, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
 	least := &clusterpb.QuotaUsage{}
-	for _, set := range s.settings.now().Quotas(clean(req.GetPath())) {
-		used, there, err := s.useQuota(ctx, set, req.GetMore(), false)
+	for _, set := range s.core.Settings.Current().Quotas(path.Clean(req.GetPath())) {
+		used, there, err := s.core.UseQuota(ctx, set, req.GetMore(), false)
 		if err != nil {
 			return nil, err
 		}
@@ -84,27 +23,4 @@ func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequ
 		}
 	}
 	return least, nil
-}
-
-// add tells what is used, and counts more on top if there is room for it.
-func (q *quotas) add(dir, more, most int64, now time.Time, count func() (int64, error)) (used int64, err error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	u, known := q.used[dir]
-	if !known || now.Sub(u.at) > max(countedFor, countedMore*u.took) || u.bytes+more > most {
-		began := time.Now()
-		if u.bytes, err = count(); err != nil {
-			return 0, err
-		}
-		u.at, u.took = now, time.Since(began)
-	}
-	used = u.bytes
-	if used+more <= most {
-		u.bytes += more
-	}
-	if q.used == nil {
-		q.used = make(map[int64]counted)
-	}
-	q.used[dir] = u
-	return used, nil
 }

@@ -13,6 +13,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/raftlog"
 	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -37,11 +38,11 @@ type recoveryOrder struct {
 func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverRequest) (*clusterpb.RecoveryPlan, error) {
 	s.recovering.Lock()
 	defer s.recovering.Unlock()
-	plan, err := s.quorum.PlanRecovery(ctx, req.GetMode(), s.fenced.Load)
+	plan, err := s.core.Quorum.PlanRecovery(ctx, req.GetMode(), s.fenced.Load)
 	if err != nil {
 		return nil, err
 	}
-	plan.Pending, plan.Parked = countPending(s.store)
+	plan.Pending, plan.Parked = countPending(s.core.Store)
 	if req.GetMode() == clusterpb.RecoverRequest_PLAN || plan.GetBetter() != "" {
 		return plan, nil
 	}
@@ -50,7 +51,7 @@ func (s *adminService) Recover(ctx context.Context, req *clusterpb.RecoverReques
 	}
 	s.log.Warn("recovering the cluster from this master alone", "mode", req.GetMode(), "pending", plan.GetPending(), "parked", plan.GetParked())
 	s.wg.Go(func() {
-		pause(s.ctx, s.options.Heartbeat) // for the answer to leave
+		sleep.For(s.ctx, s.options.Heartbeat) // for the answer to leave
 		s.fail(ErrRestart)
 	})
 	return plan, nil
@@ -72,12 +73,12 @@ func countPending(store *metastore.Store) (pending, parked int64) {
 
 func (m *Master) orderRecovery() (epoch uint64, err error) {
 	var cached []int64
-	for _, files := range m.registry.FilesByWorker() {
+	for _, files := range m.core.Workers.FilesByWorker() {
 		cached = append(cached, files...)
 	}
-	now := m.now().UnixMilli()
-	order := recoveryOrder{Epoch: max(m.identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID()}
-	if order.Gap, err = m.store.PlanGap(cached, membership.RandomID(), now); err != nil {
+	now := m.core.Now().UnixMilli()
+	order := recoveryOrder{Epoch: max(m.core.Identity.Recovery.Epoch+1, uint64(max(now, 0))), Member: membership.RandomID()}
+	if order.Gap, err = m.core.Store.PlanGap(cached, membership.RandomID(), now); err != nil {
 		return 0, err
 	}
 	text, err := json.Marshal(order)
@@ -113,21 +114,12 @@ func (m *Master) finishRecovery() error {
 	if err = errors.Join(err, store.Close()); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	if m.identity, _, err = raftlog.Inspect(o.JournalDir); err != nil {
+	if m.core.Identity, _, err = raftlog.Inspect(o.JournalDir); err != nil {
 		return err
 	}
-	m.quorum.SetFolder(new(m.identity))
+	m.core.Quorum.SetFolder(new(m.core.Identity))
 	if err := os.Remove(path); err != nil {
 		return err
 	}
 	return syncFolder(o.JournalDir)
-}
-
-// tokenPrefix begins the tokens by which the write-back log knows its own work in a store. Each epoch has its own: a lost entry may
-// have sent other bytes under the number of a record.
-func tokenPrefix(id raftlog.Identity) string {
-	if id.Recovery.Epoch == 0 {
-		return membership.ClusterName(id.ClusterID)
-	}
-	return fmt.Sprintf("%s-%x", membership.ClusterName(id.ClusterID), id.Recovery.Epoch)
 }

@@ -1,11 +1,6 @@
 package master
 
 import (
-	"fmt"
-	"io"
-	"maps"
-	"slices"
-
 	"goosefs/conf"
 	"goosefs/wire/clusterpb"
 )
@@ -13,55 +8,17 @@ import (
 // Reload takes over what changed in the configuration of a running master: the options of all under file systems, such as keys.
 // With an error nothing has changed.
 func (m *Master) Reload(c *conf.Conf) error {
-	changed, err := m.sources.setOptions(UFSOptions(c))
+	changed, err := m.core.Sources.SetOptions(UFSOptions(c))
 	if err != nil {
 		return err
 	}
 	m.conf.Store(c)
 	if changed {
 		var mounts []int64
-		for _, mount := range m.store.Mounts() {
+		for _, mount := range m.core.Store.Mounts() {
 			mounts = append(mounts, mount.ID)
 		}
-		m.registry.Tell(&clusterpb.WorkerOrders{ForgetMounts: mounts})
+		m.core.Workers.Tell(&clusterpb.WorkerOrders{ForgetMounts: mounts})
 	}
 	return nil
-}
-
-// setOptions changes the options of all under file systems, if those that are in use accept them. Calls that run finish with the
-// old ones. It says whether the options are different.
-func (s *sources) setOptions(options map[string]string) (changed bool, err error) {
-	s.mu.Lock()
-	same, inUse := maps.Equal(s.mu.options, options), slices.Collect(maps.Values(s.mu.byMount))
-	s.mu.Unlock()
-	if same {
-		return false, nil
-	}
-	for _, src := range inUse {
-		if err := s.try(src, options); err != nil {
-			return false, fmt.Errorf("the under file system of %s does not accept the new options: %w", src.mount.Path, err)
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.options = options
-	for id, old := range s.mu.byMount {
-		src := s.new(old.stored)
-		s.mu.byMount[id] = src
-		old.next.Store(src)
-		old.close()
-	}
-	return true, nil
-}
-
-// try opens the under file system with other options, and closes it. A local folder has none, and could keep the caller waiting.
-func (s *sources) try(src *source, options map[string]string) error {
-	if _, local := LocalFolder(src.mount.UFS); local || src.locked != nil {
-		return nil
-	}
-	u, _, err := s.open(src.mount.UFS, merged(options, src.mount.Options))
-	if c, ok := u.(io.Closer); ok && err == nil {
-		c.Close()
-	}
-	return err
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -14,18 +15,18 @@ import (
 // RemoveBlocks drops blocks of a file whose writing is given up; the file stays, and is not complete. Blocks that nobody
 // has are no mistake. Those of a complete file that is nowhere else are refused: remove the file.
 func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPRequest) (*pb.RemoveBlocksPResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	for _, block := range req.GetBlockIds() {
 		if block <= 0 {
-			return nil, pathErr("remove", fmt.Sprint("block ", block), syscall.EINVAL)
+			return nil, fserr.Path("remove", fmt.Sprint("block ", block), syscall.EINVAL)
 		}
-		n, p, err := s.store.Get(wire.FileID(block))
-		if errnoOf(err) == syscall.ENOENT && s.needs(wire.FileID(block)) {
-			return nil, &metastore.Error{Text: fmt.Sprintf("Cannot remove block %d: a file still needs it", block), Err: pathErr("remove", fmt.Sprint("block ", block), syscall.EBUSY)}
+		n, p, err := s.core.Store.Get(wire.FileID(block))
+		if fserr.Errno(err) == syscall.ENOENT && stillNeeded(s.core, wire.FileID(block)) {
+			return nil, &metastore.Error{Text: fmt.Sprintf("Cannot remove block %d: a file still needs it", block), Err: fserr.Path("remove", fmt.Sprint("block ", block), syscall.EBUSY)}
 		}
-		if errnoOf(err) == syscall.ENOENT {
+		if fserr.Errno(err) == syscall.ENOENT {
 			continue
 		}
 		if err != nil {
@@ -34,10 +35,10 @@ func (s *fileService) RemoveBlocks(ctx context.Context, req *pb.RemoveBlocksPReq
 		if n.Completed && n.Persistence != metastore.Persisted {
 			return nil, &metastore.Error{
 				Text: fmt.Sprintf("Cannot remove block %d: it belongs to %s, which is complete and stored only in the cache", block, p),
-				Err:  pathErr("remove", p, syscall.EBUSY),
+				Err:  fserr.Path("remove", p, syscall.EBUSY),
 			}
 		}
 	}
-	err := s.registry.RunOnAll(ctx, &clusterpb.WorkerOrders{FreeBlocks: req.GetBlockIds()})
+	err := s.core.Workers.RunOnAll(ctx, &clusterpb.WorkerOrders{FreeBlocks: req.GetBlockIds()})
 	return &pb.RemoveBlocksPResponse{}, err
 }

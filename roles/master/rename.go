@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
@@ -13,34 +15,34 @@ import (
 
 // Rename moves a path, and has the under file system follow.
 func (s *fileService) Rename(ctx context.Context, req *pb.RenamePRequest) (*pb.RenamePResponse, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
-	if err := nameable("rename", req.GetDstPath()); err != nil {
+	if err := core.Nameable("rename", req.GetDstPath()); err != nil {
 		return nil, err
 	}
-	admitted, err := s.admitMove(ctx, req.GetPath(), req.GetDstPath())
+	admitted, err := admitMove(ctx, s.core, req.GetPath(), req.GetDstPath())
 	if err != nil {
 		return nil, err
 	}
 	defer admitted()
-	rename := metastore.Rename{Header: s.head(req.GetOptions().GetCommonOptions()), Src: req.GetPath(), Dst: req.GetDstPath(), Replace: req.GetOptions().GetReplace()}
+	rename := metastore.Rename{Header: s.core.HeaderWith(req.GetOptions().GetCommonOptions()), Src: req.GetPath(), Dst: req.GetDstPath(), Replace: req.GetOptions().GetReplace()}
 	err = s.rename(ctx, rename)
-	if errno := errnoOf(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
+	if errno := fserr.Errno(err); errno == syscall.ESTALE || errno == syscall.EEXIST || errno == syscall.ENOENT {
 		// The under file system may have said so. If the source is another version by now, that is what has the name.
 		target := s.idAt(rename.Dst)
-		looked := s.lookAgain(ctx, rename.Src, rename.Dst)
+		looked := s.core.LookAgain(ctx, rename.Src, rename.Dst)
 		switch now := s.idAt(rename.Dst); {
 		case errno != syscall.ESTALE:
 		case now != 0 && now != target: // the caller has never seen it. At ESTALE a kernel would try again, and replace it
-			text := clean(rename.Dst) + " already exists in the under file system, and goosefs did not create it"
-			err = &metastore.Error{Text: text, Err: pathErr("rename", rename.Dst, syscall.EEXIST)}
+			text := path.Clean(rename.Dst) + " already exists in the under file system, and goosefs did not create it"
+			err = &metastore.Error{Text: text, Err: fserr.Path("rename", rename.Dst, syscall.EEXIST)}
 		case looked:
 			err = s.rename(ctx, rename)
 		}
 	}
 	if err == nil {
-		s.settings.follow(ctx, rename.Src, rename.Dst)
+		s.core.Settings.Follow(ctx, rename.Src, rename.Dst)
 	}
 	return &pb.RenamePResponse{}, err
 }
@@ -54,41 +56,41 @@ func (s *writesService) RenameFile(ctx context.Context, req *pb.RenamePRequest) 
 }
 
 func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
-	wait := s.waitsForStore(ctx, c.Dst)
-	if !s.retryCache.applied(c.OpID, s.now()) {
-		src, err := s.metadata.Stat(ctx, c.Src, metasync.AnyAge)
+	wait := s.core.WaitsForStore(ctx, c.Dst)
+	if !s.core.Applied(c.OpID) {
+		src, err := s.core.Metadata.Stat(ctx, c.Src, metasync.AnyAge)
 		if err != nil {
 			return err
 		}
 		look := c.Dst
 		if src.Inode != nil && !src.Inode.Dir && !c.Replace && s.storeGoesFirst(ctx) {
-			look = path.Dir(clean(c.Dst)) // the target may be the work of this call's first try, which the store recognizes
+			look = path.Dir(path.Clean(c.Dst)) // the target may be the work of this call's first try, which the store recognizes
 		}
-		dst, err := s.metadata.Stat(ctx, look, metasync.AnyAge)
+		dst, err := s.core.Metadata.Stat(ctx, look, metasync.AnyAge)
 		if err == nil && c.Replace && src.Inode != nil && src.Inode.Dir {
-			_, err = s.metadata.List(ctx, dst, metasync.AnyAge) // only an empty directory is replaced
+			_, err = s.core.Metadata.List(ctx, dst, metasync.AnyAge) // only an empty directory is replaced
 		}
 		if err != nil {
 			return err
 		}
 		if src.Inode != nil {
-			if err := s.checkName("rename", c.Dst, src.Inode.Dir); err != nil {
+			if err := s.core.CheckName("rename", c.Dst, src.Inode.Dir); err != nil {
 				return err
 			}
 		}
 		if c.Replace {
-			s.storeBeforeReplacing(ctx, src.Inode, dst)
+			storeBeforeReplacing(ctx, s.core, src.Inode, dst)
 		}
 		// It is known to be likely that the store refuses: the caller must hear of that.
 		wait = wait || src.Inode != nil && src.Inode.Xattr[metastore.ArchivedXattr] != nil
 	}
 	if c.Replace {
 		var done func()
-		c.Retention, done = s.protect(ctx, c.Dst, false)
+		c.Retention, done = s.core.Protect(ctx, c.Dst, false)
 		defer done()
 	}
-	_, err := s.change(ctx, writeback.Change{
-		Path: c.Dst, Header: c.Header, Wait: wait, Touched: []string{clean(c.Src), clean(c.Dst)},
+	_, err := s.core.Change(ctx, writeback.Change{
+		Path: c.Dst, Header: c.Header, Wait: wait, Touched: []string{path.Clean(c.Src), path.Clean(c.Dst)},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
@@ -97,36 +99,14 @@ func (s *fileService) rename(ctx context.Context, c metastore.Rename) error {
 // storeGoesFirst says whether a master is too old for the write-back log. Then the under file system is changed before the journal,
 // and a leader may have failed between the two.
 func (s *fileService) storeGoesFirst(ctx context.Context) bool {
-	open, _ := s.store.LogState()
-	return !open && s.meetFormat(ctx, metastore.LogFormat).refusal != ""
+	open, _ := s.core.Store.LogState()
+	return !open && s.core.MeetFormat(ctx, metastore.LogFormat).Refusal != ""
 }
 
 // idAt is the id of what the namespace has at a path; 0: nothing.
 func (s *fileService) idAt(p string) int64 {
-	if r, err := s.store.Resolve(p); err == nil && r.Inode != nil {
+	if r, err := s.core.Store.Resolve(p); err == nil && r.Inode != nil {
 		return r.Inode.ID
 	}
 	return 0
-}
-
-// lookAgain compares paths with the under file system, if a refusal there has shown that the namespace is out of date. It says whether
-// it could.
-func (s *fileService) lookAgain(ctx context.Context, paths ...string) bool {
-	for _, p := range paths {
-		r, err := s.store.Resolve(p)
-		if err != nil {
-			return false
-		}
-		dir := r.Deepest
-		if r.Inode != nil {
-			dir, _, _ = s.store.Get(r.Inode.ParentID) // the root has none, and is never out of date
-		}
-		if dir.ID == 0 || dir.ChildrenLoaded {
-			continue
-		}
-		if _, err := s.metadata.Stat(ctx, p, 0); err != nil {
-			return false
-		}
-	}
-	return true
 }

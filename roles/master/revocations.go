@@ -9,22 +9,16 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/pki"
-	"goosefs/metastore"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"goosefs/internal/pki"
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 )
 
 // A backup has the revocations of its time. Hosts keep the later ones as a [pki.Statement], and return it to a restored cluster.
-
-const (
-	revokedKeysXattr = "goosefs.revoked.keys" // of /: the ids of the last access keys that were revoked, a line each
-	revokedKeysKept  = 256
-
-	restoredXattr = "goosefs.restored" // of /: when a cluster with credentials began from its backup
-	restoredHint  = 7 * 24 * time.Hour // how long the doctor tells of that
-)
 
 func rootXattr(store *metastore.Store, name string) string {
 	root, _, _ := store.Get(metastore.RootID) // a closed store has none
@@ -33,13 +27,13 @@ func rootXattr(store *metastore.Store, name string) string {
 
 // statement is what this master knows to be revoked.
 func (s *certificatesService) statement(c *pki.Credentials) pki.Statement {
-	return pki.Statement{Revoked: c.Revoked, Keys: strings.Fields(rootXattr(s.store, revokedKeysXattr))}
+	return pki.Statement{Revoked: c.Revoked, Keys: strings.Fields(rootXattr(s.store, core.RevokedKeysXattr))}
 }
 
 // encodeKeys lists the last ids of two lists, each once.
 func encodeKeys(older, newer []string) []byte {
 	all := append(slices.DeleteFunc(slices.Clone(older), func(id string) bool { return slices.Contains(newer, id) }), newer...)
-	return []byte(strings.Join(all[max(0, len(all)-revokedKeysKept):], "\n"))
+	return []byte(strings.Join(all[max(0, len(all)-core.RevokedKeysKept):], "\n"))
 }
 
 // noteRevokedKey lets the hosts know of an access key that has been removed. Without TLS they keep nothing.
@@ -49,8 +43,8 @@ func (s *certificatesService) noteRevokedKey(ctx context.Context, id string) {
 	}
 	s.revoking.Lock()
 	defer s.revoking.Unlock()
-	known := strings.Fields(rootXattr(s.store, revokedKeysXattr))
-	if err := s.record(ctx, revokedKeysXattr, encodeKeys(known, []string{id})); err != nil {
+	known := strings.Fields(rootXattr(s.store, core.RevokedKeysXattr))
+	if err := s.record(ctx, core.RevokedKeysXattr, encodeKeys(known, []string{id})); err != nil {
 		s.log.Warn("the access key is revoked, but the restore of an earlier backup would make it valid again", "key", id, "err", err)
 	}
 }
@@ -73,20 +67,20 @@ func (s *certificatesService) takeBack(ctx context.Context, signed []byte, from 
 	}
 	var removed []string
 	for _, id := range told.Keys {
-		if _, err := s.store.AccessKey(id); errnoOf(err) == syscall.ENOENT {
+		if _, err := s.store.AccessKey(id); fserr.Errno(err) == syscall.ENOENT {
 			continue
 		}
-		if err := s.removeKey(ctx, id); err != nil && errnoOf(err) != syscall.ENOENT {
+		if err := s.removeKey(ctx, id); err != nil && fserr.Errno(err) != syscall.ENOENT {
 			return err
 		}
 		removed = append(removed, id)
 	}
-	if err := s.record(ctx, revokedXattr, c.Revoked.With(told.Revoked).Encode()); err != nil {
+	if err := s.record(ctx, core.RevokedXattr, c.Revoked.With(told.Revoked).Encode()); err != nil {
 		return err
 	}
 	s.follow(nil)
 	s.log.Info("a host has returned revocations that the journal lacked", "from", from.String(), "certificates", len(told.Revoked), "keys", removed)
-	return s.record(ctx, revokedKeysXattr, encodeKeys(told.Keys, known.Keys))
+	return s.record(ctx, core.RevokedKeysXattr, encodeKeys(told.Keys, known.Keys))
 }
 
 // noteRestored says which credentials a backup makes valid, and leaves a note for the doctor. tls is whether there are certificates.
@@ -100,13 +94,13 @@ func noteRestored(store *metastore.Store, tls bool, now time.Time, log *slog.Log
 	}
 	log.Warn("certificates and access keys that were revoked after the backup are valid again, until a host that knows of it has called: "+
 		"see goosefs fsadmin doctor security", "validKeys", strings.Join(keys, ", "))
-	return store.NoteAtRoot(restoredXattr, []byte(now.UTC().Format(time.RFC3339)))
+	return store.NoteAtRoot(core.RestoredXattr, []byte(now.UTC().Format(time.RFC3339)))
 }
 
 // restoreHints tell for some days what a restore may have made valid again.
 func restoreHints(store *metastore.Store, tls bool, now time.Time) (hints []string) {
-	at, err := time.Parse(time.RFC3339, rootXattr(store, restoredXattr))
-	if err != nil || now.Sub(at) > restoredHint {
+	at, err := time.Parse(time.RFC3339, rootXattr(store, core.RestoredXattr))
+	if err != nil || now.Sub(at) > core.RestoredHint {
 		return nil
 	}
 	restored, unless := "The cluster was restored from a backup on "+at.Format(time.RFC3339), ""

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,8 +12,11 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sealing"
-	"goosefs/roles/master/internal/writeback"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/secrets"
 	"goosefs/wire/clusterpb"
 )
@@ -31,153 +35,69 @@ const (
 	purgePauseMost = time.Hour
 )
 
-// sealed returns a command with the secrets in it sealed. Commands that are not about mounts stay as they are.
-func (m *Master) sealed(ctx context.Context, c command) (command, error) {
-	switch c := c.(type) {
-	case metastore.AddMount:
-		s, err := m.sealMount(ctx, metastore.Mount{Path: c.Path, UFS: c.UFS, Options: c.Options, Secrets: c.Secrets}, metastore.Mount{})
-		c.UFS, c.Options = s.UFS, s.Options
-		return c, err
-	case metastore.UpdateMount:
-		var err error
-		c.Options, err = m.sealOptions(ctx, clean(c.Path), c.Options, c.Secrets)
-		return c, err
-	case metastore.SetNamespace:
-		var err error
-		c.SetOptions, err = m.sealOptions(ctx, "/"+c.Name, c.SetOptions, c.Secrets)
-		return c, err
-	}
-	return c, nil
-}
-
-// sealOptions seals new options of the mount at a path.
-func (m *Master) sealOptions(ctx context.Context, at string, options map[string]string, secret []string) (map[string]string, error) {
-	stored := m.store.MountAt(at)
-	s, err := m.sealMount(ctx, metastore.Mount{Path: at, UFS: secrets.MaskURI(stored.UFS), Options: options, Secrets: slices.Concat(stored.Secrets, secret)}, stored)
-	return s.Options, err
-}
-
-// sealMount gives a mount the form in which it is stored. During an upgrade that is the clear one, until sealStored comes to it.
-func (m *Master) sealMount(ctx context.Context, mount, stored metastore.Mount) (metastore.Mount, error) {
-	mount = m.keys.Keep(mount, stored)
-	if !m.keys.Configured() || !m.keys.HasClear(mount) {
-		return mount, nil
-	}
-	own, err := m.keys.Held()
-	if err != nil {
-		return mount, &metastore.Error{
-			Text: fmt.Sprintf("cannot store the credentials of %s: master %s cannot read its key (%v); see goosefs fsadmin doctor masters", mount.Path, m.self.Address, err),
-			Err:  pathErr("mount", mount.Path, syscall.EIO),
-		}
-	}
-	if step := m.meetFormat(ctx, metastore.SealedFormat); step.refusal != "" {
-		m.log.Warn("storing credentials in clear until all masters can encrypt them", "mount", mount.Path, "reason", step.refusal)
-		return mount, nil
-	}
-	id, _ := sealing.ChooseKey(own, m.keyHolders())
-	return m.keys.Seal(mount, id), nil
-}
-
-// keyHolders are the members, with what they last said of their keys.
-func (m *Master) keyHolders() (members []sealing.Member) {
-	me := &clusterpb.Peer{}
-	m.tellKeys(me)
-	known := map[uint64]*clusterpb.Peer{}
-	for _, p := range m.quorum.Known() {
-		known[p.GetMemberId()] = p
-	}
-	known[m.identity.ID] = me
-	for _, s := range m.raft.Status().Members {
-		p := known[s.ID]
-		members = append(members, sealing.Member{
-			ID: s.ID, Address: s.Address, Heard: p != nil, Keys: p.GetKeyIds(), Problem: p.GetKeyProblem(),
-			MayLead: s.ID != m.identity.ID && s.Active && !s.Learner && !p.GetFull() && !p.GetSlow(),
-		})
-	}
-	return members
-}
-
 // tellKeys says in p which keys this master has, and whether its purge fails.
 func (m *Master) tellKeys(p *clusterpb.Peer) {
-	var err error
-	if p.KeyIds, err = m.keys.Held(); err != nil {
-		p.KeyProblem = err.Error()
-	}
+	m.core.DescribeKeys(p)
 	if err := m.purges.failure.Load(); err != nil {
 		p.Problems = append(p.Problems, fmt.Sprintf("Master %s cannot rewrite its folders, which may still hold secrets in clear (%v). Make room there; it tries again.", m.self.Journal, *err))
 	}
 }
 
-// locked are the mounts whose secrets this master cannot open.
-func (m *Master) locked() (all []*sealing.LockedError) {
-	for _, mount := range m.store.Mounts() {
-		if _, err := m.keys.Open(mount); err != nil {
+// lockedMounts are the mounts whose secrets this master cannot open.
+func lockedMounts(co *core.Core) (all []*sealing.LockedError) {
+	for _, mount := range co.Store.Mounts() {
+		if _, err := co.Keys.Open(mount); err != nil {
 			all = append(all, err.(*sealing.LockedError))
 		}
 	}
 	return all
 }
 
-// checkUnlocked refuses a change in a locked mount if its record depends on what the under file system can do. New bytes are taken, and wait.
-func (m *Master) checkUnlocked(c writeback.Change) error {
-	mount := m.store.MountAt(c.Path)
-	if c.CacheOnly || mount.ID == 0 {
-		return nil
-	}
-	if src := m.sources.entry(mount); src.locked != nil {
-		switch c.Command(c.Header).(type) {
-		case metastore.Rename, metastore.SetAttribute, metastore.CreateSymlink, metastore.Link:
-			return src.failure(src.locked)
-		}
-	}
-	return nil
-}
-
 // prepareSecrets comes before a leader serves. It is false if another master leads instead. A new cluster begins sealed, so that it has
 // nothing to purge.
-func (m *Master) prepareSecrets(ctx context.Context) bool {
-	if m.yieldForKeys(ctx) {
+func prepareSecrets(ctx context.Context, co *core.Core) bool {
+	if yieldForKeys(ctx, co) {
 		return false
 	}
-	if m.keys.Configured() && !m.rootReady() {
-		m.meetFormat(ctx, metastore.SealedFormat)
-		_ = m.sealStored(ctx) // keepSecrets tries again
+	if co.Keys.Configured() && !rootReady(co) {
+		co.MeetFormat(ctx, metastore.SealedFormat)
+		_ = sealStored(ctx, co) // keepSecrets tries again
 	}
-	for _, locked := range m.locked() {
-		m.log.Error("a mount is locked", "mount", locked.Mount.Path, "err", locked)
+	for _, locked := range lockedMounts(co) {
+		co.Log.Error("a mount is locked", "mount", locked.Mount.Path, "err", locked)
 	}
 	return true
 }
 
 // yieldForKeys lets a master lead that has keys which this one lacks, and says whether it does.
-func (m *Master) yieldForKeys(ctx context.Context) bool {
-	used := m.keysInUse()
-	lacking := m.keys.Lacks(used)
+func yieldForKeys(ctx context.Context, co *core.Core) bool {
+	used := keysInUse(co)
+	lacking := co.Keys.Lacks(used)
 	if len(lacking) == 0 {
 		return false
 	}
-	target := sealing.Successor(used, lacking, m.keyHolders())
+	target := sealing.Successor(used, lacking, co.KeyHolders())
 	if target == 0 {
 		return false
 	}
-	m.log.Warn("transferring leadership to another master", "reason", "it has a key for secrets that this one lacks", "master", m.quorum.JournalAddress(target))
-	return m.raft.TransferLeadership(ctx, target) == nil
+	co.Log.Warn("transferring leadership to another master", "reason", "it has a key for secrets that this one lacks", "master", co.Quorum.JournalAddress(target))
+	return co.Raft.TransferLeadership(ctx, target) == nil
 }
 
 // keepSecrets follows the key file, and on a leader keeps the stored secrets sealed with its key.
 func (m *Master) keepSecrets() {
-	for changed := m.keys.Configured(); ; changed = m.keys.Reload() {
-		if ids, err := m.keys.Held(); changed && err != nil {
+	for changed := m.core.Keys.Configured(); ; changed = m.core.Keys.Reload() {
+		if ids, err := m.core.Keys.Held(); changed && err != nil {
 			m.log.Error("cannot read the key for secrets; see goosefs fsadmin doctor masters", "property", sealing.Property, "err", err)
 		} else if changed {
 			m.log.Info("keys for secrets", "ids", ids)
 		}
-		if t, err := m.leads(); err == nil && !m.yieldForKeys(t.ctx) {
-			if err := errors.Join(m.refillRoot(t.ctx), m.sealStored(t.ctx)); err != nil && t.ctx.Err() == nil {
+		if t, err := m.core.Leads(); err == nil && !yieldForKeys(t.Ctx, m.core) {
+			if err := errors.Join(m.refillRoot(t.Ctx), sealStored(t.Ctx, m.core)); err != nil && t.Ctx.Err() == nil {
 				m.log.Debug("cannot seal the stored secrets yet", "err", err)
 			}
 		}
-		if !pause(m.ctx, m.options.SecretsEvery) {
+		if !sleep.For(m.ctx, m.options.SecretsEvery) {
 			return
 		}
 	}
@@ -185,30 +105,30 @@ func (m *Master) keepSecrets() {
 
 // sealStored seals what is stored in clear or with another key, once all masters know the format and have the key. The first time it
 // asks for a purge in any case: a mount that is gone may have left its secrets.
-func (m *Master) sealStored(ctx context.Context) error {
-	own, _ := m.keys.Held()
+func sealStored(ctx context.Context, co *core.Core) error {
+	own, _ := co.Keys.Held()
 	if len(own) == 0 {
 		return nil
 	}
-	id, everywhere := sealing.ChooseKey(own, m.keyHolders())
-	if !everywhere || !m.knowFormat(metastore.SealedFormat) {
+	id, everywhere := sealing.ChooseKey(own, co.KeyHolders())
+	if !everywhere || !co.KnowsFormat(metastore.SealedFormat) {
 		return nil
 	}
-	if err := m.wantFormat(ctx, metastore.SealedFormat); err != nil { // from here on changes of mounts are counted
+	if err := co.WantFormat(ctx, metastore.SealedFormat); err != nil { // from here on changes of mounts are counted
 		return err
 	}
-	state, mounts := m.store.SecretsState()
-	c := metastore.ReplaceSecrets{Header: m.head(nil), Seen: state.MountChanges, Purge: true}
+	state, mounts := co.Store.SecretsState()
+	c := metastore.ReplaceSecrets{Header: co.Header(), Seen: state.MountChanges, Purge: true}
 	for _, mount := range mounts {
-		if sealed, changed := m.keys.Reseal(mount, id); changed {
+		if sealed, changed := co.Keys.Reseal(mount, id); changed {
 			c.Mounts = append(c.Mounts, sealed)
 		}
 		if len(c.Mounts) == sealBatch {
 			break
 		}
 	}
-	for _, k := range m.store.AccessKeys() {
-		if sealed, changed := m.keys.SealAccessKey(k, id); changed {
+	for _, k := range co.Store.AccessKeys() {
+		if sealed, changed := co.Keys.SealAccessKey(k, id); changed {
 			c.Keys = append(c.Keys, sealed)
 		}
 		if len(c.Keys) == sealBatch {
@@ -218,9 +138,9 @@ func (m *Master) sealStored(ctx context.Context) error {
 	if state.Sealed && len(c.Mounts)+len(c.Keys) == 0 {
 		return nil
 	}
-	_, err := m.propose(ctx, c)
+	_, err := co.Propose(ctx, c)
 	if err == nil {
-		m.log.Info("the stored secrets are encrypted", "key", id, "mounts", len(c.Mounts))
+		co.Log.Info("the stored secrets are encrypted", "key", id, "mounts", len(c.Mounts))
 	}
 	return err
 }
@@ -230,18 +150,18 @@ const sealBatch = 256
 
 // refillRoot takes the secrets of a locked / from the configuration, if no master has their key.
 func (m *Master) refillRoot(ctx context.Context) error {
-	root := m.store.MountAt("/")
+	root := m.core.Store.MountAt("/")
 	if len(sealing.KeysOf(root)) == 0 {
 		return nil
 	}
-	state, _ := m.store.SecretsState()
-	root = m.store.MountAt("/") // not older than state
-	_, err := m.keys.Open(root)
+	state, _ := m.core.Store.SecretsState()
+	root = m.core.Store.MountAt("/") // not older than state
+	_, err := m.core.Keys.Open(root)
 	locked, is := errors.AsType[*sealing.LockedError](err)
 	if !is {
 		return nil
 	}
-	members, lacking := m.keyHolders(), sealing.KeysOf(locked.Mount)
+	members, lacking := m.core.KeyHolders(), sealing.KeysOf(locked.Mount)
 	held := func(o sealing.Member) bool {
 		return slices.ContainsFunc(o.Keys, func(id string) bool { return slices.Contains(lacking, id) })
 	}
@@ -249,13 +169,13 @@ func (m *Master) refillRoot(ctx context.Context) error {
 	if !changed || !sealing.AllHeard(members) || slices.ContainsFunc(members, held) {
 		return nil
 	}
-	return m.replaceSecrets(ctx, state, filled, root)
+	return replaceSecrets(ctx, m.core, state, filled, root)
 }
 
 // unlock is the mounting of a locked mount once more, with its credentials. It is false if c is about no such mount.
 func (s *fileService) unlock(ctx context.Context, c metastore.AddMount) (locked bool, err error) {
 	for range unlockTries {
-		if locked, err = s.tryUnlock(ctx, c); errnoOf(err) != syscall.ESTALE {
+		if locked, err = s.tryUnlock(ctx, c); fserr.Errno(err) != syscall.ESTALE {
 			break
 		}
 	}
@@ -266,10 +186,10 @@ func (s *fileService) unlock(ctx context.Context, c metastore.AddMount) (locked 
 const unlockTries = 8
 
 func (s *fileService) tryUnlock(ctx context.Context, c metastore.AddMount) (bool, error) {
-	state, _ := s.store.SecretsState()
-	stored := s.store.MountAt(clean(c.Path))
-	m, locked := s.keys.Open(stored)
-	if locked == nil || m.Path != clean(c.Path) || trimSlash(secrets.MaskURI(m.UFS)) != trimSlash(secrets.MaskURI(c.UFS)) {
+	state, _ := s.core.Store.SecretsState()
+	stored := s.core.Store.MountAt(path.Clean(c.Path))
+	m, locked := s.core.Keys.Open(stored)
+	if locked == nil || m.Path != path.Clean(c.Path) || core.TrimSlash(secrets.MaskURI(m.UFS)) != core.TrimSlash(secrets.MaskURI(c.UFS)) {
 		return false, nil
 	}
 	if before, _, after, has := secrets.CutPassword(m.UFS); has {
@@ -277,7 +197,7 @@ func (s *fileService) tryUnlock(ctx context.Context, c metastore.AddMount) (bool
 		m.UFS = before + password + after
 	}
 	m.Secrets = slices.Concat(m.Secrets, c.Secrets)
-	options := merged(m.Options, c.Options)
+	options := sources.Merged(m.Options, c.Options)
 	if err := checkPins(m, options); err != nil {
 		return true, err
 	}
@@ -285,21 +205,21 @@ func (s *fileService) tryUnlock(ctx context.Context, c metastore.AddMount) (bool
 	if _, _, err := s.probe(ctx, metastore.AddMount{Path: m.Path, UFS: m.UFS, Options: m.Options}); err != nil {
 		return true, err
 	}
-	return true, s.replaceSecrets(ctx, state, m, stored)
+	return true, replaceSecrets(ctx, s.core, state, m, stored)
 }
 
 // replaceSecrets stores a mount with other secrets, unless any mount has changed since state.
-func (m *Master) replaceSecrets(ctx context.Context, state metastore.SecretsState, mount, stored metastore.Mount) error {
-	sealed, err := m.sealMount(ctx, mount, stored)
+func replaceSecrets(ctx context.Context, co *core.Core, state metastore.SecretsState, mount, stored metastore.Mount) error {
+	sealed, err := co.SealMount(ctx, mount, stored)
 	if err == nil {
-		_, err = m.propose(ctx, metastore.ReplaceSecrets{Header: m.head(nil), Seen: state.MountChanges, Mounts: []metastore.Mount{sealed}}, mount.Path)
+		_, err = co.Propose(ctx, metastore.ReplaceSecrets{Header: co.Header(), Seen: state.MountChanges, Mounts: []metastore.Mount{sealed}}, mount.Path)
 	}
 	return err
 }
 
 // keepPurged purges whenever the state asks for it.
 func (m *Master) keepPurged() {
-	for wait, failures := m.options.SecretsEvery, 0; pause(m.ctx, wait); {
+	for wait, failures := m.options.SecretsEvery, 0; sleep.For(m.ctx, wait); {
 		err := m.purge(m.ctx)
 		if err == nil || m.ctx.Err() != nil {
 			wait, failures = m.options.SecretsEvery, 0
@@ -314,10 +234,10 @@ func (m *Master) keepPurged() {
 func (m *Master) purge(ctx context.Context) error {
 	m.purges.running.Lock()
 	defer m.purges.running.Unlock()
-	if state, _ := m.store.SecretsState(); m.store.Purged() < state.Purges {
-		err := m.raft.Rewrite(ctx)
+	if state, _ := m.core.Store.SecretsState(); m.core.Store.Purged() < state.Purges {
+		err := m.core.Raft.Rewrite(ctx)
 		if err == nil {
-			err = m.store.Rewrite(ctx, state.Purges)
+			err = m.core.Store.Rewrite(ctx, state.Purges)
 		}
 		if err != nil {
 			m.purges.failure.Store(&err)
@@ -330,10 +250,10 @@ func (m *Master) purge(ctx context.Context) error {
 }
 
 // secretProblems are what is wrong with keys and secrets, a line each.
-func (m *Master) secretProblems() []string {
-	lines := sealing.Problems(m.keysInUse(), m.keyHolders())
-	if m.currentTerm() != nil {
-		for _, locked := range m.locked() {
+func secretProblems(co *core.Core) []string {
+	lines := sealing.Problems(keysInUse(co), co.KeyHolders())
+	if co.CurrentTerm() != nil {
+		for _, locked := range lockedMounts(co) {
 			lines = append(lines, locked.Error())
 		}
 	}

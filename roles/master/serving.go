@@ -1,12 +1,16 @@
 package master
 
-import "context"
+import (
+	"context"
+
+	"goosefs/roles/master/internal/sleep"
+)
 
 // AwaitService returns when this master does its part: it leads and answers for the namespace, or follows a leader. It fails
 // when ctx ends.
 func (m *Master) AwaitService(ctx context.Context) error {
 	for !m.serves() {
-		if !pause(ctx, m.options.Heartbeat) {
+		if !sleep.For(ctx, m.options.Heartbeat) {
 			return ctx.Err()
 		}
 	}
@@ -14,20 +18,20 @@ func (m *Master) AwaitService(ctx context.Context) error {
 }
 
 func (m *Master) serves() bool {
-	if !m.quorum.Joined() {
+	if !m.core.Quorum.Joined() {
 		return false
 	}
-	if role, _ := m.raft.Watch(); role.Leader != m.identity.ID {
+	if role, _ := m.core.Raft.Watch(); role.Leader != m.core.Identity.ID {
 		return role.Leader != 0
 	}
-	_, err := m.leads()
+	_, err := m.core.Leads()
 	return err == nil
 }
 
 // Alive goes through what everything else waits for, the log and the namespace, and returns unless one of them is stuck.
 func (m *Master) Alive() {
-	if m.quorum.Joined() {
-		m.raft.Status()
-		m.rootReady()
+	if m.core.Quorum.Joined() {
+		m.core.Raft.Status()
+		rootReady(m.core)
 	}
 }

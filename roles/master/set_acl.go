@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"path"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -10,7 +11,7 @@ import (
 
 // SetAcl changes the access control list of a path as the namespace has it. The under file system keeps its own.
 func (s *fileService) SetAcl(ctx context.Context, req *pb.SetAclPRequest) (*pb.SetAclPResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	action := req.GetAction()
@@ -22,17 +23,17 @@ func (s *fileService) SetAcl(ctx context.Context, req *pb.SetAclPRequest) (*pb.S
 		return nil, err
 	}
 	o := req.GetOptions()
-	if err := s.checkWritable("setacl", req.GetPath(), o.GetRecursive()); err != nil {
+	if err := s.core.CheckWritable("setacl", req.GetPath(), o.GetRecursive()); err != nil {
 		return nil, err
 	}
 	set := metastore.SetACL{
-		Header: s.head(o.GetCommonOptions()), Path: req.GetPath(), Action: metastore.ACLAction(action), Entries: entries, Recursive: o.GetRecursive(),
+		Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Action: metastore.ACLAction(action), Entries: entries, Recursive: o.GetRecursive(),
 	}
-	if !s.retryCache.applied(set.OpID, s.now()) {
-		if _, err := s.metadata.Stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions())); err != nil {
+	if !s.core.Applied(set.OpID) {
+		if _, err := s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions())); err != nil {
 			return nil, err
 		}
 	}
-	_, err = s.propose(ctx, set, clean(set.Path))
+	_, err = s.core.Propose(ctx, set, path.Clean(set.Path))
 	return &pb.SetAclPResponse{}, err
 }

@@ -2,44 +2,47 @@ package master
 
 import (
 	"context"
+	"path"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // SetAttribute changes mode, owner and group, and the write type of a directory. An under file system that keeps modes,
 // times or extended attributes gets those too.
 func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePRequest) (*pb.SetAttributePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	o := req.GetOptions()
 	if o.GetPersisted() {
 		return nil, &metastore.Error{
 			Text: "That " + req.GetPath() + " is persisted cannot be set by a client",
-			Err:  pathErr("setattribute", req.GetPath(), syscall.ENOTSUP),
+			Err:  fserr.Path("setattribute", req.GetPath(), syscall.ENOTSUP),
 		}
 	}
-	if err := s.checkWritable("setattribute", req.GetPath(), o.GetRecursive()); err != nil {
+	if err := s.core.CheckWritable("setattribute", req.GetPath(), o.GetRecursive()); err != nil {
 		return nil, err
 	}
-	set := metastore.SetAttribute{Header: s.head(o.GetCommonOptions()), Path: req.GetPath(), Recursive: o.GetRecursive()}
+	set := metastore.SetAttribute{Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Recursive: o.GetRecursive()}
 	if o != nil {
 		set.Owner, set.Group = o.Owner, o.Group
 		set.ModTime, set.AccessTime = o.LastModificationTimeMs, o.LastAccessTimeMs
-		set.ModNanos, set.AccessNanos = s.nanos(o.GetModificationNanos()), s.nanos(o.GetAccessNanos())
+		set.ModNanos, set.AccessNanos = journalNanos(s.core, o.GetModificationNanos()), journalNanos(s.core, o.GetAccessNanos())
 	}
 	if o.GetMode() != nil {
-		set.Mode = proto.Uint32(modeOf(o.GetMode()))
+		set.Mode = proto.Uint32(core.ModeOf(o.GetMode()))
 	}
 	var r metastore.Resolution
 	var err error
-	if !s.retryCache.applied(set.OpID, s.now()) {
-		r, err = s.metadata.Stat(ctx, set.Path, s.maxAgeFor(set.Path, o.GetCommonOptions()))
+	if !s.core.Applied(set.OpID) {
+		r, err = s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions()))
 	}
 	if err == nil {
 		err = setXattrs(&set, o)
@@ -50,8 +53,8 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.change(ctx, writeback.Change{
-		Path: set.Path, Header: set.Header, Wait: s.waitsForStore(ctx, set.Path), Touched: []string{clean(set.Path)},
+	_, err = s.core.Change(ctx, writeback.Change{
+		Path: set.Path, Header: set.Header, Wait: s.core.WaitsForStore(ctx, set.Path), Touched: []string{path.Clean(set.Path)},
 		CacheOnly: set.Mode == nil && set.ModTime == nil && len(o.GetSetXattr())+len(o.GetRemoveXattr()) == 0,
 		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -15,10 +17,10 @@ import (
 func setXattrs(set *metastore.SetAttribute, o *pb.SetAttributePOptions) error {
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(o.GetSetXattr())), o.GetRemoveXattr()) {
 		switch {
-		case name == settingsXattr, name == metastore.InnerWriteType, name == innerReadType, strings.HasPrefix(name, "goosefs."):
+		case name == core.SettingsXattr, name == metastore.InnerWriteType, name == core.InnerReadType, strings.HasPrefix(name, "goosefs."):
 			return &metastore.Error{
 				Text: fmt.Sprintf("The attribute %q of %s has a meaning to the masters, and is not set like others", name, set.Path),
-				Err:  pathErr("setattribute", set.Path, syscall.EPERM),
+				Err:  fserr.Path("setattribute", set.Path, syscall.EPERM),
 			}
 		}
 	}

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
@@ -16,53 +19,55 @@ import (
 )
 
 func (m *Master) newSnapshots() *snapshots.Service {
-	return &snapshots.Service{Store: m.store, Leader: snapshotLeader{logLeader{m}}, BlockSize: m.options.BlockSize}
+	return &snapshots.Service{Store: m.core.Store, Leader: snapshotLeader{m.core}, BlockSize: m.options.BlockSize}
 }
 
 // snapshotLeader is a [snapshots.Leader].
-type snapshotLeader struct{ logLeader }
+type snapshotLeader struct{ core *core.Core }
 
-func (l snapshotLeader) Confirm(ctx context.Context) error { return l.m.linearize(ctx) }
+func (l snapshotLeader) Confirm(ctx context.Context) error { return l.core.Confirm(ctx) }
 
 func (l snapshotLeader) Upgraded(ctx context.Context) error {
-	return l.m.wantFormat(ctx, metastore.MetadataFormat)
+	return l.core.WantFormat(ctx, metastore.MetadataFormat)
 }
 
-func (l snapshotLeader) Header(ctx context.Context) metastore.Header { return l.m.headOf(ctx, nil) }
+func (l snapshotLeader) Header(ctx context.Context) metastore.Header {
+	return l.core.HeaderOf(ctx, nil)
+}
 
 func (l snapshotLeader) Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error) {
-	return l.m.propose(ctx, c, paths...)
+	return l.core.Propose(ctx, c, paths...)
 }
 
 func (l snapshotLeader) Unmount(ctx context.Context, p string) error {
-	_, err := l.m.unmount(ctx, metastore.RemoveMount{Header: l.m.head(nil), Path: p}, false)
+	_, err := l.core.Unmount(ctx, metastore.RemoveMount{Header: l.core.Header(), Path: p}, false)
 	return err
 }
 
 func (l snapshotLeader) Stat(ctx context.Context, p string) (metastore.Resolution, error) {
-	return l.m.metadata.Stat(ctx, p, l.m.maxAgeFor(p, nil))
+	return l.core.Metadata.Stat(ctx, p, l.core.MaxAgeFor(p, nil))
 }
 
 func (l snapshotLeader) LoadTree(ctx context.Context, dir metastore.Resolution, sync bool) error {
-	age := l.m.maxAgeFor(dir.Path, nil)
+	age := l.core.MaxAgeFor(dir.Path, nil)
 	if sync {
 		age = 0
 	}
-	if loaded, err := l.m.metadata.LoadTree(ctx, dir.Path, age); loaded || err != nil {
+	if loaded, err := l.core.Metadata.LoadTree(ctx, dir.Path, age); loaded || err != nil {
 		return err
 	}
-	return l.m.metadata.WalkTree(ctx, dir, age)
+	return l.core.Metadata.WalkTree(ctx, dir, age)
 }
 
 func (l snapshotLeader) Flush(ctx context.Context, p string) error {
 	stuck := func(b *clusterpb.MountBacklog) bool { return b.GetParked() > 0 || b.GetFailing() > 0 || b.GetStopped() }
-	return l.m.withLog(func(log *writeback.Log) error {
+	return l.core.WithLog(func(log *writeback.Log) error {
 		for req := (&clusterpb.BacklogRequest{Path: p, Flush: true}); ; {
 			left, err := log.Backlog(ctx, req)
 			if err != nil || len(left.GetMounts()) == 0 || slices.ContainsFunc(left.GetMounts(), stuck) {
 				return err
 			}
-			if req.UpTo = left.GetUpTo(); !pause(ctx, 10*time.Millisecond) {
+			if req.UpTo = left.GetUpTo(); !sleep.For(ctx, 10*time.Millisecond) {
 				return ctx.Err()
 			}
 		}
@@ -70,15 +75,15 @@ func (l snapshotLeader) Flush(ctx context.Context, p string) error {
 }
 
 func (l snapshotLeader) Read(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.UFS) error) error {
-	src, err := l.m.sources.get(m)
+	src, err := l.core.Sources.Get(m)
 	if err != nil {
 		return err
 	}
-	return src.callFor(ctx, metasync.TreeLimit, read)
+	return src.CallFor(ctx, metasync.TreeLimit, read)
 }
 
 func (l snapshotLeader) Cached(n *metastore.Inode) bool {
-	_, cached := l.m.registry.Locate(n.ID, n.Length, n.BlockSize, l.m.options.StripeSize)
+	_, cached := l.core.Workers.Locate(n.ID, n.Length, n.BlockSize, l.core.Options.StripeSize)
 	return cached >= n.Length
 }
 
@@ -87,38 +92,38 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 	if target.Inode != nil {
 		growth -= target.Inode.Length
 	}
-	err := l.m.checkWritable("restore", target.Path, false)
+	err := l.core.CheckWritable("restore", target.Path, false)
 	if err == nil {
-		err = l.m.checkQuota(ctx, target.Path, growth)
+		err = l.core.CheckQuota(ctx, target.Path, growth)
 	}
 	if err != nil {
 		return err
 	}
-	look, err := syncLeader(l).Look(ctx, path.Dir(target.Path))
+	look, err := l.core.Look(ctx, path.Dir(target.Path))
 	if err != nil {
 		return err
 	}
 	defer look.End()
 	var made ufs.Info
-	err = l.m.withLog(func(log *writeback.Log) (err error) {
+	err = l.core.WithLog(func(log *writeback.Log) (err error) {
 		made, err = log.CopyVersion(ctx, from, target)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	dir, err := l.m.store.Resolve(path.Dir(target.Path))
+	dir, err := l.core.Store.Resolve(path.Dir(target.Path))
 	if err != nil {
 		return err
 	}
 	if dir.Inode == nil {
-		return pathErr("restore", dir.Path, syscall.ENOENT)
+		return fserr.Path("restore", dir.Path, syscall.ENOENT)
 	}
 	e := metasync.EntryOf(made)
 	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), like.UFSMode(), like.Owner, like.Group
-	err = l.m.metadata.LoadEntries(ctx, look, dir, metastore.LoadEntries{Header: l.m.head(nil), Entries: []metastore.Entry{e}}, target.Path)
+	err = l.core.Metadata.LoadEntries(ctx, look, dir, metastore.LoadEntries{Header: l.core.Header(), Entries: []metastore.Entry{e}}, target.Path)
 	if metasync.Outdated(err) {
-		return l.m.metadata.SyncPath(ctx, target.Path)
+		return l.core.Metadata.SyncPath(ctx, target.Path)
 	}
 	return err
 }

@@ -9,11 +9,11 @@ import (
 
 // Sources tells how this master has used the under file systems and, if it leads, which changes they have yet to follow.
 func (s *clusterService) Sources(ctx context.Context, _ *clusterpb.SourcesRequest) (*clusterpb.SourcesReport, error) {
-	since, requests := s.sources.meters.Counts()
+	since, requests := s.core.Sources.Meters.Counts()
 	report := &clusterpb.SourcesReport{Requests: usage.Requests(requests), SinceMs: since.UnixMilli()}
 	var err error
-	if t, follows := s.leads(); follows == nil {
-		report.Changes, err = t.writeback.Directories(ctx)
+	if t, follows := s.core.Leads(); follows == nil {
+		report.Changes, err = t.Writeback.Directories(ctx)
 	}
 	return report, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/clusterpb"
 )
@@ -11,7 +12,7 @@ import (
 // standbyService is what the leader does for the other masters.
 type standbyService struct {
 	clusterpb.UnimplementedStandbyServer
-	leads   func() (*term, error)
+	leads   func() (*core.Term, error)
 	isFresh func(path string, listing bool, max metasync.MaxAge) bool
 }
 

@@ -6,34 +6,32 @@ import (
 	"errors"
 	"sync"
 	"syscall"
-	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-
-	"golang.org/x/sync/errgroup"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
+	"goosefs/roles/master/internal/sleep"
 )
 
 // Files of a namespace live for its time, counted from the last of: they were created, found in the under file system, or
 // changed. The leader looks for those whose time is over; directories stay. A leader that was just chosen waits a while:
 // workers have to find it before they can be told to free anything.
 
-const (
-	ttlFirstCheck = time.Minute // after a leader was chosen, at most
-	ttlRemovals   = 8           // files that are removed at the same time
-)
-
 // expireFiles looks, every so often, for files whose time is over.
-func (s *fileService) expireFiles(t *term) {
-	for wait := min(ttlFirstCheck, s.options.TTLEvery); pause(t.ctx, wait); wait = s.options.TTLEvery {
-		for _, mount := range s.store.Mounts() {
+func (s *fileService) expireFiles(t *core.Term) {
+	for wait := min(core.TTLFirstCheck, s.core.Options.TTLEvery); sleep.For(t.Ctx, wait); wait = s.core.Options.TTLEvery {
+		for _, mount := range s.core.Store.Mounts() {
 			if mount.Policy.TTL > 0 {
-				s.expireNamespace(t.ctx, mount)
+				s.expireNamespace(t.Ctx, mount)
 			}
 		}
-		for _, one := range s.settings.now().List() {
+		for _, one := range s.core.Settings.Current().List() {
 			if one.GetTtlMs() > 0 {
-				s.expirePath(t.ctx, one)
+				s.expirePath(t.Ctx, one)
 			}
 		}
 	}
@@ -97,12 +95,12 @@ func (x *ttlScan) count(gone int, err error) {
 }
 
 func (s *fileService) expireNamespace(ctx context.Context, mount metastore.Mount) {
-	r, err := s.store.Resolve(mount.Path)
+	r, err := s.core.Store.Resolve(mount.Path)
 	if err != nil || r.Inode == nil || r.Mount.ID != mount.ID {
 		return // it was deleted meanwhile
 	}
-	x := &ttlScan{fileService: s, mount: mount, now: s.now().UnixMilli()}
-	ctx = actingFor(ctx, s.options.User) // only superusers set the time of a namespace
+	x := &ttlScan{fileService: s, mount: mount, now: s.core.Now().UnixMilli()}
+	ctx = core.ActingFor(ctx, s.core.Options.User) // only superusers set the time of a namespace
 	err = x.scan(ctx, r.Inode.ID, r.Path)
 	if err == nil {
 		err = x.noteFreed(ctx)
@@ -111,22 +109,22 @@ func (s *fileService) expireNamespace(ctx context.Context, mount metastore.Mount
 		return // the next leader looks, too
 	}
 	if err := errors.Join(err, x.mu.last); err != nil {
-		s.log.Warn("cannot expire some files", "namespace", mount.Path, "action", mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
+		s.core.Log.Warn("cannot expire some files", "namespace", mount.Path, "action", mount.Policy.Action, "failures", max(1, x.mu.failed), "err", err)
 	}
 	if x.mu.gone > 0 {
-		s.log.Info("files expired", "namespace", mount.Path, "action", mount.Policy.Action, "files", x.mu.gone)
+		s.core.Log.Info("files expired", "namespace", mount.Path, "action", mount.Policy.Action, "files", x.mu.gone)
 	}
 }
 
 // scan goes through a directory and all below it but what is in deeper mounts, a page at a time.
 func (x *ttlScan) scan(ctx context.Context, dir int64, p string) error {
-	if err := x.checker.Check(ctx, access.List, p); err != nil {
+	if err := x.core.Rights.Check(ctx, access.List, p); err != nil {
 		x.count(0, err)
 		return nil
 	}
 	for after := ""; ctx.Err() == nil; {
-		children, err := x.store.List(dir, after, listPage)
-		if errnoOf(err) == syscall.ENOENT || err == nil && len(children) == 0 {
+		children, err := x.core.Store.List(dir, after, core.ListPage)
+		if fserr.Errno(err) == syscall.ENOENT || err == nil && len(children) == 0 {
 			return ctx.Err() // it may have been removed meanwhile
 		}
 		if err != nil {
@@ -138,10 +136,10 @@ func (x *ttlScan) scan(ctx context.Context, dir int64, p string) error {
 			n := &children[i]
 			switch {
 			case n.Dir && (n.MountID == 0 || x.path != ""):
-				if err := x.scan(ctx, n.ID, child(p, n.Name)); err != nil {
+				if err := x.scan(ctx, n.ID, nspath.Child(p, n.Name)); err != nil {
 					return err
 				}
-			case n.Dir, !x.governs(child(p, n.Name)):
+			case n.Dir, !x.governs(nspath.Child(p, n.Name)):
 			default:
 				switch ttlStateOf(n, x.mount.Policy, x.now) {
 				case ttlExpired:
@@ -173,9 +171,9 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 		return x.free(ctx, p, files)
 	}
 	removals := new(errgroup.Group)
-	removals.SetLimit(ttlRemovals)
+	removals.SetLimit(core.TTLRemovals)
 	for i := range files {
-		at := child(p, files[i].Name)
+		at := nspath.Child(p, files[i].Name)
 		removals.Go(func() error {
 			removed, err := x.remove(ctx, at, files[i].ID)
 			if removed {
@@ -193,7 +191,7 @@ func (x *ttlScan) apply(ctx context.Context, p string, files []metastore.Inode) 
 func (x *ttlScan) free(ctx context.Context, p string, files []metastore.Inode) error {
 	var ids []int64
 	for i := range files {
-		if err := x.checker.Check(ctx, access.Free, child(p, files[i].Name)); err != nil {
+		if err := x.core.Rights.Check(ctx, access.Free, nspath.Child(p, files[i].Name)); err != nil {
 			x.count(0, err)
 			continue
 		}
@@ -202,51 +200,41 @@ func (x *ttlScan) free(ctx context.Context, p string, files []metastore.Inode) e
 	if len(ids) == 0 {
 		return nil
 	}
-	err := x.registry.FreeAndWait(ctx, p, ids)
+	err := x.core.Workers.FreeAndWait(ctx, p, ids)
 	if err == nil {
 		x.count(len(ids), nil)
 	}
 	return err
 }
 
-// awaitExpiries returns when no file is being removed for a time to live that was set before. So what a client finds after it
-// has taken one back stays.
-func (m *Master) awaitExpiries(ctx context.Context) error {
-	if err := m.expiries.Acquire(ctx, ttlRemovals); err != nil {
-		return err
-	}
-	m.expiries.Release(ttlRemovals)
-	return nil
-}
-
 // remove removes a file, if it is still the one whose time is over. Before it removes anything from the under file system it
 // looks whether somebody has changed it there: then its time begins anew.
 func (x *ttlScan) remove(ctx context.Context, p string, id int64) (removed bool, err error) {
-	c := metastore.Delete{Header: x.head(nil), Path: p, IfID: id, GoosefsOnly: x.mount.Policy.Action == metastore.ActionDeleteOnlyGoosefs}
-	if err := cmp.Or(x.checkDiskSpace(), x.checker.Check(ctx, access.Remove, p)); err != nil {
+	c := metastore.Delete{Header: x.core.Header(), Path: p, IfID: id, GoosefsOnly: x.mount.Policy.Action == metastore.ActionDeleteOnlyGoosefs}
+	if err := cmp.Or(x.core.CheckDiskSpace(), x.core.Rights.Check(ctx, access.Remove, p)); err != nil {
 		return false, err
 	}
 	if !c.GoosefsOnly {
-		if _, err := x.metadata.Stat(ctx, p, 0); err != nil {
+		if _, err := x.core.Metadata.Stat(ctx, p, 0); err != nil {
 			return false, err
 		}
 	}
-	if err := x.expiries.Acquire(ctx, 1); err != nil {
+	if err := x.core.Expiries.Acquire(ctx, 1); err != nil {
 		return false, err
 	}
-	defer x.expiries.Release(1)
-	if err := x.linearize(ctx); err != nil { // somebody may have taken the promise back by now
+	defer x.core.Expiries.Release(1)
+	if err := x.core.Confirm(ctx); err != nil { // somebody may have taken the promise back by now
 		return false, err
 	}
-	r, err := x.store.Resolve(p)
+	r, err := x.core.Store.Resolve(p)
 	if err != nil || r.Inode == nil || r.Inode.ID != id || !x.holds(r) || ttlStateOf(r.Inode, x.mount.Policy, x.now) != ttlExpired {
 		return false, err // it was changed, removed or moved meanwhile, or another time was set
 	}
-	if err := x.checker.Check(ctx, access.Remove, p); err != nil { // the look may have found another owner
+	if err := x.core.Rights.Check(ctx, access.Remove, p); err != nil { // the look may have found another owner
 		return false, err
 	}
-	err = x.delete(ctx, c, true)
-	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
+	err = x.core.Delete(ctx, c, true)
+	if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ESTALE {
 		return false, nil
 	}
 	return err == nil, err
@@ -271,8 +259,8 @@ func (x *ttlScan) noteFreed(ctx context.Context) error {
 		return x.notePathFreed(ctx, until)
 	}
 	name, _ := x.mount.Namespace()
-	_, err := x.propose(ctx, metastore.SetNamespace{Header: x.head(nil), Name: name, TTL: &x.mount.Policy.TTL, FreedUntil: &until})
-	if errno := errnoOf(err); errno == syscall.ESTALE || errno == syscall.ENOENT {
+	_, err := x.core.Propose(ctx, metastore.SetNamespace{Header: x.core.Header(), Name: name, TTL: &x.mount.Policy.TTL, FreedUntil: &until})
+	if errno := fserr.Errno(err); errno == syscall.ESTALE || errno == syscall.ENOENT {
 		return nil // it was changed meanwhile, and is looked at again
 	}
 	return err

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs/limit"
@@ -18,24 +20,24 @@ import (
 // UpdateUfsMode lets an under file system be written, only read, or not be used at all, through all mounts of it or of what is below
 // it. When it returns, the write-back log has stopped, and no live worker begins anything there that is not allowed any more.
 func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePRequest) (*pb.UpdateUfsModePResponse, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	refused := func(errno syscall.Errno, format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr("ufs mode", secrets.MaskURI(req.GetUfsPath()), errno)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("ufs mode", secrets.MaskURI(req.GetUfsPath()), errno)}
 	}
 	mode := req.GetOptions().GetUfsMode()
 	found, closed := false, []int64(nil)
-	for _, m := range s.store.Mounts() {
+	for _, m := range s.core.Store.Mounts() {
 		if !belowUFS(m.UFS, req.GetUfsPath()) {
 			continue
 		}
 		found = true
-		if mode == pb.UfsPMode_READ_WRITE && s.options.ReadOnly {
+		if mode == pb.UfsPMode_READ_WRITE && s.core.Options.ReadOnly {
 			return nil, staysReadOnly("ufs mode", m.Path)
 		}
 		now := inMode(m, mode)
-		if mode == pb.UfsPMode_READ_WRITE && readOnlyKind(s.sources.kindOf(now)) {
+		if mode == pb.UfsPMode_READ_WRITE && readOnlyKind(s.core.Sources.KindOf(now)) {
 			return nil, refused(syscall.EROFS, "%s, mounted at %s, cannot be written: its kind is read-only", secrets.MaskURI(m.UFS), m.Path)
 		}
 		if mode == pb.UfsPMode_NO_ACCESS {
@@ -44,16 +46,16 @@ func (s *fileService) UpdateUfsMode(ctx context.Context, req *pb.UpdateUfsModePR
 		if m.ReadOnly == now.ReadOnly && maps.Equal(m.Options, now.Options) {
 			continue
 		}
-		update := metastore.UpdateMount{Header: s.head(nil), Path: m.Path, ReadOnly: now.ReadOnly, Shared: m.Shared, Options: now.Options}
-		if _, err := s.propose(ctx, update, m.Path); err != nil {
+		update := metastore.UpdateMount{Header: s.core.Header(), Path: m.Path, ReadOnly: now.ReadOnly, Shared: m.Shared, Options: now.Options}
+		if _, err := s.core.Propose(ctx, update, m.Path); err != nil {
 			return nil, err
 		}
-		if err := s.withLog(func(l *writeback.Log) error { return l.Halt(ctx, m.ID) }); err != nil {
+		if err := s.core.WithLog(func(l *writeback.Log) error { return l.Halt(ctx, m.ID) }); err != nil {
 			return nil, err
 		}
 	}
 	if len(closed) > 0 {
-		if err := s.registry.RunOnAll(ctx, &clusterpb.WorkerOrders{ForgetMounts: closed}); err != nil {
+		if err := s.core.Workers.RunOnAll(ctx, &clusterpb.WorkerOrders{ForgetMounts: closed}); err != nil {
 			return nil, err
 		}
 	}
@@ -79,8 +81,8 @@ func inMode(m metastore.Mount, mode pb.UfsPMode) metastore.Mount {
 }
 
 // closedMounts are those whose under file systems must not be used.
-func (m *Master) closedMounts() (ids []int64) {
-	for _, mount := range m.store.Mounts() {
+func closedMounts(co *core.Core) (ids []int64) {
+	for _, mount := range co.Store.Mounts() {
 		if mount.Options[limit.NoAccess] != "" {
 			ids = append(ids, mount.ID)
 		}
@@ -96,5 +98,13 @@ func belowUFS(mounted, uri string) bool {
 
 // GetStateLockHolders names nobody: there is no lock that would stop all changes, not even during backups.
 func (s *fileService) GetStateLockHolders(ctx context.Context, _ *pb.GetStateLockHoldersPRequest) (*pb.GetStateLockHoldersPResponse, error) {
-	return &pb.GetStateLockHoldersPResponse{}, s.linearize(ctx)
+	return &pb.GetStateLockHoldersPResponse{}, s.core.Confirm(ctx)
+}
+
+// staysReadOnly is the answer of a read-only master to a call that is to make a mount writable.
+func staysReadOnly(op, mount string) error {
+	return &metastore.Error{
+		Text: "Mount " + mount + " cannot be made writable: goosefs.master.readonly is true; set it to false and restart the masters",
+		Err:  fserr.Path(op, mount, syscall.EROFS),
+	}
 }

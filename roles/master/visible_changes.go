@@ -8,6 +8,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sessions"
 	"goosefs/wire/clusterpb"
 )
@@ -26,7 +27,9 @@ func (v visibleChanges) filter(paths []string) (visible []string, dirs []int64) 
 	if v.checker.IsSuperuser(v.ctx) {
 		return paths, nil
 	}
-	denied := func(use access.Use, p string) bool { return errnoOf(v.checker.Check(v.ctx, use, p)) == syscall.EACCES }
+	denied := func(use access.Use, p string) bool {
+		return fserr.Errno(v.checker.Check(v.ctx, use, p)) == syscall.EACCES
+	}
 	for i, p := range paths {
 		dir := path.Dir(p)
 		isParent := i > 0 && p == path.Dir(paths[i-1])

@@ -11,7 +11,7 @@ import (
 )
 
 func (m *Master) newFeed() *feed.Service {
-	return &feed.Service{History: string(m.history), Store: m.store, Checker: m.checker, Sources: watchedSources{m.metadata, m.maxAgeFor}, Linearize: m.linearize}
+	return &feed.Service{History: string(m.core.History), Store: m.core.Store, Checker: m.core.Rights, Sources: watchedSources{m.core.Metadata, m.core.MaxAgeFor}, Linearize: m.core.Confirm}
 }
 
 // watchedSources is a [feed.Sources].

@@ -7,16 +7,17 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"goosefs/roles/master/internal/core"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // workerManagerService is GooseFS's service about workers, for clients.
 type workerManagerService struct {
 	pb.UnimplementedWorkerManagerMasterClientServiceServer
-	*Master
+	core *core.Core
 }
 
 // GetWorkerInfoList lists the workers that can be used now. Clients place blocks by it. Standbys answer too, because
@@ -24,12 +25,12 @@ type workerManagerService struct {
 // there is none, a master that has just started waits a moment for the first to report, and every master for those that may be
 // restarting.
 func (s *workerManagerService) GetWorkerInfoList(ctx context.Context, _ *pb.GetWorkerInfoListPOptions) (*pb.GetWorkerInfoListPResponse, error) {
-	now := s.now()
-	s.registry.WaitForWorker(ctx, max(firstWorker-now.Sub(s.started), workerRestart-now.Sub(s.registry.LastReport())))
+	now := s.core.Now()
+	s.core.Workers.WaitForWorker(ctx, max(firstWorker-now.Sub(s.core.Started), workerRestart-now.Sub(s.core.Workers.LastReport())))
 	if ctx.Err() != nil {
 		return nil, ctx.Err() // an empty list would be believed
 	}
-	workers := s.registry.Status(s.now())
+	workers := s.core.Workers.Status(s.core.Now())
 	stays := func(w *clusterpb.WorkerStatus) bool { return w.GetLive() && w.GetDeparture() == nil }
 	fit := func(w *clusterpb.WorkerStatus) bool {
 		return w.GetLive() && w.GetDeparture() == nil && !w.GetSilent() && !w.GetHealth().GetUnfit()
@@ -39,18 +40,18 @@ func (s *workerManagerService) GetWorkerInfoList(ctx context.Context, _ *pb.GetW
 	} else if !slices.ContainsFunc(workers, stays) {
 		stays = (*clusterpb.WorkerStatus).GetLive
 	}
-	reply := &pb.GetWorkerInfoListPResponse{LastUpdatedTimestamp: proto.Int64(s.now().UnixMilli())}
+	reply := &pb.GetWorkerInfoListPResponse{LastUpdatedTimestamp: proto.Int64(s.core.Now().UnixMilli())}
 	for _, w := range workers {
 		if stays(w) {
-			reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(w))
+			reply.WorkerInfos = append(reply.WorkerInfos, workerInfo(s.core, w))
 		}
 	}
-	if len(reply.WorkerInfos) > 0 || s.options.ReadThroughRate <= 0 {
+	if len(reply.WorkerInfos) > 0 || s.core.Options.ReadThroughRate <= 0 {
 		return reply, nil
 	}
-	if host, port, err := net.SplitHostPort(s.leaderAddress()); err == nil {
+	if host, port, err := net.SplitHostPort(s.core.LeaderAddress()); err == nil {
 		number, _ := strconv.Atoi(port)
-		reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(&clusterpb.WorkerStatus{WorkerId: leaderAsWorker, Host: host, RpcPort: int32(number), Live: true}))
+		reply.WorkerInfos = append(reply.WorkerInfos, workerInfo(s.core, &clusterpb.WorkerStatus{WorkerId: leaderAsWorker, Host: host, RpcPort: int32(number), Live: true}))
 	}
 	return reply, nil
 }
@@ -70,9 +71,9 @@ func (s *workerManagerService) GetWorkerReport(context.Context, *pb.GetWorkerRep
 	if err != nil {
 		return nil, err
 	}
-	reply := &pb.GetWorkerInfoListPResponse{LastUpdatedTimestamp: proto.Int64(s.now().UnixMilli())}
+	reply := &pb.GetWorkerInfoListPResponse{LastUpdatedTimestamp: proto.Int64(s.core.Now().UnixMilli())}
 	for _, w := range workers {
-		reply.WorkerInfos = append(reply.WorkerInfos, s.workerInfo(w))
+		reply.WorkerInfos = append(reply.WorkerInfos, workerInfo(s.core, w))
 	}
 	return reply, nil
 }
@@ -112,10 +113,10 @@ func (s *workerManagerService) GetWorkerManagerMasterInfo(context.Context, *pb.G
 }
 
 func (s *workerManagerService) workers() ([]*clusterpb.WorkerStatus, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
-	return s.registry.Status(s.now()), nil
+	return s.core.Workers.Status(s.core.Now()), nil
 }
 
 func sums(workers []*clusterpb.WorkerStatus) (capacity, used int64) {
@@ -136,7 +137,7 @@ func sum(w *clusterpb.WorkerStatus) (capacity, used int64) {
 	return capacity, used
 }
 
-func (m *Master) workerInfo(w *clusterpb.WorkerStatus) *pb.WorkerInfo {
+func workerInfo(co *core.Core, w *clusterpb.WorkerStatus) *pb.WorkerInfo {
 	state := pb.WorkerStatus_ACTIVE
 	if !w.GetLive() {
 		state = pb.WorkerStatus_INACTIVE
@@ -146,6 +147,6 @@ func (m *Master) workerInfo(w *clusterpb.WorkerStatus) *pb.WorkerInfo {
 		Id: &w.WorkerId, Address: &pb.WorkerNetAddress{Host: &w.Host, RpcPort: &w.RpcPort, DataPort: &w.RpcPort},
 		LastContactSec: proto.Int32(int32(w.GetLastContactMs() / 1000)), State: &state, Alive: &w.Live,
 		CapacityBytes: &capacity, UsedBytes: &used, CacheUsedBytes: &used, StartTimeMs: &w.StartTimeMs,
-		VirtualNodeNum: proto.Int32(int32(m.options.VirtualNodes)),
+		VirtualNodeNum: proto.Int32(int32(co.Options.VirtualNodes)),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/workers"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -14,7 +15,7 @@ import (
 func TestRestartingWorkerIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := workers.New(time.Minute, 100, time.Now())
-		s := &workerManagerService{Master: &Master{registry: r, now: time.Now, started: time.Now()}}
+		s := &workerManagerService{core: &core.Core{Workers: r, Now: time.Now, Started: time.Now()}}
 		report := func() *workers.Session {
 			on := workers.NewSession()
 			r.Report(on, &clusterpb.WorkerReport{WorkerId: 1, Host: "w1", RpcPort: 9203}, time.Now())

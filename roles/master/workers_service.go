@@ -6,19 +6,19 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/metasync"
-	"goosefs/roles/master/internal/snapshots"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // workersService is what workers call.
@@ -30,9 +30,9 @@ type workersService struct {
 // Report takes a worker's reports for as long as it lives, and hands it its orders.
 func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.WorkerReport, clusterpb.WorkerOrders]) error {
 	session := workers.NewSession()
-	defer s.registry.CloseSession(session)
+	defer s.core.Workers.CloseSession(session)
 	// The worker may have missed that mounts were closed.
-	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: s.closedMounts(), Keys: s.checker.Keys()}); err != nil {
+	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys()}); err != nil {
 		return err
 	}
 	keysDue := time.NewTicker(access.TellKeysEvery)
@@ -46,11 +46,11 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 				return err
 			}
 		case <-session.Wake:
-			if err := stream.Send(s.registry.Notice(session)); err != nil {
+			if err := stream.Send(s.core.Workers.Notice(session)); err != nil {
 				return err
 			}
 		case <-keysDue.C:
-			if err := stream.Send(&clusterpb.WorkerOrders{Keys: s.checker.Keys()}); err != nil {
+			if err := stream.Send(&clusterpb.WorkerOrders{Keys: s.core.Rights.Keys()}); err != nil {
 				return err
 			}
 		case err := <-received:
@@ -68,12 +68,12 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			return err
 		}
 		if report.GetWorkerId() <= 0 || worker != 0 && worker != report.GetWorkerId() {
-			return pathErr("report", report.GetHost(), syscall.EINVAL)
+			return fserr.Path("report", report.GetHost(), syscall.EINVAL)
 		}
-		if id := membership.ClusterName(s.identity.ClusterID); report.GetClusterId() != id {
-			return pathErr("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
+		if id := membership.ClusterName(s.core.Identity.ClusterID); report.GetClusterId() != id {
+			return fserr.Path("report", "cluster "+report.GetClusterId()+" to a master of cluster "+id, syscall.EPERM)
 		}
-		if report.GetEpoch() > s.identity.Recovery.Epoch {
+		if report.GetEpoch() > s.core.Identity.Recovery.Epoch {
 			s.fence("worker " + report.GetHost())
 			return wire.NotLeader("")
 		}
@@ -81,53 +81,53 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			worker = report.GetWorkerId()
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)
 		}
-		files, kept := s.registry.Report(session, report, s.now())
-		s.freeOrphans(stream.Context(), session, files)
-		s.registry.MarkPersistedOn(session, s.persistedOf(kept))
-		s.settings.pinOn(session, files)
+		files, kept := s.core.Workers.Report(session, report, s.core.Now())
+		freeOrphans(stream.Context(), s.core, session, files)
+		s.core.Workers.MarkPersistedOn(session, persistedOf(s.core, kept))
+		s.core.Settings.PinOn(session, files)
 		s.tellShares(session, report)
 	}
 }
 
 // freeOrphans has a worker drop those of files that the namespace does not know any more. Only a leader knows for
 // sure, and only after a majority said that it still leads: another leader may have made the file.
-func (m *Master) freeOrphans(ctx context.Context, session *workers.Session, files []int64) {
-	unknown := m.unknown(files)
-	if len(unknown) == 0 || m.linearize(ctx) != nil {
+func freeOrphans(ctx context.Context, co *core.Core, session *workers.Session, files []int64) {
+	unknown := unknownFiles(co, files)
+	if len(unknown) == 0 || co.Confirm(ctx) != nil {
 		return
 	}
-	m.registry.FreeFilesOn(session, m.unknown(unknown))
+	co.Workers.FreeFilesOn(session, unknownFiles(co, unknown))
 }
 
-// unknown are those of files that are neither in the namespace nor in the write-back log.
-func (m *Master) unknown(files []int64) (unknown []int64) {
+// unknownFiles are those of files that are neither in the namespace nor in the write-back log.
+func unknownFiles(co *core.Core, files []int64) (unknown []int64) {
 	for _, id := range files {
-		if m.store.OfLaterRecovery(id) {
+		if co.Store.OfLaterRecovery(id) {
 			continue // this master may be fenced, and not know it yet
 		}
-		if _, _, err := m.store.Get(id); errnoOf(err) == syscall.ENOENT && !m.store.Reserved(id) && !m.needs(id) {
+		if _, _, err := co.Store.Get(id); fserr.Errno(err) == syscall.ENOENT && !co.Store.Reserved(id) && !stillNeeded(co, id) {
 			unknown = append(unknown, id)
 		}
 	}
 	return unknown
 }
 
-// needs says whether the bytes of a version are needed though no path leads to it.
-func (m *Master) needs(id int64) bool {
-	if m.store.RecordOf(id, metastore.Put) != nil {
+// stillNeeded says whether the bytes of a version are needed though no path leads to it.
+func stillNeeded(co *core.Core, id int64) bool {
+	if co.Store.RecordOf(id, metastore.Put) != nil {
 		return true
 	}
-	_, is := m.store.Unnamed(id)
+	_, is := co.Store.Unnamed(id)
 	return is
 }
 
 // persistedOf are those of files that are in the under file system: no worker need keep them. That stays so, so whoever knows
 // it may say it.
-func (m *Master) persistedOf(files []int64) (needless []int64) {
+func persistedOf(co *core.Core, files []int64) (needless []int64) {
 	for _, id := range files {
-		if n, _, err := m.store.Get(id); err == nil && n.Completed && n.Persistence == metastore.Persisted && !m.store.Cached(id) {
+		if n, _, err := co.Store.Get(id); err == nil && n.Completed && n.Persistence == metastore.Persisted && !co.Store.Cached(id) {
 			needless = append(needless, id)
-		} else if u, _ := m.store.Unnamed(id); err != nil && u.Persistence == metastore.Persisted && !m.store.Cached(id) {
+		} else if u, _ := co.Store.Unnamed(id); err != nil && u.Persistence == metastore.Persisted && !co.Store.Cached(id) {
 			needless = append(needless, id)
 		}
 	}
@@ -136,7 +136,7 @@ func (m *Master) persistedOf(files []int64) (needless []int64) {
 
 // Source tells where the bytes of a file come from.
 func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceRequest) (*clusterpb.FileSource, error) {
-	if err := s.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	for range metasync.Tries {
@@ -149,40 +149,40 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 
 // source is nil, without an error, if the file was renamed just now.
 func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
-	content := s.store.Content(file) // first: when it is gone the file is persisted
-	n, path, err := s.store.Get(file)
-	if put := s.store.RecordOf(file, metastore.Put); errnoOf(err) == syscall.ENOENT && put != nil {
-		n, path = s.inodeOfPut(put)
-		source := s.sourceOf(&n, path, s.store.MountAt(path), put.Name)
+	content := s.core.Store.Content(file) // first: when it is gone the file is persisted
+	n, path, err := s.core.Store.Get(file)
+	if put := s.core.Store.RecordOf(file, metastore.Put); fserr.Errno(err) == syscall.ENOENT && put != nil {
+		n, path = s.core.InodeOfPut(put)
+		source := s.core.SourceOf(&n, path, s.core.Store.MountAt(path), put.Name)
 		source.Content = content
 		return source, nil
 	}
-	if errnoOf(err) == syscall.ENOENT {
-		if source := s.unnamedSource(ctx, file, content); source != nil {
+	if fserr.Errno(err) == syscall.ENOENT {
+		if source := unnamedSource(ctx, s.core, file, content); source != nil {
 			return source, nil
 		}
 	}
-	if errnoOf(err) == syscall.ENOENT && s.store.Reserved(file) {
-		return s.reservedSource(file), nil
+	if fserr.Errno(err) == syscall.ENOENT && s.core.Store.Reserved(file) {
+		return reservedSource(s.core, file), nil
 	}
-	if err == nil && persisted(n) {
-		err = s.withLog(func(l *writeback.Log) error { return l.AwaitPlace(ctx, path) })
+	if err == nil && core.Persisted(n) {
+		err = s.core.WithLog(func(l *writeback.Log) error { return l.AwaitPlace(ctx, path) })
 	}
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.store.Resolve(path)
+	r, err := s.core.Store.Resolve(path)
 	switch {
 	case err != nil:
 		return nil, err
 	case n.Dir:
-		return nil, pathErr("source", path, syscall.ESTALE)
+		return nil, fserr.Path("source", path, syscall.ESTALE)
 	case n.Symlink != "":
-		return nil, linkError("source", path, n.Symlink)
+		return nil, core.LinkError("source", path, n.Symlink)
 	case r.Inode == nil || r.Inode.ID != file:
 		return nil, nil
 	}
-	source := s.sourceOf(r.Inode, path, r.Mount, r.Rel)
+	source := s.core.SourceOf(r.Inode, path, r.Mount, r.Rel)
 	if !source.Persisted {
 		source.Content = content
 	}
@@ -196,49 +196,36 @@ const (
 )
 
 // unnamedSource describes a version that is needed though no path leads to it; nil if it is none.
-func (m *Master) unnamedSource(ctx context.Context, file int64, content []byte) *clusterpb.FileSource {
-	u, is := m.store.Unnamed(file)
-	for began := time.Now(); u.Moving && time.Since(began) < movingWait && pause(ctx, movingPause); {
-		u, is = m.store.Unnamed(file)
+func unnamedSource(ctx context.Context, co *core.Core, file int64, content []byte) *clusterpb.FileSource {
+	u, is := co.Store.Unnamed(file)
+	for began := time.Now(); u.Moving && time.Since(began) < movingWait && sleep.For(ctx, movingPause); {
+		u, is = co.Store.Unnamed(file)
 	}
 	if !is {
 		return nil
 	}
-	source := m.sourceOf(&u.Inode, u.Path, u.Mount, u.Name)
+	source := co.SourceOf(&u.Inode, u.Path, u.Mount, u.Name)
 	if !source.Persisted {
 		source.Content = content
 	}
 	return source
 }
 
-// sourceOf describes a file to a worker. name is its place in the under file system.
-func (m *Master) sourceOf(n *metastore.Inode, path string, mount metastore.Mount, name string) *clusterpb.FileSource {
-	mount, name = snapshots.SourceOf(m.store, mount, name)
-	uri, options, locked := m.sources.forWorkers(mount)
-	source := &clusterpb.FileSource{
-		FileId: n.ID, Path: path, Ufs: uri, Options: options, Name: name, MountId: mount.ID,
-		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: persisted(*n),
-		Mode: uint32(access.UFSMode(n)), Writing: !n.Completed, Through: !n.Completed && n.Persistence == metastore.ToBePersisted,
-	}
-	if locked && !source.Persisted && !source.Through { // only the cache has it, which needs no credentials
-		source.MountId = 0
-	}
-	if n.Patched {
-		source.Patched, _ = proto.Marshal(&pb.FileInfo{FileId: &n.ID, Path: &path, Length: &n.Length, BlockSizeBytes: &n.BlockSize, Patched: &n.Patched}) // all is optional
-	}
-	if blocksListed(n) {
-		source.Owners = m.registry.Owners(n.ID, n.Length, n.BlockSize, m.options.StripeSize)
-	}
-	return source
-}
-
 // Whereabouts tells a worker that was asked for a block which it has not got who has it.
 func (s *workersService) Whereabouts(_ context.Context, req *clusterpb.WhereaboutsRequest) (*clusterpb.BlockWhereabouts, error) {
-	if _, err := s.leads(); err != nil {
+	if _, err := s.core.Leads(); err != nil {
 		return nil, err
 	}
 	if req.GetBlockId() <= 0 {
-		return nil, pathErr("whereabouts", fmt.Sprint("block ", req.GetBlockId()), syscall.EINVAL)
+		return nil, fserr.Path("whereabouts", fmt.Sprint("block ", req.GetBlockId()), syscall.EINVAL)
 	}
-	return s.registry.Holders(req.GetBlockId(), s.now()), nil
+	return s.core.Workers.Holders(req.GetBlockId(), s.core.Now()), nil
+}
+
+// Loaded takes what a worker tells of an order to load, or to copy.
+func (s *workersService) Loaded(_ context.Context, req *clusterpb.LoadedRequest) (*clusterpb.LoadedReply, error) {
+	if _, err := s.core.Leads(); err != nil {
+		return nil, err
+	}
+	return &clusterpb.LoadedReply{Stop: !s.jobs.Loaded(req)}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/pb"
 )
 
@@ -16,7 +17,7 @@ func setWriteType(set *metastore.SetAttribute, o *pb.SetAttributePOptions, r met
 		return nil
 	}
 	refused := func(format string, args ...any) error {
-		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr("setattribute", set.Path, syscall.EINVAL)}
+		return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path("setattribute", set.Path, syscall.EINVAL)}
 	}
 	name, known := pb.WritePType_name[int32(o.GetWritePType())]
 	switch {

@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
@@ -13,12 +15,7 @@ import (
 // writebackService tells of the write-back log, and takes decisions about it.
 type writebackService struct {
 	clusterpb.UnimplementedWritebackServer
-	master interface {
-		linearize(context.Context) error
-		withLog(func(*writeback.Log) error) error
-		unmount(ctx context.Context, c metastore.RemoveMount, discard bool) (*clusterpb.DiscardMountReply, error)
-	}
-	header func() metastore.Header
+	core *core.Core
 }
 
 // Backlog tells what is pending at and below a path.
@@ -26,10 +23,10 @@ func (s *writebackService) Backlog(ctx context.Context, req *clusterpb.BacklogRe
 	if req.Path, err = metastore.CleanPath("backlog", cmp.Or(req.GetPath(), "/")); err != nil {
 		return nil, err
 	}
-	if err := s.master.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	err = s.master.withLog(func(l *writeback.Log) (err error) {
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
 		report, err = l.Backlog(ctx, req)
 		return err
 	})
@@ -43,12 +40,12 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 		return nil, err
 	}
 	if keep := req.GetKeep(); keep != clusterpb.ResolveRequest_GOOSEFS && keep != clusterpb.ResolveRequest_STORE {
-		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: pathErr("resolve", p, syscall.EINVAL)}
+		return nil, &metastore.Error{Text: "Say which side to keep: goosefs or store", Err: fserr.Path("resolve", p, syscall.EINVAL)}
 	}
-	if err := s.master.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	err = s.master.withLog(func(l *writeback.Log) (err error) {
+	err = s.core.WithLog(func(l *writeback.Log) (err error) {
 		reply, err = l.Resolve(ctx, p, req.GetKeep())
 		return err
 	})
@@ -57,8 +54,8 @@ func (s *writebackService) Resolve(ctx context.Context, req *clusterpb.ResolveRe
 
 // DiscardMount removes a mount together with its pending changes.
 func (s *writebackService) DiscardMount(ctx context.Context, req *clusterpb.DiscardMountRequest) (*clusterpb.DiscardMountReply, error) {
-	if err := s.master.linearize(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	return s.master.unmount(ctx, metastore.RemoveMount{Header: s.header(), Path: req.GetPath()}, true)
+	return s.core.Unmount(ctx, metastore.RemoveMount{Header: s.core.Header(), Path: req.GetPath()}, true)
 }

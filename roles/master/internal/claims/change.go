@@ -3,6 +3,8 @@ package claims
 import (
 	"context"
 	"slices"
+
+	"goosefs/roles/master/internal/nspath"
 )
 
 // Change is something that may add names.
@@ -20,7 +22,7 @@ func (change *Change) conflicts(c Claim, contains func(path string) bool) bool {
 	if change.Client == c.Client || change.Claim != "" && change.Claim == c.ID {
 		return false
 	}
-	return slices.ContainsFunc(change.Names, contains) || slices.ContainsFunc(change.Trees, func(p string) bool { return contains(p) || within(c.Path, p) })
+	return slices.ContainsFunc(change.Names, contains) || slices.ContainsFunc(change.Trees, func(p string) bool { return contains(p) || nspath.Within(c.Path, p) })
 }
 
 // Admit returns when no claim of another client is in the way of a change. None is given until done is called. The caller must hold

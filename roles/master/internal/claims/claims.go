@@ -11,9 +11,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
+
+	"goosefs/roles/master/internal/nspath"
 )
 
 const (
@@ -33,7 +34,7 @@ type Claim struct {
 	Path   string // clean
 }
 
-func (c Claim) contains(p string) bool { return within(p, c.Path) }
+func (c Claim) contains(p string) bool { return nspath.Within(p, c.Path) }
 
 // Options are what a Table needs of its master.
 type Options struct {
@@ -105,7 +106,7 @@ func (t *Table) add(c Claim) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, h := range t.held {
-		if h.ID == c.ID || within(h.Path, c.Path) || within(c.Path, h.Path) {
+		if h.ID == c.ID || nspath.Within(h.Path, c.Path) || nspath.Within(c.Path, h.Path) {
 			return false
 		}
 	}
@@ -180,10 +181,4 @@ func (t *Table) saveAll() error {
 	}
 	t.mu.Unlock()
 	return t.options.Save(all)
-}
-
-// within reports whether a path is a directory or below it.
-func within(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, dir)
-	return ok && (rest == "" || rest[0] == '/' || dir == "/")
 }

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"path"
 	"time"
+
+	"goosefs/roles/master/internal/nspath"
 )
 
 // leaseKept is how long a lease is remembered after its end. Meanwhile it can be renewed or, if it was broken, its directory gets no other.
@@ -119,7 +121,7 @@ func (t *Table) Break(client string, a Added) (end time.Time) {
 	}
 	if a.Below != "" {
 		for dir := range t.leases {
-			if within(dir, a.Below) {
+			if nspath.Within(dir, a.Below) {
 				a.In = append(a.In, dir)
 			}
 		}

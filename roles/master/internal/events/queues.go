@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/ufs"
 )
 
@@ -41,7 +42,7 @@ func (q Queues) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	current := map[int64]subscription{}
-	for going := true; going; going = pause(ctx, mountsEvery) {
+	for going := true; going; going = sleep.For(ctx, mountsEvery) {
 		former := current
 		current = make(map[int64]subscription, len(former))
 		for _, m := range q.Mounts() {
@@ -65,7 +66,7 @@ func (q Queues) subscribe(ctx context.Context, uri string, options map[string]st
 	queue, err := q.Open(uri, options)
 	for ; err != nil; queue, err = q.Open(uri, options) {
 		log.Warn("cannot open the queue of bucket events", "err", err)
-		if !pause(ctx, mostPause) {
+		if !sleep.For(ctx, mostPause) {
 			return
 		}
 	}
@@ -86,12 +87,12 @@ func (q Queues) keepReceiving(ctx context.Context, queue ufs.EventQueue, log *sl
 		n, err := q.receive(ctx, queue, log)
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot receive bucket events", "err", err)
-			pause(ctx, wait)
+			sleep.For(ctx, wait)
 			wait = min(2*wait, mostPause)
 			continue
 		}
 		if wait = leastPause; n == 0 {
-			pause(ctx, emptyEvery-time.Since(began))
+			sleep.For(ctx, emptyEvery-time.Since(began))
 		}
 	}
 }
@@ -118,14 +119,4 @@ func (q Queues) receive(ctx context.Context, queue ufs.EventQueue, log *slog.Log
 		return 0, nil
 	}
 	return len(taken), queue.Delete(ctx, taken)
-}
-
-// pause returns after d, or false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

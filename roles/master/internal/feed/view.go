@@ -1,9 +1,8 @@
 package feed
 
 import (
-	"strings"
-
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/wire/clusterpb"
 )
 
@@ -35,7 +34,7 @@ func (v view) of(c metastore.Change) *clusterpb.FeedChange {
 }
 
 func (v view) shows(p metastore.Place, dir bool) bool {
-	if p.In.Path == v.root || below(p.In.Path, v.root) {
+	if p.In.Path == v.root || nspath.Below(p.In.Path, v.root) {
 		return v.mayList(p.In)
 	}
 	return p.Path() == v.root && (dir || v.mayList(p.In))
@@ -48,9 +47,9 @@ func (v view) fromAbove(c metastore.Change) *clusterpb.FeedChange {
 	}
 	switch renamed := c.Kind == metastore.Renamed; {
 	case !c.Populated:
-	case c.Kind == metastore.Removed && below(v.root, c.Entry.Path()), renamed && below(v.root, c.From.Path()):
+	case c.Kind == metastore.Removed && nspath.Below(v.root, c.Entry.Path()), renamed && nspath.Below(v.root, c.From.Path()):
 		return seen(clusterpb.FeedChange_REMOVE)
-	case renamed && below(v.root, c.Entry.Path()):
+	case renamed && nspath.Below(v.root, c.Entry.Path()):
 		if n := v.rootNow(); n != nil {
 			created := seen(clusterpb.FeedChange_CREATE)
 			created.Dir, created.Populated, created.Length = n.Dir, n.Dir, n.Length
@@ -58,10 +57,4 @@ func (v view) fromAbove(c metastore.Change) *clusterpb.FeedChange {
 		}
 	}
 	return nil
-}
-
-// below reports whether p is strictly below dir.
-func below(p, dir string) bool {
-	rest, ok := strings.CutPrefix(p, dir)
-	return ok && rest != "" && (dir == "/" || rest[0] == '/')
 }

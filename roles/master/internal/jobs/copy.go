@@ -8,13 +8,15 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sync/errgroup"
+
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // copiesAtOnce is how many files of one order are made, completed or removed at the same time.
@@ -38,7 +40,7 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 			return err
 		}
 		there := t.copyOf(f.inode.ID, f.path)
-		if t.job.Kind == metastore.MoveJob && there != nil && persisted(f.inode) && !persisted(*there) {
+		if t.job.Kind == metastore.MoveJob && there != nil && core.Persisted(f.inode) && !core.Persisted(*there) {
 			return t.errorf(syscall.EBUSY, "its copy is only in the cache: write it to its under file system by goosefs fs persist %s, and move again", at)
 		}
 		return nil
@@ -51,14 +53,14 @@ func (t copyTask) find(ctx context.Context, f foundFile) error {
 		if there.Inode != nil && there.Inode.Dir {
 			return nil
 		}
-		return t.Files.MakeDirectories(ctx, at, f.inode.Mode|0o700, t.writeType(at))
+		return t.makeDirectories(ctx, at, f.inode.Mode|0o700, t.writeType(at))
 	case there.Inode != nil && there.Inode.Symlink == f.inode.Symlink:
 		return nil
 	}
 	if err := t.mayTake(ctx, f); err != nil {
 		return err
 	}
-	return t.Files.MakeSymlink(ctx, at, f.inode.Symlink)
+	return t.makeSymlink(ctx, at, f.inode.Symlink)
 }
 
 // mayTake checks that the user may read a file and, for a move, remove it. So a move that cannot end removes nothing.
@@ -75,7 +77,7 @@ func (t copyTask) writeType(at string) pb.WritePType {
 	if o.Write != metastore.NoWritePolicy {
 		return pb.WritePType(o.Write)
 	}
-	return t.Files.WriteTypeIn(path.Dir(at), cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
+	return t.WriteTypeIn(path.Dir(at), cmp.Or(pb.WritePType(o.DefaultWrite), pb.WritePType_MUST_CACHE))
 }
 
 // copyOf is the complete copy of a file; nil: there is none.
@@ -125,7 +127,7 @@ func atOnce(n int, do func(i int)) {
 func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clusterpb.CopyTarget, error) {
 	n, at, err := t.Store.Get(src.GetFileId())
 	if err == nil && at != src.GetPath() {
-		err = pathErr("copy", src.GetPath(), syscall.ESTALE)
+		err = fserr.Path("copy", src.GetPath(), syscall.ESTALE)
 	}
 	if err != nil {
 		return nil, err
@@ -135,7 +137,7 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 	}
 	to := t.target(at)
 	kind := t.writeType(to)
-	if t.job.Kind == metastore.MoveJob && persisted(n) && !writesThrough(kind) {
+	if t.job.Kind == metastore.MoveJob && core.Persisted(n) && !core.WritesThrough(kind) {
 		kind = pb.WritePType_CACHE_THROUGH // it must not become easier to lose
 	}
 	o := &pb.CreateFilePOptions{WriteType: &kind}
@@ -145,12 +147,12 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 	if placed, err := t.placed(ctx, to, n); placed || err != nil {
 		return nil, err
 	}
-	head := t.Leader.HeaderOf(ctx)
+	head := t.HeaderOf(ctx, nil)
 	if t.job.Kind == metastore.MoveJob && (t.Rights.Disabled || t.Rights.Superusers.Has(t.job.User)) {
 		head.User, head.Group = n.Owner, n.Group
 	}
-	info, err := t.Files.Create(ctx, metastore.CreateFile{
-		Header: head, Path: to, Mode: n.Mode, BlockSize: n.BlockSize, Recursive: true, Persisted: writesThrough(kind), CopyOf: n.ID,
+	info, err := t.CreateFile(ctx, metastore.CreateFile{
+		Header: head, Path: to, Mode: n.Mode, BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
 	}, o)
 	if err != nil || info.GetCompleted() {
 		return nil, err
@@ -168,7 +170,7 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 // placed completes a copy that has its name in its under file system, but not yet here: a leader before this one was about to.
 func (t copyTask) placed(ctx context.Context, to string, n metastore.Inode) (bool, error) {
 	r, err := t.Store.Resolve(to)
-	if err != nil || !isWriteThrough(r) || r.Inode.CopyOf != n.ID || r.Inode.Version == "" {
+	if err != nil || !core.IsWriteThrough(r) || r.Inode.CopyOf != n.ID || r.Inode.Version == "" {
 		return false, err
 	}
 	err = t.completeOne(ctx, &clusterpb.CopyTarget{FileId: r.Inode.ID, Path: to}, n.Length)
@@ -185,8 +187,8 @@ func (t copyTask) complete(ctx context.Context, done []donePiece) {
 		if p.err == nil {
 			p.err = t.completeOne(ctx, p.GetCopy(), p.GetLength())
 		}
-		if p.err != nil && lastsForever(errnoOf(p.err)) {
-			t.Files.RemoveUnfinished(ctx, p.GetCopy().GetFileId())
+		if p.err != nil && lastsForever(fserr.Errno(p.err)) {
+			t.RemoveUnfinished(ctx, p.GetCopy().GetFileId())
 		}
 	})
 }
@@ -207,7 +209,8 @@ func (t copyTask) completeOne(ctx context.Context, to *clusterpb.CopyTarget, len
 	if pb.WritePType(to.GetWriteType()) == pb.WritePType_ASYNC_THROUGH {
 		o.AsyncPersistOptions = &pb.ScheduleAsyncPersistencePOptions{}
 	}
-	return t.Files.Complete(ctx, &pb.CompleteFilePRequest{Path: &to.Path, InodeId: &to.FileId, Options: o})
+	_, err = t.CompleteFile(ctx, &pb.CompleteFilePRequest{Path: &to.Path, InodeId: &to.FileId, Options: o})
+	return err
 }
 
 func (copyTask) impossible() error { return nil }
@@ -225,7 +228,7 @@ func (t copyTask) finish(ctx context.Context) error {
 	p := t.mu.load.Done()
 	t.mu.Unlock()
 	p.Cursor = cmp.Or(p.Cursor, t.job.Path)
-	if _, err := t.Leader.ProposeNew(ctx, metastore.AdvanceJob{Header: t.Leader.Header(), ID: t.job.ID, Progress: p}); err != nil {
+	if _, err := t.record(ctx, metastore.AdvanceJob{Header: t.Header(), ID: t.job.ID, Progress: p}); err != nil {
 		return err
 	}
 	t.job.Progress = p
@@ -235,7 +238,7 @@ func (t copyTask) finish(ctx context.Context) error {
 // removeSource removes each file whose copy is there, and then the directories, which must be empty by then. What was added or
 // changed since it was copied stays.
 func (t copyTask) removeSource(ctx context.Context) error {
-	walk := fileWalk{Options: &t.Options, since: t.Now(), directories: true}
+	walk := fileWalk{Core: t.Core, since: t.Now(), directories: true}
 	var directories []foundFile
 	removals, within := errgroup.WithContext(ctx)
 	removals.SetLimit(copiesAtOnce)
@@ -274,11 +277,11 @@ func (t copyTask) removeSource(ctx context.Context) error {
 func (t copyTask) isMoved(f foundFile) bool {
 	if f.inode.Symlink == "" {
 		there := t.copyOf(f.inode.ID, f.path)
-		if !f.inode.Completed || there == nil || persisted(*there) {
+		if !f.inode.Completed || there == nil || core.Persisted(*there) {
 			return f.inode.Completed && there != nil
 		}
-		_, cached := t.Workers.Locate(there.ID, there.Length, there.BlockSize, t.StripeSize)
-		return !persisted(f.inode) && cached >= there.Length
+		_, cached := t.Workers.Locate(there.ID, there.Length, there.BlockSize, t.Options.StripeSize)
+		return !core.Persisted(f.inode) && cached >= there.Length
 	}
 	r, err := t.Store.Resolve(t.target(f.path))
 	return err == nil && r.Inode != nil && r.Inode.Symlink == f.inode.Symlink
@@ -287,10 +290,32 @@ func (t copyTask) isMoved(f foundFile) bool {
 func (t copyTask) removeOne(ctx context.Context, f foundFile) error {
 	err := t.Rights.Allow(ctx, &pb.DeletePRequest{Path: &f.path})
 	if err == nil {
-		err = t.Files.Delete(ctx, metastore.Delete{Header: t.Leader.Header(), Path: f.path, IfID: f.inode.ID})
+		err = t.Remove(ctx, metastore.Delete{Header: t.Header(), Path: f.path, IfID: f.inode.ID})
 	}
-	if isGone(err) {
+	if fserr.IsGone(err) {
 		return nil
 	}
+	return err
+}
+
+// makeDirectories makes a directory and its missing parents, if the job's user may.
+func (t copyTask) makeDirectories(ctx context.Context, p string, mode uint32, kind pb.WritePType) error {
+	req := &pb.CreateDirectoryPRequest{Path: &p, Options: &pb.CreateDirectoryPOptions{
+		Recursive: new(true), AllowExists: new(true), Mode: core.PermissionsOf(mode), WriteType: &kind,
+	}}
+	if err := t.Rights.Allow(ctx, req); err != nil {
+		return err
+	}
+	_, err := t.CreateDirectory(ctx, req)
+	return err
+}
+
+// makeSymlink does the same for a symbolic link.
+func (t copyTask) makeSymlink(ctx context.Context, p, target string) error {
+	req := &pb.CreateSymlinkPRequest{Link: &p, Options: &pb.CreateSymlinkPOptions{Target: &target, CreateParent: new(true)}}
+	if err := t.Rights.Allow(ctx, req); err != nil {
+		return err
+	}
+	_, err := t.CreateSymlink(ctx, req)
 	return err
 }

@@ -12,11 +12,14 @@ import (
 	"goosefs/internal/shares"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/snapshots"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+	"goosefs/wire/pb"
 )
 
 // loadTask caches the files of a tree.
@@ -43,7 +46,7 @@ func (t loadTask) find(ctx context.Context, f foundFile) error {
 
 // fetchable reports whether a file has bytes that workers can fetch.
 func fetchable(f foundFile) bool {
-	return f.inode.Length > 0 && persisted(f.inode) && f.dir.Mount.ID != 0
+	return f.inode.Length > 0 && core.Persisted(f.inode) && f.dir.Mount.ID != 0
 }
 
 func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
@@ -60,7 +63,7 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
 	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
-	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.StripeSize, most, int(t.job.Options.Replicas))
+	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.Options.StripeSize, most, int(t.job.Options.Replicas))
 }
 
 func (t loadTask) another(p *loading.Piece) int64 {
@@ -78,7 +81,7 @@ func (t loadTask) begin(_ context.Context, m *clusterpb.LoadOrder, pieces []*loa
 		m.Pieces = append(m.Pieces, &clusterpb.LoadPiece{Source: src, Offset: p.Range.Off, Length: p.Range.Len})
 		if !slices.ContainsFunc(m.Mounts, func(known *clusterpb.FileSource) bool { return known.GetMountId() == src.GetMountId() }) {
 			mount, _ := snapshots.SourceOf(t.Store, t.Store.MountAt(p.File.Path), "")
-			uri, options := t.Paths.Source(mount)
+			uri, options, _ := t.Sources.ForWorkers(mount)
 			m.Mounts = append(m.Mounts, &clusterpb.FileSource{MountId: src.GetMountId(), Ufs: uri, Options: options})
 		}
 	}
@@ -115,7 +118,7 @@ func (t loadTask) finish(ctx context.Context) error {
 		t.mu.Lock()
 		t.planned.tally, t.planned.again = workers.Tally{}, true
 		t.mu.Unlock()
-		if err := t.pass(ctx, fileWalk{Options: &t.Options}, ""); err != nil {
+		if err := t.pass(ctx, fileWalk{Core: t.Core}, ""); err != nil {
 			return err
 		}
 	}
@@ -129,15 +132,15 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	t.mu.Lock()
 	newest := t.planned.newest
 	t.mu.Unlock()
-	demand := shares.NewDemand(t.Paths.Shares())
-	err = fileWalk{Options: &t.Options}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
+	demand := shares.NewDemand(t.Settings.Shares())
+	err = fileWalk{Core: t.Core}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
 			missing, all = missing+t.Workers.Uncached(n.ID, n.Length), all+n.Length
 			demand.Add(f.path, n.Length)
 		}
 		return nil
 	})
-	if isGone(err) {
+	if fserr.IsGone(err) {
 		return 0, 0, nil
 	}
 	_, capacity := t.Workers.Loaders()
@@ -149,15 +152,15 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 
 // StartLoad starts a job that caches the files at and below a path.
 func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest) (*clusterpb.Job, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	err := notNegative("load", req.GetPath(), int64(req.GetReplicas()), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), req.GetExpiresMs())
 	if err != nil {
 		return nil, err
 	}
-	age := s.Paths.AgeFor(req.GetPath(), req.SyncIntervalMs)
-	r, err := s.Paths.Stat(ctx, req.GetPath(), age)
+	age := s.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	r, err := s.Metadata.Stat(ctx, req.GetPath(), age)
 	if err != nil {
 		return nil, err
 	}
@@ -165,13 +168,13 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 		return nil, r.Absent("load")
 	}
 	if r.Inode.Symlink != "" {
-		return nil, linkError("load", r.Path, r.Inode.Symlink)
+		return nil, core.LinkError("load", r.Path, r.Inode.Symlink)
 	}
-	head := s.Leader.HeaderOf(ctx)
-	head.User = cmp.Or(s.Leader.Actor(ctx), head.User)
+	head := s.HeaderOf(ctx, nil)
+	head.User = cmp.Or(s.Actor(ctx), head.User)
 	ms := int64(-1)
 	if age >= 0 {
-		ms = age.Milliseconds()
+		ms = time.Duration(age).Milliseconds()
 	}
 	return s.start(ctx, metastore.StartJob{Header: head, Kind: metastore.LoadJob, Path: r.Path, Options: metastore.JobOptions{
 		Replicas: req.GetReplicas(), Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: ms,

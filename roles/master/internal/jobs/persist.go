@@ -7,6 +7,9 @@ import (
 	"slices"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/roles/master/loading"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -18,7 +21,7 @@ type persistTask struct{ *treeJob }
 func (persistTask) find(context.Context, foundFile) error { return nil }
 
 func (t persistTask) plan(f foundFile) (*loading.File, []loading.Range) {
-	return t.planWholeFile(f, persisted(f.inode))
+	return t.planWholeFile(f, core.Persisted(f.inode))
 }
 
 func (t persistTask) another(p *loading.Piece) int64 {
@@ -30,7 +33,7 @@ func (t persistTask) begin(ctx context.Context, order *clusterpb.LoadOrder, piec
 	ctx, cancel := context.WithCancel(t.asUser(ctx))
 	defer cancel()
 	t.sending.Go(func() { // no worker says that the order is still being worked on
-		for pause(ctx, t.PersistEvery) {
+		for sleep.For(ctx, t.Options.PersistEvery) {
 			t.mu.Lock()
 			t.mu.load.Hear(order.GetBatch(), t.Now())
 			t.mu.Unlock()
@@ -46,7 +49,7 @@ func (t persistTask) persist(ctx context.Context, file *clusterpb.FileSource) er
 	if err := t.Rights.Allow(ctx, &pb.ScheduleAsyncPersistencePRequest{Path: &file.Path}); err != nil {
 		return err
 	}
-	return t.Files.Persist(ctx, file.GetPath())
+	return t.Persist(ctx, file.GetPath())
 }
 
 func (persistTask) complete(context.Context, []donePiece) {}
@@ -57,13 +60,13 @@ func (persistTask) finish(context.Context) error { return nil }
 
 // StartPersist starts a job that writes what is only cached at and below a path to the under file system.
 func (s *Service) StartPersist(ctx context.Context, req *clusterpb.StartPersistRequest) (*clusterpb.Job, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if err := notNegative("persist", req.GetPath(), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth()); err != nil {
 		return nil, err
 	}
-	r, err := s.Paths.Stat(ctx, req.GetPath(), AsKnown)
+	r, err := s.Metadata.Stat(ctx, req.GetPath(), metasync.CachedOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -71,11 +74,11 @@ func (s *Service) StartPersist(ctx context.Context, req *clusterpb.StartPersistR
 	case r.Inode == nil:
 		return nil, r.Absent("persist")
 	case r.Inode.Symlink != "":
-		return nil, linkError("persist", r.Path, r.Inode.Symlink)
+		return nil, core.LinkError("persist", r.Path, r.Inode.Symlink)
 	}
-	start := metastore.StartJob{Header: s.Leader.HeaderOf(ctx), Kind: metastore.PersistJob, Path: r.Path, Options: metastore.JobOptions{
+	start := metastore.StartJob{Header: s.HeaderOf(ctx, nil), Kind: metastore.PersistJob, Path: r.Path, Options: metastore.JobOptions{
 		Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: -1,
 	}}
-	start.User = cmp.Or(s.Leader.Actor(ctx), start.User)
+	start.User = cmp.Or(s.Actor(ctx), start.User)
 	return s.start(ctx, start, req.GetOperation())
 }

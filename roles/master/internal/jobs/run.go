@@ -2,10 +2,14 @@ package jobs
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
 
@@ -19,8 +23,9 @@ const (
 // the log in steps: another leader goes on from there, and does again only what was done since.
 type Service struct {
 	clusterpb.UnimplementedJobsServer
-	Options
-	waking chan struct{} // a token: there is something to do
+	*core.Core
+	record func(context.Context, writeback.Command, ...string) (*metastore.Result, error) // logs the state of a job
+	waking chan struct{}                                                                  // a token: there is something to do
 
 	mu struct {
 		sync.Mutex
@@ -29,7 +34,9 @@ type Service struct {
 }
 
 // New returns a service that does no job before [Service.Run].
-func New(o Options) *Service { return &Service{Options: o, waking: make(chan struct{}, 1)} }
+func New(co *core.Core) *Service {
+	return &Service{Core: co, record: co.Propose, waking: make(chan struct{}, 1)}
+}
 
 // Wake has the runner look for new jobs.
 func (s *Service) Wake() {
@@ -99,11 +106,11 @@ func (s *Service) underway(id int64) *treeJob {
 // end says in the log how a job ended, for as long as it takes to say it.
 func (s *Service) end(ctx context.Context, id int64, status metastore.JobStatus, reason string) {
 	for ctx.Err() == nil {
-		_, err := s.Leader.ProposeNew(ctx, metastore.EndJob{Header: s.Leader.Header(), ID: id, Status: status, Reason: reason})
+		_, err := s.record(ctx, metastore.EndJob{Header: s.Header(), ID: id, Status: status, Reason: reason})
 		if err == nil || refused(err) {
 			return
 		}
-		pause(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 	}
 }
 
@@ -111,4 +118,10 @@ func (s *Service) end(ctx context.Context, id int64, status metastore.JobStatus,
 func (s *Service) Loaded(req *clusterpb.LoadedRequest) bool {
 	l := s.underway(req.GetJob())
 	return l != nil && l.told(req)
+}
+
+// refused reports whether a command has failed permanently.
+func refused(err error) bool {
+	_, said := errors.AsType[*metastore.Error](err)
+	return said
 }

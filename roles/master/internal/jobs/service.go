@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
@@ -15,7 +16,7 @@ import (
 // start logs a job, and describes it.
 func (s *Service) start(ctx context.Context, c metastore.StartJob, operation []byte) (*clusterpb.Job, error) {
 	copy(c.OpID[:], operation)
-	result, err := s.Leader.ProposeNew(ctx, c)
+	result, err := s.record(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -26,14 +27,14 @@ func (s *Service) start(ctx context.Context, c metastore.StartJob, operation []b
 // notNegative checks the options of a job.
 func notNegative(op, p string, options ...int64) error {
 	if slices.Min(options) < 0 {
-		return pathErr(op, p, syscall.EINVAL)
+		return fserr.Path(op, p, syscall.EINVAL)
 	}
 	return nil
 }
 
 // GetJob tells how far a job is.
 func (s *Service) GetJob(ctx context.Context, req *clusterpb.GetJobRequest) (*clusterpb.Job, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	return s.job(ctx, req.GetId())
@@ -46,7 +47,7 @@ func (s *Service) job(ctx context.Context, id int64) (*clusterpb.Job, error) {
 		return nil, err
 	}
 	if !s.maySee(ctx, j) {
-		return nil, &metastore.Error{Text: fmt.Sprintf("Job %d is another user's", id), Err: pathErr("job", j.Path, syscall.EACCES)}
+		return nil, &metastore.Error{Text: fmt.Sprintf("Job %d is another user's", id), Err: fserr.Path("job", j.Path, syscall.EACCES)}
 	}
 	return s.describe(j), nil
 }
@@ -59,7 +60,7 @@ func (s *Service) maySee(ctx context.Context, j metastore.Job) bool {
 
 // ListJobs lists the jobs that the caller may see.
 func (s *Service) ListJobs(ctx context.Context, _ *clusterpb.ListJobsRequest) (*clusterpb.JobList, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	list := &clusterpb.JobList{}
@@ -73,7 +74,7 @@ func (s *Service) ListJobs(ctx context.Context, _ *clusterpb.ListJobsRequest) (*
 
 // CancelJob ends a job. What it has cached stays. One that has ended stays as it is.
 func (s *Service) CancelJob(ctx context.Context, req *clusterpb.CancelJobRequest) (*clusterpb.Job, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if _, err := s.job(ctx, req.GetId()); err != nil {
@@ -93,8 +94,8 @@ func (s *Service) endCanceled(ctx context.Context, id int64) error {
 		defer l.logging.Unlock()
 		l.noteProgress(ctx)
 	}
-	_, err := s.Leader.ProposeNew(ctx, metastore.EndJob{Header: s.Leader.HeaderOf(ctx), ID: id, Status: metastore.JobCanceled})
-	if err != nil && errnoOf(err) != syscall.EALREADY {
+	_, err := s.record(ctx, metastore.EndJob{Header: s.HeaderOf(ctx, nil), ID: id, Status: metastore.JobCanceled})
+	if err != nil && fserr.Errno(err) != syscall.EALREADY {
 		return err
 	}
 	if l != nil {
@@ -106,7 +107,7 @@ func (s *Service) endCanceled(ctx context.Context, id int64) error {
 // noteProgress says in the log how far a job is that is about to be canceled: what is done behind the cursor counts, too, for
 // nobody goes on with it.
 func (l *treeJob) noteProgress(ctx context.Context) {
-	_, err := l.Leader.ProposeNew(ctx, metastore.AdvanceJob{Header: l.Leader.Header(), ID: l.job.ID, Progress: l.progress()})
+	_, err := l.record(ctx, metastore.AdvanceJob{Header: l.Header(), ID: l.job.ID, Progress: l.progress()})
 	if err != nil && !refused(err) {
 		l.Log.Warn("cannot record how far a canceled job was", "job", l.job.ID, "err", err)
 	}

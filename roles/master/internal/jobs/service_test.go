@@ -9,23 +9,20 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/writeback"
 	"goosefs/test/wait"
 )
 
 // recordingLeader keeps the types of the commands that are proposed.
 type recordingLeader struct {
-	Leader
 	afterFirst func()
 
 	mu       sync.Mutex
 	proposed []string
 }
 
-func (*recordingLeader) Term() uint64                              { return 1 }
-func (*recordingLeader) Header() metastore.Header                  { return metastore.Header{} }
-func (*recordingLeader) HeaderOf(context.Context) metastore.Header { return metastore.Header{} }
-
-func (r *recordingLeader) ProposeNew(_ context.Context, c Command) (*metastore.Result, error) {
+func (r *recordingLeader) record(_ context.Context, c writeback.Command, _ ...string) (*metastore.Result, error) {
 	r.mu.Lock()
 	r.proposed = append(r.proposed, fmt.Sprintf("%T", c))
 	first := len(r.proposed) == 1
@@ -45,7 +42,8 @@ func (r *recordingLeader) commands() []string {
 // The periodic entry counts only the files before the cursor, so it would lower the final count.
 func TestNoProgressIsLoggedDuringACancellation(t *testing.T) {
 	leader := &recordingLeader{}
-	s := New(Options{Leader: leader})
+	s := New(&core.Core{Now: time.Now})
+	s.record = leader.record
 	l := newTreeJob(t.Context(), s, metastore.Job{ID: 1, Progress: metastore.JobProgress{Cursor: "/b"}})
 	l.job.Progress.Cursor = "/a" // as last logged
 	s.mu.begun = map[int64]*treeJob{1: l}

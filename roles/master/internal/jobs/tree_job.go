@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/loading"
 	"goosefs/roles/master/workers"
+	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
 )
 
@@ -92,7 +95,7 @@ func newTreeJob(ctx context.Context, s *Service, job metastore.Job) *treeJob {
 	if limits.Batch <= 0 {
 		limits.Batch = jobBatch
 	}
-	l.mu.load, l.mu.sent, l.mu.hosts = loading.New(limits, job.Progress, int64(s.Leader.Term())<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
+	l.mu.load, l.mu.sent, l.mu.hosts = loading.New(limits, job.Progress, int64(s.TermNumber())<<ordersBits), make(map[int64]sentOrder), make(map[int64]string)
 	switch job.Kind {
 	case metastore.CopyJob, metastore.MoveJob:
 		l.task = copyTask{l}
@@ -137,7 +140,7 @@ func (l *treeJob) giveUp() {
 // work returns when all files are done or have failed, with an error if that makes no sense any more.
 func (l *treeJob) work() error {
 	defer l.sending.Wait()
-	walk := fileWalk{Options: &l.Options, directories: l.job.Options.Target != ""}
+	walk := fileWalk{Core: l.Core, directories: l.job.Options.Target != ""}
 	if age := l.job.Options.MaxAge; age >= 0 {
 		walk.since = time.UnixMilli(l.job.Created - age)
 	}
@@ -227,7 +230,7 @@ func (l *treeJob) doAll(found <-chan foundFile) error {
 // errorf is why the job ends.
 func (l *treeJob) errorf(errno syscall.Errno, format string, args ...any) error {
 	op := map[metastore.JobKind]string{metastore.LoadJob: "load", metastore.CopyJob: "copy", metastore.MoveJob: "move", metastore.PersistJob: "persist"}[l.job.Kind]
-	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: pathErr(op, l.job.Path, errno)}
+	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: fserr.Path(op, l.job.Path, errno)}
 }
 
 // broken is why the job cannot be done as it was meant.
@@ -341,7 +344,7 @@ func (l *treeJob) endLocked(order int64, index int, err error) {
 		l.mu.load.End(order, index, "", false, l.Now())
 		return
 	}
-	l.mu.load.End(order, index, err.Error(), lastsForever(errnoOf(err)), l.Now())
+	l.mu.load.End(order, index, err.Error(), lastsForever(fserr.Errno(err)), l.Now())
 }
 
 // told takes what a worker tells of an order. It is false if nobody waits for that any more.
@@ -383,7 +386,7 @@ func failureOf(p *clusterpb.LoadedPiece) error {
 	if p.GetFailure() == "" {
 		return nil
 	}
-	return &metastore.Error{Text: p.GetFailure(), Err: pathErr("job", "", syscall.Errno(p.GetErrno()))}
+	return &metastore.Error{Text: p.GetFailure(), Err: fserr.Path("job", "", syscall.Errno(p.GetErrno()))}
 }
 
 // lastsForever says of what a file could not be loaded, or copied, for that time alone does not mend it.
@@ -416,7 +419,7 @@ func (l *treeJob) advance() {
 	if p.Cursor == l.job.Progress.Cursor {
 		return
 	}
-	_, err := l.Leader.ProposeNew(l.ctx, metastore.AdvanceJob{Header: l.Leader.Header(), ID: l.job.ID, Progress: p})
+	_, err := l.record(l.ctx, metastore.AdvanceJob{Header: l.Header(), ID: l.job.ID, Progress: p})
 	switch {
 	case err == nil:
 		l.job.Progress = p
@@ -427,7 +430,10 @@ func (l *treeJob) advance() {
 
 // asUser makes calls those of the user that started the job.
 func (l *treeJob) asUser(ctx context.Context) context.Context {
-	return l.Leader.ActFor(ctx, l.job.User)
+	if l.Options.Auth.Scheme == auth.NOSASL {
+		return ctx
+	}
+	return core.ActingFor(ctx, l.job.User)
 }
 
 // planWholeFile plans f as one piece for one worker, or as none if the job is done with it already.

@@ -8,10 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
-
-	"golang.org/x/sync/errgroup"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/metasync"
 )
 
 const (
@@ -22,16 +25,16 @@ const (
 // fileWalk goes through the files of a tree, and brings into the namespace what is not known of it, or has not been compared with
 // the under file system since a time. It enters only the directories that the user of its context may list.
 type fileWalk struct {
-	*Options
+	*core.Core
 	since       time.Time // zero: what is known is believed
 	directories bool      // inOrder finds them, too
 }
 
-func (w fileWalk) maxAge() time.Duration {
+func (w fileWalk) maxAge() metasync.MaxAge {
 	if w.since.IsZero() {
-		return AnyAge
+		return metasync.AnyAge
 	}
-	return max(AnyAge, w.Now().Sub(w.since))
+	return max(metasync.AnyAge, metasync.MaxAge(w.Now().Sub(w.since)))
 }
 
 // look makes sure that the children of a directory are known. Where a mount begins, all that is below it may come in one listing.
@@ -40,11 +43,11 @@ func (w fileWalk) look(ctx context.Context, p string, begins bool) (metastore.Re
 		return metastore.Resolution{}, err
 	}
 	if begins && w.Rights.Check(ctx, access.ListTree, p) == nil {
-		if err := w.Paths.LoadTree(ctx, p, w.maxAge()); err != nil {
+		if _, err := w.Metadata.LoadTree(ctx, p, w.maxAge()); err != nil {
 			return metastore.Resolution{}, err
 		}
 	}
-	r, err := w.Paths.List(ctx, p, w.maxAge())
+	_, r, err := w.Metadata.Prepare(ctx, p, w.maxAge())
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")
 	}
@@ -80,7 +83,7 @@ type foundFile struct {
 
 // inOrder calls do for the files at and below p that come after cursor, in the order of the tree.
 func (w fileWalk) inOrder(ctx context.Context, p, cursor string, do func(foundFile) error) error {
-	r, err := w.Paths.Stat(ctx, p, w.maxAge())
+	r, err := w.Metadata.Stat(ctx, p, w.maxAge())
 	if err != nil {
 		return err
 	}
@@ -120,7 +123,7 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 		if ctx.Err() != nil {
 			return err
 		}
-		if isGone(err) {
+		if fserr.IsGone(err) {
 			return nil // it went away meanwhile
 		}
 		return do(foundFile{path: p, err: err})
@@ -147,7 +150,7 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 		}
 		return do(foundFile{dir: r, path: path.Join(p, n.Name), inode: *n})
 	})
-	if isGone(err) {
+	if fserr.IsGone(err) {
 		return nil
 	}
 	return err
@@ -184,7 +187,7 @@ func (w fileWalk) count(ctx context.Context, p string, files, bytes *atomic.Int6
 			}
 			return list(at, begins)
 		})
-		if isGone(err) {
+		if fserr.IsGone(err) {
 			return nil
 		}
 		return err
@@ -198,13 +201,13 @@ func loadable(n *metastore.Inode) bool { return !n.Dir && n.Symlink == "" && n.C
 
 // AnyStored reports whether match holds for a file at or below p whose bytes workers can fetch. A tree that is gone has none.
 func (s *Service) AnyStored(ctx context.Context, p string, match func(p string, n *metastore.Inode) bool) (found bool, err error) {
-	err = fileWalk{Options: &s.Options}.inOrder(ctx, p, "", func(f foundFile) error {
+	err = fileWalk{Core: s.Core}.inOrder(ctx, p, "", func(f foundFile) error {
 		if found = f.err == nil && loadable(&f.inode) && fetchable(f) && match(f.path, &f.inode); found {
 			return fs.SkipAll
 		}
 		return nil
 	})
-	if found || isGone(err) {
+	if found || fserr.IsGone(err) {
 		return found, nil
 	}
 	return false, err

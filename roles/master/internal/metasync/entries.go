@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire"
 )
@@ -21,7 +23,7 @@ func (l *Syncer) describe(ctx context.Context, u ufs.UFS, dir metastore.Resoluti
 	}
 	allowed := sync.OnceValue(func() bool { return l.leader.AwaitFormat(ctx, metastore.MetadataFormat) })
 	return keeper.Describe(ctx, dir.Rel, infos, began, func(info ufs.Info) bool {
-		r, err := l.store.Resolve(child(dir.Path, info.Name))
+		r, err := l.store.Resolve(nspath.Child(dir.Path, info.Name))
 		return err == nil && !r.Pending && (r.Inode == nil || needsDescription(r.Inode, info, lookup)) && allowed()
 	})
 }
@@ -80,7 +82,7 @@ type listedPage struct {
 // omit notes an entry that is not shown.
 func (p *listedPage) omit(info ufs.Info) {
 	p.omitted.add(info)
-	if errnoOf(info.Omitted) != syscall.ENOENT {
+	if fserr.Errno(info.Omitted) != syscall.ENOENT {
 		p.seen.keep(info.Name)
 	}
 }

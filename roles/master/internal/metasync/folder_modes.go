@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
@@ -43,7 +44,7 @@ func (l *Syncer) followMode(ctx context.Context, look *writeback.Look, dir metas
 	if scheme.Folder(dir.Mount.UFS) == "" || !l.leader.KnowsFormat(2) {
 		return nil
 	}
-	at := child(dir.Path, now.Name)
+	at := nspath.Child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	n := r.Inode
 	if err != nil || n == nil || r.Pending || !n.Dir || n.MountID != 0 || NotInUFS(*n) {

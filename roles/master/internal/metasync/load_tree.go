@@ -10,11 +10,14 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
-
-	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -30,7 +33,7 @@ func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded boo
 	if err != nil || r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || NotInUFS(*r.Inode) || r.Unstored || len(r.Mount.Intents) > 0 {
 		return false, err
 	}
-	src, err := l.leader.Source(r.Mount)
+	src, err := l.sources.Get(r.Mount)
 	if err != nil || !src.Flat() {
 		return false, err
 	}
@@ -41,7 +44,7 @@ func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded boo
 	if !known.flatPays() {
 		return false, nil
 	}
-	leading, err := l.leader.Term()
+	leading, err := l.leader.TermContext()
 	if err != nil {
 		return false, err
 	}
@@ -55,7 +58,7 @@ func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded boo
 		}
 		return err
 	})
-	if errno := errnoOf(err); Outdated(err) || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+	if errno := fserr.Errno(err); Outdated(err) || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 		return false, nil // one by one, each is compared with what it is by now
 	}
 	return err == nil, err
@@ -87,7 +90,7 @@ func (l *Syncer) countKnown(r metastore.Resolution, max MaxAge) (k knownTree, er
 		todo = todo[:len(todo)-1]
 		for after, full := "", true; full; {
 			page, err := l.store.List(dir, after, listPage)
-			if errnoOf(err) == syscall.ENOENT {
+			if fserr.Errno(err) == syscall.ENOENT {
 				break // it was removed meanwhile
 			}
 			if err != nil {
@@ -116,7 +119,7 @@ func (l *Syncer) countKnown(r metastore.Resolution, max MaxAge) (k knownTree, er
 type treeListing struct {
 	*Syncer
 	root   metastore.Resolution
-	source Source
+	source *sources.Source
 	ufs    ufs.UFS
 	header metastore.Header // of the beginning: what is seen is no older
 	began  time.Time
@@ -139,7 +142,7 @@ type listedDirectory struct {
 }
 
 // syncFlat lists all that is below r at once.
-func (l *Syncer) syncFlat(ctx context.Context, src Source, r metastore.Resolution) error {
+func (l *Syncer) syncFlat(ctx context.Context, src *sources.Source, r metastore.Resolution) error {
 	look, err := l.leader.Look(ctx, r.Path)
 	if err != nil {
 		return err
@@ -154,7 +157,7 @@ func (l *Syncer) syncFlat(ctx context.Context, src Source, r metastore.Resolutio
 	err = src.CallFor(ctx, TreeLimit, func(ctx context.Context, u ufs.UFS) error {
 		flat, able := u.(ufs.Flat)
 		if !able {
-			refused = pathErr("list", r.Path, syscall.ENOENT)
+			refused = fserr.Path("list", r.Path, syscall.ENOENT)
 			return nil
 		}
 		t.ufs = u
@@ -200,7 +203,7 @@ func (t *treeListing) add(info ufs.Info) {
 	dir.infos = append(dir.infos, info)
 	t.kept++
 	if info.Dir {
-		t.open = append(t.open, &listedDirectory{path: child(dir.path, info.Name), rel: rel, depth: depth + 1})
+		t.open = append(t.open, &listedDirectory{path: nspath.Child(dir.path, info.Name), rel: rel, depth: depth + 1})
 	}
 }
 
@@ -294,7 +297,7 @@ func (t *treeListing) unlessReplaced(err error) error {
 
 // movedMeanwhile is the error of a listing whose directory got another name in the under file system.
 func movedMeanwhile(p string) error {
-	return &metastore.Error{Text: p + " has another name in the under file system by now", Err: pathErr("list", p, syscall.ESTALE)}
+	return &metastore.Error{Text: p + " has another name in the under file system by now", Err: fserr.Path("list", p, syscall.ESTALE)}
 }
 
 // WalkTree makes sure that all below r is known, no older than max, directory by directory.
@@ -312,7 +315,7 @@ func (l *Syncer) WalkTree(ctx context.Context, r metastore.Resolution, max MaxAg
 			if !c.Dir || c.Persistence == metastore.NotPersisted {
 				continue
 			}
-			below, err := l.store.Resolve(child(r.Path, c.Name))
+			below, err := l.store.Resolve(nspath.Child(r.Path, c.Name))
 			if err == nil {
 				err = l.WalkTree(ctx, below, max)
 			}

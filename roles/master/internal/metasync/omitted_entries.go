@@ -11,6 +11,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
 
@@ -32,7 +33,7 @@ func (o *omittedEntries) add(info ufs.Info) {
 	if len(o.examples) == maxExamples {
 		return
 	}
-	if errnoOf(info.Omitted) == syscall.EILSEQ { // the reason names it
+	if fserr.Errno(info.Omitted) == syscall.EILSEQ { // the reason names it
 		o.examples = append(o.examples, reasonOf(info.Omitted))
 		return
 	}
@@ -45,7 +46,7 @@ func reasonOf(err error) string {
 	if errors.As(err, &reason) && reason.Text != "" {
 		return reason.Text
 	}
-	return errnoOf(err).Error()
+	return fserr.Errno(err).Error()
 }
 
 // String is "" if all is shown.
@@ -83,7 +84,7 @@ func (l *Syncer) recordOmitted(ctx context.Context, r metastore.Resolution, o *o
 		l.log.Warn("entries of a directory are not shown", "path", r.Path, "summary", text)
 		set.SetXattr = map[string][]byte{omittedXattr: []byte(text)}
 	}
-	if !l.leader.KnowsFormat(2) || l.leader.DiskFull() {
+	if !l.leader.KnowsFormat(2) || l.leader.CheckDiskSpace() != nil {
 		return nil // the log has said it
 	}
 	_, err := l.leader.Propose(ctx, set, r.Path)

@@ -59,7 +59,7 @@ func (l *Syncer) Loader() refresh.Loader { return refreshLoader{l} }
 type refreshLoader struct{ sync *Syncer }
 
 func (r refreshLoader) Read(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.UFS) error) error {
-	src, err := r.sync.leader.Source(m)
+	src, err := r.sync.sources.Get(m)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (r refreshLoader) Read(ctx context.Context, m metastore.Mount, read func(co
 }
 
 func (r refreshLoader) Flat(m metastore.Mount) bool {
-	src, err := r.sync.leader.Source(m)
+	src, err := r.sync.sources.Get(m)
 	return err == nil && src.Flat()
 }
 

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -40,10 +43,10 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		}
 		asked = target
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, AnyAge, l.now()) == upToDate }
-		err = l.leader.AwaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
+		err = l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 			return l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.SyncPath(ctx, target) })
 		})
-		if max > 0 && l.leader.OutOfReach(err) {
+		if max > 0 && sources.OutOfReach(err) {
 			return l.lastKnown(p, err, enough)
 		}
 		if err != nil {
@@ -121,10 +124,10 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 		return r, nil
 	}
 	enough := func(r metastore.Resolution) bool { return max > 0 && l.ListingFresh(r, AnyAge) }
-	err := l.leader.AwaitSource(ctx, r.Mount, enough(r), func(ctx context.Context) error {
+	err := l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
 	})
-	if max > 0 && l.leader.OutOfReach(err) {
+	if max > 0 && sources.OutOfReach(err) {
 		return l.lastKnown(r.Path, err, enough)
 	}
 	if err != nil {
@@ -139,7 +142,7 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 // share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as
 // long as this master leads.
 func (l *Syncer) share(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
-	leading, err := l.leader.Term()
+	leading, err := l.leader.TermContext()
 	if err != nil {
 		return err
 	}
@@ -176,7 +179,7 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string) error {
 	if err != nil {
 		return err
 	}
-	src, err := l.leader.Source(parent.Mount)
+	src, err := l.sources.Get(parent.Mount)
 	if err != nil {
 		return err
 	}
@@ -204,7 +207,7 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string) error {
 	switch {
 	case err == nil:
 		load.Entries = []metastore.Entry{EntryOf(info)}
-	case errnoOf(err) != syscall.ENOENT && errnoOf(err) != syscall.ENOTDIR:
+	case fserr.Errno(err) != syscall.ENOENT && fserr.Errno(err) != syscall.ENOTDIR:
 		return err
 	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
 		load.Gone = []metastore.Gone{{Name: name, ID: before.Inode.ID}}
@@ -225,8 +228,8 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	}
 	var result *metastore.Result
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
-		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(child(r.Path, e.Name)) })
-		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(child(r.Path, g.Name)) })
+		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
+		c.Gone = slices.DeleteFunc(c.Gone, func(g metastore.Gone) bool { return settled(nspath.Child(r.Path, g.Name)) })
 		if metastore.FormatOf(c) > 1 && (r.Mount.ReadOnly || !l.leader.KnowsFormat(metastore.LogFormat)) { // only renames care
 			for i := range c.Entries {
 				c.Entries[i].Archived = false
@@ -254,7 +257,7 @@ func (l *Syncer) syncDirectory(ctx context.Context, p string) error {
 		case err == nil:
 			return nil
 		case Outdated(err):
-		case (errnoOf(err) == syscall.ENOENT || errnoOf(err) == syscall.ENOTDIR) && r.Inode != nil && r.Inode.MountID == 0:
+		case (fserr.Errno(err) == syscall.ENOENT || fserr.Errno(err) == syscall.ENOTDIR) && r.Inode != nil && r.Inode.MountID == 0:
 			// It is gone, or no directory any more: that is for its parent's source to say.
 			if err := l.SyncPath(ctx, p); err != nil {
 				return err
@@ -269,8 +272,8 @@ func (l *Syncer) syncDirectory(ctx context.Context, p string) error {
 
 // rootError: that a mount's own root is not there is a failure of the mount, not an answer about a path.
 func rootError(r metastore.Resolution, err error) error {
-	if errno := errnoOf(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
-		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", r.Path, err), Err: pathErr("list", r.Path, syscall.EIO)}
+	if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", r.Path, err), Err: fserr.Path("list", r.Path, syscall.EIO)}
 	}
 	return err
 }
@@ -295,7 +298,7 @@ func AwaitsKeys(store *metastore.Store, r metastore.Resolution) bool {
 
 // readDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards.
 func (l *Syncer) readDirectory(ctx context.Context, look *writeback.Look, r metastore.Resolution, mayBeAbsent bool) error {
-	src, err := l.leader.Source(r.Mount)
+	src, err := l.sources.Get(r.Mount)
 	if err != nil {
 		return err
 	}
@@ -309,7 +312,7 @@ func (l *Syncer) readDirectory(ctx context.Context, look *writeback.Look, r meta
 	err = src.CallFor(ctx, ListLimit, func(ctx context.Context, u ufs.UFS) (err error) {
 		began := time.Now()
 		for info, err := range u.List(ctx, r.Rel) {
-			if errnoOf(err) == syscall.ENOENT && (mayBeAbsent || AwaitsKeys(l.store, r)) {
+			if fserr.Errno(err) == syscall.ENOENT && (mayBeAbsent || AwaitsKeys(l.store, r)) {
 				break
 			}
 			if err != nil {
@@ -356,11 +359,11 @@ func Outdated(err error) bool {
 	if !errors.As(err, &refused) {
 		return false
 	}
-	errno := errnoOf(err)
+	errno := fserr.Errno(err)
 	return errno == syscall.ESTALE || errno == syscall.ENOENT || errno == syscall.ENOTDIR
 }
 
 // ChangesTooOften is the error of a look that was overtaken again and again.
 func ChangesTooOften(op, p string) error {
-	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: pathErr(op, p, syscall.EAGAIN)}
+	return &metastore.Error{Text: fmt.Sprintf("Path %q keeps changing, try again.", p), Err: fserr.Path(op, p, syscall.EAGAIN)}
 }

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/events"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -68,7 +69,7 @@ func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 		return err
 	}
 	info, err := l.statKey(ctx, r, marker)
-	switch errno := errnoOf(err); {
+	switch errno := fserr.Errno(err); {
 	case err == nil:
 		return l.enterKey(ctx, look, top, p, info)
 	case errno == syscall.ENOENT:
@@ -83,7 +84,7 @@ func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 
 // statKey fails as [ufs.KeyReader.StatKey] does.
 func (l *Syncer) statKey(ctx context.Context, r metastore.Resolution, marker bool) (info ufs.Info, err error) {
-	src, err := l.leader.Source(r.Mount)
+	src, err := l.sources.Get(r.Mount)
 	if err != nil {
 		return info, err
 	}

@@ -5,17 +5,13 @@ package metasync
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"log/slog"
-	"strings"
-	"syscall"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/refresh"
+	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
-	"goosefs/ufs"
 )
 
 // ListLimit is the longest listing of one directory.
@@ -23,8 +19,8 @@ const ListLimit = 10 * time.Minute
 
 // Leader is what a [Syncer] needs of its master.
 type Leader interface {
-	// Term returns a context that ends with the leadership, or why this master cannot answer. NotLeader is that error after the end.
-	Term() (context.Context, error)
+	// TermContext returns a context that ends with the leadership, or why this master cannot answer. NotLeader is that error after the end.
+	TermContext() (context.Context, error)
 	NotLeader() error
 	// Go starts a goroutine that the master waits for when it stops.
 	Go(run func())
@@ -38,32 +34,17 @@ type Leader interface {
 	// KnowsFormat reports whether all masters know a format of the journal. AwaitFormat gives them time to say so.
 	KnowsFormat(format int) bool
 	AwaitFormat(ctx context.Context, format int) bool
-	DiskFull() bool
+	CheckDiskSpace() error
 
 	// Look begins a look at entries of a directory, see [writeback.Look].
 	Look(ctx context.Context, dir string) (*writeback.Look, error)
-	Source(m metastore.Mount) (Source, error)
-	// AwaitSource runs a lookup, and repeats it during a short outage of the source unless it is optional.
-	AwaitSource(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error
-	// OutOfReach reports whether an error is a [Source.Failure].
-	OutOfReach(err error) bool
-}
-
-// Source is the under file system of one mount.
-type Source interface {
-	// Call runs a call about one object, and CallFor one that may take up to a limit.
-	Call(ctx context.Context, call func(context.Context, ufs.UFS) error) error
-	CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error
-	// Flat reports whether it is a [ufs.Flat].
-	Flat() bool
-	// Failure is the error for clients when it cannot be asked.
-	Failure(cause error) error
 }
 
 // Options are those of a [Syncer].
 type Options struct {
 	Store     *metastore.Store
 	Leader    Leader
+	Sources   *sources.Pool
 	BlockSize int64     // of the files that are found
 	Since     time.Time // if set, nothing from before it is fresh
 	Now       func() time.Time
@@ -74,6 +55,7 @@ type Options struct {
 type Syncer struct {
 	store     *metastore.Store
 	leader    Leader
+	sources   *sources.Pool
 	blockSize int64
 	now       func() time.Time
 	log       *slog.Logger
@@ -84,20 +66,9 @@ type Syncer struct {
 // New returns a Syncer.
 func New(o Options) *Syncer {
 	return &Syncer{
-		store: o.Store, leader: o.Leader, blockSize: o.BlockSize, now: o.Now, log: o.Log, flights: newFlights(), atStart: startSync{since: o.Since},
+		store: o.Store, leader: o.Leader, sources: o.Sources, blockSize: o.BlockSize, now: o.Now, log: o.Log, flights: newFlights(), atStart: startSync{since: o.Since},
 	}
 }
 
 // AskingForTree is how many callers wait for the listing of a tree that is under way.
 func (l *Syncer) AskingForTree(at string) int { return l.flights.askers("tree " + at) }
-
-func child(dir, name string) string { return strings.TrimSuffix(dir, "/") + "/" + name }
-
-func errnoOf(err error) syscall.Errno {
-	errno, _ := errors.AsType[syscall.Errno](err)
-	return errno
-}
-
-func pathErr(op, p string, errno syscall.Errno) *fs.PathError {
-	return &fs.PathError{Op: op, Path: p, Err: errno}
-}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -30,7 +31,7 @@ func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.
 	if !able || asked.inVain.Load() >= mostInVain || !l.leader.KnowsFormat(2) {
 		return nil
 	}
-	at := child(dir.Path, now.Name)
+	at := nspath.Child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
 	if err != nil || r.Inode == nil || r.Pending || !SameButVersion(r.Inode, now) {
 		return err

@@ -61,7 +61,7 @@ func chooseAborted(stalled []idleUpload, limit time.Duration, workers []*cluster
 
 // Collect aborts the uploads that their clients have abandoned, until ctx ends. Their parts would fill the cache.
 func (s *Service) Collect(ctx context.Context) {
-	limit := s.AbandonedAfter
+	limit := s.abandonedAfter
 	for {
 		select {
 		case <-ctx.Done():
@@ -69,14 +69,14 @@ func (s *Service) Collect(ctx context.Context) {
 		case <-time.After(limit / stalledShare / 4):
 		}
 		var stalled []idleUpload
-		for u := range multiparts(s.Store, "/", metastore.Multipart{}) {
-			if idle := s.Now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {
-				stalled = append(stalled, idleUpload{u, idle, bytesOf(s.Store, u)})
+		for u := range multiparts(s.core.Store, "/", metastore.Multipart{}) {
+			if idle := s.core.Now().Sub(time.UnixMilli(u.Touched)); idle > limit/stalledShare {
+				stalled = append(stalled, idleUpload{u, idle, bytesOf(s.core.Store, u)})
 			}
 		}
-		for _, u := range chooseAborted(stalled, limit, s.Workers.Status(s.Now())) {
-			if _, err := s.Leader.Propose(ctx, metastore.AbortMultipart{Header: s.Leader.Header(), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
-				s.Log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner, "idle", u.idle.Round(time.Second), "bytes", u.bytes)
+		for _, u := range chooseAborted(stalled, limit, s.core.Workers.Status(s.core.Now())) {
+			if _, err := s.core.ProposeReserved(ctx, metastore.AbortMultipart{Header: s.core.Header(), Path: u.Path, Upload: u.ID, IfTouched: u.Touched}); err == nil {
+				s.core.Log.Info("aborted an abandoned multipart upload", "path", u.Path, "user", u.Owner, "idle", u.idle.Round(time.Second), "bytes", u.bytes)
 			}
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
@@ -15,30 +17,30 @@ import (
 // DeleteObject removes a file, or the object that a directory is. ENOENT says that there is none.
 // Write-back removes only the version that is known, so the call fails unless the under file system tells which it has now.
 func (s *Service) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	c := metastore.Delete{Header: withOperation(s.Leader.Header(), req.GetOperation()), Path: req.GetPath()}
+	c := metastore.Delete{Header: core.WithOperation(s.core.Header(), req.GetOperation()), Path: req.GetPath()}
 	var r metastore.Resolution
 	var err error
-	if !s.Leader.Applied(c.OpID) {
+	if !s.core.Applied(c.OpID) {
 		switch r, err = s.lookUpPresent(ctx, c.Path, req.GetDirectory(), req); {
 		case err != nil:
 			return nil, err
 		case r.Inode == nil || r.Inode.Dir != req.GetDirectory() || !r.Inode.Dir && !isObject(r.Inode):
-			return nil, refusal("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+			return nil, fserr.New("delete", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
 		case req.GetIfMatch() != "" && !matches(r.Inode, req.GetIfMatch()):
 			return nil, errCondition("delete", r.Path)
 		case req.GetIfMatch() != "" || r.Inode.Dir:
 			c.IfID = r.Inode.ID
 		}
 	}
-	switch err = s.Leader.Remove(ctx, c); {
+	switch err = s.core.Remove(ctx, c); {
 	case err == nil:
 		s.removeImplied(ctx, path.Dir(path.Clean(c.Path)))
-	case errnoOf(err) == syscall.ESTALE && req.GetIfMatch() != "":
+	case fserr.Errno(err) == syscall.ESTALE && req.GetIfMatch() != "":
 		err = errCondition("delete", c.Path)
-	case errnoOf(err) == syscall.ENOTEMPTY && req.GetDirectory():
+	case fserr.Errno(err) == syscall.ENOTEMPTY && req.GetDirectory():
 		err = s.unmark(ctx, r)
 	}
 	return &clusterpb.ObjectsReply{}, err
@@ -58,15 +60,15 @@ func (s *Service) unmark(ctx context.Context, dir metastore.Resolution) error {
 
 // lookUpPresent compares a path with the under file system, and checks the request again: what is found may belong to another user.
 func (s *Service) lookUpPresent(ctx context.Context, p string, directory bool, req any) (metastore.Resolution, error) {
-	r, err := s.Store.Resolve(p)
+	r, err := s.core.Store.Resolve(p)
 	if err == nil && r.Pending && !directory {
-		err = explainParked(r.Path, s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
+		err = explainParked(r.Path, s.core.WithLog(func(l *writeback.Log) error { return l.AwaitComparable(ctx, r) }))
 	}
 	if err == nil {
-		r, err = s.Paths.Stat(ctx, p, Present)
+		r, err = s.stat(ctx, p, presentAge)
 	}
 	if err == nil {
-		err = s.Rights.Allow(ctx, req)
+		err = s.core.Rights.Allow(ctx, req)
 	}
 	return r, err
 }
@@ -75,9 +77,9 @@ func (s *Service) lookUpPresent(ctx context.Context, p string, directory bool, r
 // purpose, and the caller may. What stays is only listed as an empty object, so failures do not count. It goes on above a directory that is
 // gone already: a concurrent lookup drops one that the bucket lacks, and leaves its parents.
 func (s *Service) removeImplied(ctx context.Context, dir string) {
-	caller := s.Leader.HeaderOf(ctx)
+	caller := s.core.HeaderOf(ctx, nil)
 	for ; path.Dir(dir) != "/"; dir = path.Dir(dir) {
-		chain, _, whole, err := s.Store.Chain(dir)
+		chain, _, whole, err := s.core.Store.Chain(dir)
 		if err != nil {
 			return
 		}
@@ -85,14 +87,14 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 			continue
 		}
 		n, parent := &chain[len(chain)-1], &chain[len(chain)-2]
-		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.Paths.HasSettings(dir) {
+		if n.Children > 0 || !n.Implied(parent, caller.User, caller.Group) || s.core.Settings.SetAt(dir) {
 			return
 		}
-		if s.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil || s.madeOnPurpose(ctx, dir) {
+		if s.core.Rights.Allow(ctx, &pb.DeletePRequest{Path: &dir}) != nil || s.madeOnPurpose(ctx, dir) {
 			return
 		}
-		err = s.Leader.Remove(ctx, metastore.Delete{Header: s.Leader.Header(), Path: dir, IfID: n.ID})
-		if err != nil && errnoOf(err) != syscall.ENOENT {
+		err = s.core.Remove(ctx, metastore.Delete{Header: s.core.Header(), Path: dir, IfID: n.ID})
+		if err != nil && fserr.Errno(err) != syscall.ENOENT {
 			return
 		}
 	}
@@ -101,7 +103,7 @@ func (s *Service) removeImplied(ctx context.Context, dir string) {
 // madeOnPurpose reports whether a directory is more than a part of keys: a bucket tells that by its marker. In doubt it is.
 // A marker with attributes outlives [Service.unmark], so then the namespace decides, as it does for other sources.
 func (s *Service) madeOnPurpose(ctx context.Context, dir string) bool {
-	r, err := s.Store.Resolve(dir)
+	r, err := s.core.Store.Resolve(dir)
 	if err != nil || r.Inode == nil {
 		return err != nil
 	}
@@ -109,7 +111,7 @@ func (s *Service) madeOnPurpose(ctx context.Context, dir string) bool {
 		return !r.Inode.MadeForKeys()
 	}
 	var marker ufs.MarkerKind
-	bucket, err := s.Paths.Bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) (err error) {
+	bucket, err := s.bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) (err error) {
 		marker, err = b.MarkerOf(ctx, r.Rel)
 		return err
 	})

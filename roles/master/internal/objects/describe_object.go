@@ -4,24 +4,25 @@ import (
 	"context"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // DescribeObject tells the headers and tags of a version. Those of an object that did not come by a put are read from its bucket once,
 // and then kept with the version.
 func (s *Service) DescribeObject(ctx context.Context, req *clusterpb.DescribeObjectRequest) (*clusterpb.DescribedObject, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitPlace(ctx, req.GetPath()) }); err != nil {
+	if err := s.core.WithLog(func(l *writeback.Log) error { return l.AwaitPlace(ctx, req.GetPath()) }); err != nil {
 		return nil, err
 	}
-	r, err := s.Store.Resolve(req.GetPath())
+	r, err := s.core.Store.Resolve(req.GetPath())
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func (s *Service) DescribeObject(ctx context.Context, req *clusterpb.DescribeObj
 	}
 	if r.Inode.Description() == nil && d.GetRead() || r.Inode.Description() != nil && !proto.Equal(d, describeObject(r.Inode)) {
 		if err := s.keep(ctx, r, d); err != nil {
-			s.Log.Debug("cannot keep the headers of an object; they are read again", "path", r.Path, "err", err)
+			s.core.Log.Debug("cannot keep the headers of an object; they are read again", "path", r.Path, "err", err)
 		}
 	}
 	return &clusterpb.DescribedObject{Description: d, Plain: !bucket}, nil
@@ -46,10 +47,10 @@ func (s *Service) describe(ctx context.Context, r metastore.Resolution, present 
 	d = describeObject(n)
 	headers := n.Description() == nil || present && d.GetRead()
 	if n.Persistence != metastore.Persisted || !headers && !present {
-		bucket, err = s.Paths.Bucket(ctx, r.Mount, nil)
+		bucket, err = s.bucket(ctx, r.Mount, nil)
 		return d, bucket, err
 	}
-	bucket, err = s.Paths.Bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) error {
+	bucket, err = s.bucket(ctx, r.Mount, func(ctx context.Context, b ufs.HeaderKeeper) error {
 		if headers {
 			h, err := b.Headers(ctx, ufs.Object{Name: r.Rel, Version: ufs.Version(n.Version)})
 			if err != nil {
@@ -71,7 +72,7 @@ func (s *Service) describe(ctx context.Context, r metastore.Resolution, present 
 		}
 		return err
 	})
-	if errnoOf(err) == syscall.ENOENT {
+	if fserr.Errno(err) == syscall.ENOENT {
 		err = errReplaced(r.Path)
 	}
 	return d, bucket, err
@@ -83,8 +84,8 @@ func (s *Service) keep(ctx context.Context, r metastore.Resolution, d *clusterpb
 	if err != nil {
 		return err
 	}
-	_, err = s.Leader.ProposeNew(ctx, metastore.SetAttribute{
-		Header: s.Leader.Header(), Path: r.Path, IfID: r.Inode.ID, FromSource: true,
+	_, err = s.core.Propose(ctx, metastore.SetAttribute{
+		Header: s.core.Header(), Path: r.Path, IfID: r.Inode.ID, FromSource: true,
 		SetXattr: map[string][]byte{metastore.DescriptionXattr: metastore.DescriptionValue(r.Inode.ID, encoded)},
 	})
 	return err

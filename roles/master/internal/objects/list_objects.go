@@ -7,6 +7,9 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -18,15 +21,15 @@ const (
 
 // ListObjects lists a page of a tree. ENOENT says that the path is no directory.
 func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsRequest) (*clusterpb.ObjectPage, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	if strings.Contains(req.GetPrefix(), "/") {
-		return nil, refusal("list", req.GetPath(), syscall.EINVAL, "The prefix %q has a slash", req.GetPrefix())
+		return nil, fserr.New("list", req.GetPath(), syscall.EINVAL, "The prefix %q has a slash", req.GetPrefix())
 	}
 	l := &keyWalk{
 		prefix: req.GetPrefix(), delimiter: req.GetDelimiter(), from: max(req.GetFrom(), req.GetPrefix()), limit: min(max(int(req.GetLimit()), 0), maxListed),
-		children: s.Store.ListByKey,
+		children: s.core.Store.ListByKey,
 		open:     func(key string) (*metastore.Inode, error) { return s.openDirectory(ctx, req, key) },
 	}
 	root, err := l.open("")
@@ -34,7 +37,7 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 		return nil, err
 	}
 	if root == nil {
-		return nil, refusal("list", req.GetPath(), syscall.ENOENT, "There is no directory %s", req.GetPath())
+		return nil, fserr.New("list", req.GetPath(), syscall.ENOENT, "There is no directory %s", req.GetPath())
 	}
 	if req.GetItself() {
 		l.addDirectory(root, "")
@@ -48,15 +51,15 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 // openDirectory has the names of a directory of a listing known, if the caller may see them. It is nil if it is gone.
 func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsRequest, key string) (*metastore.Inode, error) {
 	p := path.Clean(req.GetPath() + "/" + key)
-	age := Usual
+	age := usualAge
 	if req.GetContinued() && strings.HasPrefix(req.GetFrom(), key) {
-		age = AnyAge
+		age = metasync.AnyAge
 	}
-	r, err := s.Paths.List(ctx, p, age)
+	r, err := s.list(ctx, p, age)
 	if err != nil || r.Inode == nil || !r.Inode.Dir {
 		return nil, err
 	}
-	if err := s.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p}); err != nil {
+	if err := s.core.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p}); err != nil {
 		return nil, err
 	}
 	return r.Inode, s.checkComplete(ctx, r)
@@ -64,14 +67,14 @@ func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsR
 
 // checkComplete refuses a directory in which a bucket has objects that the listing would leave out.
 func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution) error {
-	omitted := s.Paths.Omitted(dir.Inode)
+	omitted := string(dir.Inode.Xattr[access.OmittedXattr])
 	if omitted == "" {
 		return nil
 	}
-	if bucket, err := s.Paths.Bucket(ctx, dir.Mount, nil); err != nil || !bucket {
+	if bucket, err := s.bucket(ctx, dir.Mount, nil); err != nil || !bucket {
 		return err
 	}
-	return refusal("list", dir.Path, syscall.EEXIST, "The listing of %s would not be complete: %s. List it at the source, or rename those keys there "+
+	return fserr.New("list", dir.Path, syscall.EEXIST, "The listing of %s would not be complete: %s. List it at the source, or rename those keys there "+
 		"and run goosefs fs ls -f %s", dir.Path, omitted, dir.Path)
 }
 

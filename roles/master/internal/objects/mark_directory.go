@@ -5,21 +5,24 @@ import (
 	"strings"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // MarkDirectory makes an object of a directory.
 func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	r, err := s.Paths.Stat(ctx, req.GetPath(), Usual)
+	r, err := s.stat(ctx, req.GetPath(), usualAge)
 	if err != nil {
 		return nil, err
 	}
@@ -27,12 +30,12 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 	if err != nil {
 		return nil, err
 	}
-	h := withOperation(s.Leader.HeaderOf(ctx), req.GetOperation())
+	h := core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation())
 	switch {
-	case s.Leader.Applied(h.OpID), r.Inode == nil && req.GetCreate() && s.Leader.KnowsFormat(ctx, metastore.ImpliedFormat):
+	case s.core.Applied(h.OpID), r.Inode == nil && req.GetCreate() && s.core.AwaitFormat(ctx, metastore.ImpliedFormat):
 		err = s.makeDirectory(ctx, metastore.PutObject{Header: h, Path: r.Path, Description: description, Dir: true, Implies: true})
 	case r.Inode == nil || !r.Inode.Dir:
-		err = refusal("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
+		err = fserr.New("put", r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
 	case req.GetExclusive():
 		err = errCondition("put", r.Path)
 	case r.Inode.Description() != nil && proto.Equal(wire.DecodeDescription(r.Inode.Description()), req.GetDescription()):
@@ -48,35 +51,35 @@ func (s *Service) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirector
 
 // makeDirectory makes a directory that is an object. A bucket gets its marker, and none for its parents.
 func (s *Service) makeDirectory(ctx context.Context, c metastore.PutObject) error {
-	storing := s.storing(ctx, c.Path)
-	c.Persist = storing != Never && s.Store.MountAt(c.Path).ID != 0
-	admitted, err := s.Rules.AdmitName(ctx, c.Path)
+	storing := s.writeType(ctx, c.Path)
+	c.Persist = core.Persists(storing) && s.core.Store.MountAt(c.Path).ID != 0
+	admitted, err := s.core.AdmitName(ctx, c.Path)
 	if err != nil {
 		return err
 	}
 	defer admitted()
 	touched := []string{c.Path}
-	if !s.Leader.Applied(c.OpID) {
-		r, err := s.lookUpName(ctx, c.Path, AsKnown, false)
+	if !s.core.Applied(c.OpID) {
+		r, err := s.lookUpName(ctx, c.Path, metasync.CachedOnly, false)
 		if err == nil {
-			err = s.Rights.Allow(ctx, &pb.CreateDirectoryPRequest{Path: &c.Path})
+			err = s.core.Rights.Allow(ctx, &pb.CreateDirectoryPRequest{Path: &c.Path})
 		}
 		if err == nil && c.Persist {
-			err = s.Rules.CheckStoredName(c.Path, true)
+			err = s.core.CheckName("put", c.Path, true)
 		}
 		if err != nil {
 			return err
 		}
 		touched = r.Missing()
 	}
-	result, err := s.Leader.Change(ctx, writeback.Change{
+	result, err := s.core.Change(ctx, writeback.Change{
 		Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Touched: touched,
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
-	if err != nil || storing != First {
+	if err != nil || !core.WritesThrough(storing) {
 		return err
 	}
-	return explainParked(c.Path, s.Leader.WithLog(func(l *writeback.Log) error { return l.AwaitDir(ctx, result.Inode.ID) }))
+	return explainParked(c.Path, s.core.WithLog(func(l *writeback.Log) error { return l.AwaitDir(ctx, result.Inode.ID) }))
 }
 
 // setMark gives a directory the attributes by which it is an object, or is none any more. Its bucket gets or loses the marker first.
@@ -87,8 +90,8 @@ func (s *Service) setMark(ctx context.Context, dir metastore.Resolution, marked 
 		}
 	}
 	c.Path, c.IfID = dir.Path, dir.Inode.ID
-	_, err := s.Leader.Change(ctx, writeback.Change{
-		Path: c.Path, Header: s.Leader.Header(), CacheOnly: true, Touched: []string{c.Path},
+	_, err := s.core.Change(ctx, writeback.Change{
+		Path: c.Path, Header: s.core.Header(), CacheOnly: true, Touched: []string{c.Path},
 		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 	})
 	return err
@@ -98,19 +101,19 @@ func (s *Service) storeMark(ctx context.Context, dir metastore.Resolution, marke
 	if dir.Inode.Persistence == metastore.NotPersisted || dir.Inode.MountID != 0 {
 		return nil
 	}
-	if bucket, err := s.Paths.Bucket(ctx, dir.Mount, nil); err != nil || !bucket {
+	if bucket, err := s.bucket(ctx, dir.Mount, nil); err != nil || !bucket {
 		return err
 	}
 	now, err := s.settled(ctx, dir)
 	if err != nil {
 		return err
 	}
-	return s.Leader.WithLog(func(l *writeback.Log) error { return l.SetMarker(ctx, now, marked) })
+	return s.core.WithLog(func(l *writeback.Log) error { return l.SetMarker(ctx, now, marked) })
 }
 
 // settled resolves a path again when its source has it under that name. ESTALE says that something else has the path by then.
 func (s *Service) settled(ctx context.Context, r metastore.Resolution) (metastore.Resolution, error) {
-	err := s.Leader.WithLog(func(l *writeback.Log) error {
+	err := s.core.WithLog(func(l *writeback.Log) error {
 		if r.Pending || r.Rel != strings.TrimPrefix(strings.TrimPrefix(r.Path, r.Mount.Path), "/") {
 			return l.AwaitPath(ctx, r.Mount, r.Path)
 		}
@@ -119,7 +122,7 @@ func (s *Service) settled(ctx context.Context, r metastore.Resolution) (metastor
 	if err != nil {
 		return r, explainParked(r.Path, err)
 	}
-	now, err := s.Store.Resolve(r.Path)
+	now, err := s.core.Store.Resolve(r.Path)
 	if err == nil && (now.Inode == nil || now.Inode.ID != r.Inode.ID) {
 		err = errReplaced(r.Path)
 	}
@@ -127,5 +130,5 @@ func (s *Service) settled(ctx context.Context, r metastore.Resolution) (metastor
 }
 
 func errReplaced(p string) error {
-	return refusal("stat", p, syscall.ESTALE, "%s has been replaced or removed", p)
+	return fserr.New("stat", p, syscall.ESTALE, "%s has been replaced or removed", p)
 }

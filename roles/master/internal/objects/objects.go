@@ -3,24 +3,31 @@
 package objects
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
 	"syscall"
-
-	"goosefs/metastore"
-	"goosefs/wire"
-	"goosefs/wire/clusterpb"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/wire"
+	"goosefs/wire/clusterpb"
 )
 
 // Service implements [clusterpb.ObjectsServer] and [clusterpb.DescriptionsServer].
 type Service struct {
 	clusterpb.UnimplementedObjectsServer
 	clusterpb.UnimplementedDescriptionsServer
-	Options
-	admitted admissions
+	core           *core.Core
+	blockSize      int64 // of new files
+	abandonedAfter time.Duration
+	admitted       admissions
+}
+
+// New returns a service that aborts uploads which have got no part for abandonedAfter.
+func New(co *core.Core, abandonedAfter time.Duration) *Service {
+	return &Service{core: co, blockSize: core.RoundBlockSize(0, co.Options.BlockSize), abandonedAfter: abandonedAfter}
 }
 
 // maxDescription is how many bytes the description of an object, an upload or a part may have.
@@ -28,7 +35,7 @@ const maxDescription = 16 << 10
 
 func encodeDescription(p string, d *clusterpb.ObjectDescription) ([]byte, error) {
 	if size := proto.Size(d); size > maxDescription {
-		return nil, refusal("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
+		return nil, fserr.New("put", p, syscall.EINVAL, "The description of %s has %d bytes, at most %d are allowed", p, size, maxDescription)
 	}
 	return proto.Marshal(d)
 }
@@ -46,20 +53,5 @@ func matches(n *metastore.Inode, etag string) bool {
 }
 
 func errCondition(op, p string) error {
-	return refusal(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
-}
-
-func refusal(op, p string, errno syscall.Errno, format string, args ...any) error {
-	return &metastore.Error{Text: fmt.Sprintf(format, args...), Err: &fs.PathError{Op: op, Path: p, Err: errno}}
-}
-
-// withOperation is a header with the caller's operation id.
-func withOperation(h metastore.Header, operation []byte) metastore.Header {
-	copy(h.OpID[:], operation)
-	return h
-}
-
-func errnoOf(err error) syscall.Errno {
-	errno, _ := errors.AsType[syscall.Errno](err)
-	return errno
+	return fserr.New(op, p, syscall.EALREADY, "%s does not meet the condition of the request", p)
 }

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
@@ -76,13 +78,13 @@ func (a *admissions) admit(u uploadKey, length int64, fits func(beside int64) bo
 
 // mayBypass reports whether the bytes for a path can go to its under file system without the cache.
 func (s *Service) mayBypass(ctx context.Context, p string) bool {
-	return s.storing(ctx, p) != Never && s.Store.MountAt(p).ID != 0 && s.Workers.FillParts() && s.Leader.KnowsFormat(ctx, metastore.PartsFormat)
+	return core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0 && s.core.Workers.FillParts() && s.core.AwaitFormat(ctx, metastore.PartsFormat)
 }
 
 // checkFits is EFBIG for an object that is better written as the part [writeback.Whole] of an upload. A smaller one waits for room.
 func (s *Service) checkFits(ctx context.Context, p string, length int64) error {
-	if room := roomOf(s.Workers.Status(s.Now())); room.capacity > 0 && !room.fits(length, 0, s.BlockSize) && s.mayBypass(ctx, p) {
-		return refusal("put", p, syscall.EFBIG, "%s is too large for the cache", p)
+	if room := roomOf(s.core.Workers.Status(s.core.Now())); room.capacity > 0 && !room.fits(length, 0, s.blockSize) && s.mayBypass(ctx, p) {
+		return fserr.New("put", p, syscall.EFBIG, "%s is too large for the cache", p)
 	}
 	return nil
 }
@@ -90,7 +92,7 @@ func (s *Service) checkFits(ctx context.Context, p string, length int64) error {
 // PlacePart decides whether a part goes to the cache or to the under file system. No wait frees the room that an unfinished upload
 // has, so parts get half of the cache at most.
 func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest) (*clusterpb.PartPlace, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	u, err := s.ownUpload(ctx, req.GetPath(), req.GetUpload())
@@ -98,7 +100,7 @@ func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest
 		return nil, err
 	}
 	if number := req.GetNumber(); number < writeback.Whole || number > metastore.MaxPartNumber {
-		return nil, refusal("upload", u.Path, syscall.EINVAL, "Invalid part %d for %s", number, u.Path)
+		return nil, fserr.New("upload", u.Path, syscall.EINVAL, "Invalid part %d for %s", number, u.Path)
 	}
 	if err := s.ownID(ctx, u.Path, req.GetId()); err != nil {
 		return nil, err
@@ -106,29 +108,29 @@ func (s *Service) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest
 	if !s.mayBypass(ctx, u.Path) || req.GetNumber() != writeback.Whole && s.admit(u, req.GetLength()) {
 		return &clusterpb.PartPlace{}, nil
 	}
-	if err := cmp.Or(s.Rules.CheckWritable(u.Path), s.Rules.CheckQuota(ctx, u.Path, max(req.GetLength(), 0))); err != nil { // rather now than when all is written
+	if err := cmp.Or(s.core.CheckWritable("write", u.Path, false), s.core.CheckQuota(ctx, u.Path, max(req.GetLength(), 0))); err != nil { // rather now than when all is written
 		return nil, err
 	}
-	err = s.Leader.WithLog(func(l *writeback.Log) error {
+	err = s.core.WithLog(func(l *writeback.Log) error {
 		_, err := l.BeginPart(ctx, u, req.GetId(), int(req.GetNumber()))
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	m := s.Store.MountAt(u.Path)
-	return &clusterpb.PartPlace{MountId: m.ID, UfsPath: s.Paths.PlaceOfPart(m, req.GetId())}, nil
+	m := s.core.Store.MountAt(u.Path)
+	return &clusterpb.PartPlace{MountId: m.ID, UfsPath: core.PlaceOfPart(m, req.GetId())}, nil
 }
 
 // admit reports whether the cache is to take a part. One of unknown length, which is negative, counts as a block.
 func (s *Service) admit(u metastore.Multipart, length int64) bool {
 	if length < 0 {
-		length = s.BlockSize
+		length = s.blockSize
 	}
-	room := roomOf(s.Workers.Status(s.Now()))
-	fits := func(beside int64) bool { return room.fits(length, max(beside, room.kept), s.BlockSize) }
+	room := roomOf(s.core.Workers.Status(s.core.Now()))
+	fits := func(beside int64) bool { return room.fits(length, max(beside, room.kept), s.blockSize) }
 	return length == 0 || s.admitted.admit(uploadKey{u.Path, u.ID}, length, fits, func(u uploadKey) bool {
-		_, err := s.Store.Multipart(u.path, u.id)
+		_, err := s.core.Store.Multipart(u.path, u.id)
 		return err == nil
 	})
 }

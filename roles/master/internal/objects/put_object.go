@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -19,7 +22,7 @@ const compareWithin = 2 * time.Second
 
 // CheckObject spares a client the upload of bytes that would be refused.
 func (s *Service) CheckObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	c := s.putOf(ctx, req)
@@ -31,7 +34,7 @@ func (s *Service) CheckObject(ctx context.Context, req *clusterpb.PutObjectReque
 
 // PutObject gives a path a new file. If the file is to be in the under file system when it is closed, it returns when it is.
 func (s *Service) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest) (*pb.GetStatusPResponse, error) {
-	if err := s.Leader.Confirm(ctx); err != nil { // a condition may fail without a command
+	if err := s.core.Confirm(ctx); err != nil { // a condition may fail without a command
 		return nil, err
 	}
 	c := s.putOf(ctx, req)
@@ -39,51 +42,52 @@ func (s *Service) PutObject(ctx context.Context, req *clusterpb.PutObjectRequest
 	if n == nil && err == nil {
 		n, err = s.put(ctx, req, c)
 	}
-	if err == nil && n.Persistence == metastore.ToBePersisted && s.storing(ctx, c.Path) == First {
-		err = explainParked(c.Path, s.Leader.AwaitFile(ctx, n.ID, c.Path))
+	if err == nil && n.Persistence == metastore.ToBePersisted && core.WritesThrough(s.writeType(ctx, c.Path)) {
+		err = explainParked(c.Path, s.core.AwaitFile(ctx, n.ID, c.Path))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetStatusPResponse{FileInfo: s.Paths.Describe(n, c.Path)}, nil
+	return &pb.GetStatusPResponse{FileInfo: s.core.InfoAt(n, c.Path)}, nil
 }
 
 // explainParked words a conflict in the under file system. The file has its name by then, so the error must not be that of a refusal.
 func explainParked(p string, err error) error {
-	switch errnoOf(err) {
+	switch fserr.Errno(err) {
 	case syscall.EEXIST, syscall.ESTALE, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY:
 		text := err.Error()
 		if !strings.Contains(text, "fs resolve") {
 			text += "; to choose a version, run goosefs fs resolve " + p
 		}
-		return refusal("put", p, syscall.EBUSY, "%s", text)
+		return fserr.New("put", p, syscall.EBUSY, "%s", text)
 	}
 	return err
 }
 
-func (s *Service) storing(ctx context.Context, p string) Storing {
-	return s.Rules.StoringIn(ctx, path.Dir(p))
+// writeType is that of a new object.
+func (s *Service) writeType(ctx context.Context, p string) pb.WritePType {
+	return s.core.WriteType(ctx, path.Dir(p), pb.WritePType_ASYNC_THROUGH)
 }
 
 // putOf is the command for a request, without its conditions and description.
 func (s *Service) putOf(ctx context.Context, req *clusterpb.PutObjectRequest) metastore.PutObject {
 	p, b := path.Clean(req.GetPath()), req.GetBytes()
 	return metastore.PutObject{
-		Header: withOperation(s.Leader.HeaderOf(ctx), req.GetOperation()), Path: p, Mode: req.GetMode(),
-		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.BlockSize,
-		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: s.storing(ctx, p) != Never && s.Store.MountAt(p).ID != 0,
-		Implies: s.Leader.KnowsFormat(ctx, metastore.ImpliedFormat),
+		Header: core.WithOperation(s.core.HeaderOf(ctx, nil), req.GetOperation()), Path: p, Mode: req.GetMode(),
+		ID: b.GetId(), Length: b.GetSize(), Content: b.GetContent(), BlockSize: s.blockSize,
+		Upload: req.GetUpload(), Parts: req.GetParts(), Persist: core.Persists(s.writeType(ctx, p)) && s.core.Store.MountAt(p).ID != 0,
+		Implies: s.core.AwaitFormat(ctx, metastore.ImpliedFormat),
 	}
 }
 
 // completedBy is the file that the command's upload has become already, if any: a client that got no answer asks again.
 func (s *Service) completedBy(ctx context.Context, c metastore.PutObject) (*metastore.Inode, error) {
-	if c.Upload == 0 || s.Leader.Applied(c.OpID) {
+	if c.Upload == 0 || s.core.Applied(c.OpID) {
 		return nil, nil
 	}
 	_, err := s.ownUpload(ctx, c.Path, c.Upload)
-	if errnoOf(err) == syscall.EIDRM {
-		if r, _ := s.Store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
+	if fserr.Errno(err) == syscall.EIDRM {
+		if r, _ := s.core.Store.Resolve(c.Path); isObject(r.Inode) && describeObject(r.Inode).GetUpload() == c.Upload {
 			return r.Inode, nil
 		}
 	}
@@ -91,13 +95,13 @@ func (s *Service) completedBy(ctx context.Context, c metastore.PutObject) (*meta
 }
 
 func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c metastore.PutObject) (*metastore.Inode, error) {
-	admitted, err := s.Rules.AdmitName(ctx, c.Path)
+	admitted, err := s.core.AdmitName(ctx, c.Path)
 	if err != nil {
 		return nil, err
 	}
 	defer admitted()
 	touched := []string{c.Path}
-	if !s.Leader.Applied(c.OpID) {
+	if !s.core.Applied(c.OpID) {
 		if replacesAny(req, c) {
 			if err := s.compare(ctx, req, c.Path); err != nil {
 				return nil, err
@@ -113,23 +117,23 @@ func (s *Service) put(ctx context.Context, req *clusterpb.PutObjectRequest, c me
 		touched = append(touched, r.Missing()...)
 	}
 	var done func()
-	c.Retention, done = s.Rules.Protect(ctx, c.Path)
+	c.Retention, done = s.core.Protect(ctx, c.Path, false)
 	defer done()
-	joins := slices.ContainsFunc(c.Parts, func(id int64) bool { return s.Store.PartRecord(c.Upload, id) != nil && !s.Store.Cached(id) })
+	joins := slices.ContainsFunc(c.Parts, func(id int64) bool { return s.core.Store.PartRecord(c.Upload, id) != nil && !s.core.Store.Cached(id) })
 	c.Persist = c.Persist || joins
 	for {
-		result, err := s.Leader.Change(ctx, writeback.Change{
+		result, err := s.core.Change(ctx, writeback.Change{
 			Path: c.Path, Header: c.Header, CacheOnly: !c.Persist, Wait: joins, Adds: !joins && (c.Length > 0 || c.Upload != 0), Touched: touched,
 			Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
 		})
-		switch errno := errnoOf(err); {
+		switch errno := fserr.Errno(err); {
 		case err == nil && result.Held != 0: // it has been applied since, and the repetition gets its result
 		case err == nil:
 			return &result.Inode, nil
 		case errno != syscall.EEXIST && errno != syscall.ESTALE:
 			return nil, err
 		case replacesAny(req, c) && joins:
-			return nil, refusal("put", c.Path, syscall.EBUSY, "Another program has just written %s in the under file system: try again", c.Path)
+			return nil, fserr.New("put", c.Path, syscall.EBUSY, "Another program has just written %s in the under file system: try again", c.Path)
 		default: // another writer came first
 			return nil, errCondition("put", c.Path)
 		}
@@ -145,17 +149,17 @@ func replacesAny(req *clusterpb.PutObjectRequest, c metastore.PutObject) bool {
 // fails, the put goes on, and is parked at worst.
 func (s *Service) compare(ctx context.Context, req *clusterpb.PutObjectRequest, p string) error {
 	looking := ctx
-	if s.storing(ctx, p) != First {
+	if !core.WritesThrough(s.writeType(ctx, p)) {
 		var cancel context.CancelFunc
 		looking, cancel = context.WithTimeout(ctx, compareWithin)
 		defer cancel()
 	}
-	before, _ := s.Store.Resolve(p) // admitPut reports a path that is wrong
-	_, _ = s.Paths.Stat(looking, p, Present)
-	if now, _ := s.Store.Resolve(p); now.Inode == nil && now.DeepestPath == before.DeepestPath {
+	before, _ := s.core.Store.Resolve(p) // admitPut reports a path that is wrong
+	_, _ = s.stat(looking, p, presentAge)
+	if now, _ := s.core.Store.Resolve(p); now.Inode == nil && now.DeepestPath == before.DeepestPath {
 		return ctx.Err()
 	}
-	return s.Rights.Allow(ctx, req) // what was found may belong to another user
+	return s.core.Rights.Allow(ctx, req) // what was found may belong to another user
 }
 
 // admitPut checks the path and the conditions, and has the command fail unless they still hold when it is applied.
@@ -164,11 +168,11 @@ func (s *Service) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest,
 		return r, err
 	}
 	match, noneMatch := req.GetIfMatch(), req.GetIfNoneMatch()
-	age := Usual
+	age := usualAge
 	if match+noneMatch != "" {
-		age = Present // other writers of the under file system count too
-	} else if parent, _ := s.Store.Resolve(path.Dir(c.Path)); parent.Inode != nil && replacesAny(req, *c) {
-		age = AsKnown // compare does the one look
+		age = presentAge // other writers of the under file system count too
+	} else if parent, _ := s.core.Store.Resolve(path.Dir(c.Path)); parent.Inode != nil && replacesAny(req, *c) {
+		age = metasync.CachedOnly // compare does the one look
 	}
 	if r, err = s.lookUpName(ctx, req.GetPath(), age, c.Persist); err != nil {
 		return r, err
@@ -187,22 +191,22 @@ func (s *Service) admitPut(ctx context.Context, req *clusterpb.PutObjectRequest,
 }
 
 // lookUpName resolves a path that is to get a file, and refuses one that cannot.
-func (s *Service) lookUpName(ctx context.Context, p string, age Age, persist bool) (r metastore.Resolution, err error) {
-	if err := s.Rules.CheckPath(ctx, p); err != nil {
+func (s *Service) lookUpName(ctx context.Context, p string, age metasync.MaxAge, persist bool) (r metastore.Resolution, err error) {
+	if err := s.checkPath(ctx, p); err != nil {
 		return r, err
 	}
-	if r, err = s.Paths.Stat(ctx, p, age); err != nil {
+	if r, err = s.stat(ctx, p, age); err != nil {
 		return r, err
 	}
 	for _, made := range r.Missing() {
-		if err := s.Rules.CheckPath(ctx, made); err != nil {
+		if err := s.checkPath(ctx, made); err != nil {
 			return r, err
 		}
 	}
-	if err := s.Store.CanPut(metastore.PutObject{Path: p}); err != nil || !persist {
+	if err := s.core.Store.CanPut(metastore.PutObject{Path: p}); err != nil || !persist {
 		return r, err
 	}
-	return r, s.Rules.CheckStoredName(p, false)
+	return r, s.core.CheckName("put", p, false)
 }
 
 // admitBytes is why the bytes of a command are refused. old is the file that they replace, or nil.
@@ -211,7 +215,7 @@ func (s *Service) admitBytes(ctx context.Context, c metastore.PutObject, old *me
 	if c.Upload != 0 {
 		more, err = s.checkParts(c)
 	} else {
-		err = s.Rules.CheckBytes(c.Path, &clusterpb.NewBytes{Id: c.ID, Size: c.Length, Content: c.Content}, c.Persist)
+		err = s.core.CheckBytes(c.Path, &clusterpb.NewBytes{Id: c.ID, Size: c.Length, Content: c.Content}, c.Persist)
 	}
 	if err != nil {
 		return err
@@ -219,5 +223,5 @@ func (s *Service) admitBytes(ctx context.Context, c metastore.PutObject, old *me
 	if old != nil {
 		more -= old.Length
 	}
-	return s.Rules.CheckQuota(ctx, c.Path, more)
+	return s.core.CheckQuota(ctx, c.Path, more)
 }

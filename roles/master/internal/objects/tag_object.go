@@ -5,13 +5,14 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/clusterpb"
 )
 
 // TagObject replaces the tags of a file. If a bucket has the file or is to get it, the call returns when that has the tags.
 func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest) (*clusterpb.ObjectsReply, error) {
-	if err := s.Leader.Confirm(ctx); err != nil {
+	if err := s.core.Confirm(ctx); err != nil {
 		return nil, err
 	}
 	r, err := s.lookUpPresent(ctx, req.GetPath(), false, req)
@@ -19,14 +20,14 @@ func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest
 	case err != nil:
 		return nil, err
 	case !isObject(r.Inode):
-		return nil, refusal("tag", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
+		return nil, fserr.New("tag", r.Path, syscall.ENOENT, "There is no object %s", r.Path)
 	case r.Mount.ReadOnly:
-		return nil, refusal("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
+		return nil, fserr.New("tag", r.Path, syscall.EROFS, "%s is under a readonly mount point %s", r.Path, r.Mount.Path)
 	}
-	if err := s.Rules.CheckWritable(r.Path); err != nil {
+	if err := s.core.CheckWritable("write", r.Path, false); err != nil {
 		return nil, err
 	}
-	bucket, err := s.Paths.Bucket(ctx, r.Mount, nil)
+	bucket, err := s.bucket(ctx, r.Mount, nil)
 	stored := bucket && r.Inode.Persistence != metastore.NotPersisted
 	if err == nil && stored {
 		r, err = s.settled(ctx, r)
@@ -36,7 +37,7 @@ func (s *Service) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest
 	}
 	d, _, err := s.describe(ctx, r, false)
 	if err == nil && stored {
-		err = s.Leader.WithLog(func(l *writeback.Log) error { return l.SetTags(ctx, r, req.GetTags()) })
+		err = s.core.WithLog(func(l *writeback.Log) error { return l.SetTags(ctx, r, req.GetTags()) })
 	}
 	if err != nil {
 		return nil, err

@@ -8,10 +8,11 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/metastore"
-	"goosefs/ufs"
-
 	"golang.org/x/sync/errgroup"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/ufs"
 )
 
 const (
@@ -78,7 +79,7 @@ func (c *comparison) compareTree(ctx context.Context, t task) error {
 			if entries++; err != nil || entries > t.limit {
 				return err
 			}
-			if entries%page == 0 && rest > 0 && !pause(ctx, rest) {
+			if entries%page == 0 && rest > 0 && !sleep.For(ctx, rest) {
 				return ctx.Err()
 			}
 		}

@@ -12,10 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"goosefs/metastore"
-	"goosefs/ufs"
-
 	"golang.org/x/sync/semaphore"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/sleep"
+	"goosefs/ufs"
 )
 
 const (
@@ -82,7 +83,7 @@ func (r *Refresher) Run(ctx context.Context) {
 		case <-r.wake:
 		}
 		for r.startDue(ctx, &running) {
-			if !pause(ctx, tick) {
+			if !sleep.For(ctx, tick) {
 				return
 			}
 		}
@@ -140,14 +141,4 @@ func (r *Refresher) perform(ctx context.Context, mount metastore.Mount, t task) 
 		r.options.Log.Warn("cannot compare a directory with its source", "path", t.path, "err", err)
 	}
 	r.end(t.dirs, c.began, err != nil)
-}
-
-// pause returns after d, or false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

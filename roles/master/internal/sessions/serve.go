@@ -54,7 +54,7 @@ func (t *Table) Serve(ctx context.Context, client string, conn Conn) error {
 			return ctx.Err()
 		}
 		if n := t.take(c); n != nil {
-			n.Retains = t.leader.Retains()
+			n.Retains = t.leader.KnowsFiles()
 			if err := conn.Send(n); err != nil {
 				return err
 			}

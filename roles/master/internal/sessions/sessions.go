@@ -34,10 +34,10 @@ const (
 type Leader interface {
 	// Confirm returns nil if a quorum confirms that this master still leads.
 	Confirm(ctx context.Context) error
-	// Record puts the ids of the sessions into the journal, for the next leader. It reports whether that was possible.
-	Record(ctx context.Context, ids []uint64) bool
-	// Retains reports whether removed files can be retained.
-	Retains() bool
+	// RecordSessions puts the ids of the sessions into the journal, for the next leader. It reports whether that was possible.
+	RecordSessions(ctx context.Context, ids []uint64) bool
+	// KnowsFiles reports whether removed files can be retained.
+	KnowsFiles() bool
 }
 
 // Table has the sessions of one leadership.
@@ -189,7 +189,7 @@ func (t *Table) Record(ctx context.Context) {
 	t.mu.Lock()
 	ids := slices.Sorted(maps.Keys(t.sessions))
 	t.mu.Unlock()
-	if !slices.Equal(ids, t.recorded) && t.leader.Record(ctx, ids) {
+	if !slices.Equal(ids, t.recorded) && t.leader.RecordSessions(ctx, ids) {
 		t.recorded = ids
 	}
 }

@@ -18,9 +18,9 @@ import (
 
 type leader struct{ deposed error }
 
-func (l leader) Confirm(context.Context) error       { return l.deposed }
-func (leader) Record(context.Context, []uint64) bool { return true }
-func (leader) Retains() bool                         { return true }
+func (l leader) Confirm(context.Context) error               { return l.deposed }
+func (leader) RecordSessions(context.Context, []uint64) bool { return true }
+func (leader) KnowsFiles() bool                              { return true }
 
 func newTable(inherited ...uint64) *Table {
 	return New(leader{}, inherited, slog.New(slog.DiscardHandler))

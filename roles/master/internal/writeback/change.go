@@ -30,7 +30,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		if open, _ := l.Store.LogState(); open {
 			break
 		}
-		if stores && l.Leader.KnowsFormat(ctx, metastore.LogFormat) {
+		if stores && l.Leader.AwaitFormat(ctx, metastore.LogFormat) {
 			if err := l.open(ctx); err != nil {
 				return nil, err
 			}
@@ -51,7 +51,7 @@ func (l *Log) Apply(ctx context.Context, c Change) (*metastore.Result, error) {
 		h.Wait, h.Store = c.Wait, l.abilities(ctx, m)
 	}
 	before := l.Store.LastRecord()
-	result, err := l.Leader.Propose(ctx, c.Command(h), c.Touched...)
+	result, err := l.Leader.ProposeReserved(ctx, c.Command(h), c.Touched...)
 	switch {
 	case err != nil:
 		return nil, err
@@ -129,7 +129,7 @@ func (l *Log) open(ctx context.Context) error {
 		n := min(len(files), openBatch)
 		last = n == len(files)
 		// Not the caller's context: a log that is half open must not be left to the commands of a closed one.
-		_, err = l.Leader.Propose(l.ctx, metastore.OpenLog{Header: l.Leader.Header(), Files: files[:n], Last: last, Restored: restored})
+		_, err = l.Leader.ProposeReserved(l.ctx, metastore.OpenLog{Header: l.Leader.Header(), Files: files[:n], Last: last, Restored: restored})
 		files = files[n:]
 	}
 	l.mu.Lock()
@@ -145,9 +145,4 @@ func nameIn(m metastore.Mount, path string) string {
 		return name[1:]
 	}
 	return name
-}
-
-// within says whether a path or name is dir or below it.
-func within(p, dir string) bool {
-	return dir == "/" || p == dir || len(p) > len(dir) && p[len(dir)] == '/' && p[:len(dir)] == dir
 }

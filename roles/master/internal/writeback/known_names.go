@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 )
 
@@ -63,7 +64,7 @@ func (l *Log) takeRecentKeys() (keys []metastore.RecentKey, err error) {
 		return nil, nil
 	}
 	for ; len(keys) > mostRecentKeys && err == nil; keys = keys[mostRecentKeys:] {
-		_, err = l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Recent: keys[:mostRecentKeys]})
+		_, err = l.Leader.ProposeReserved(l.ctx, metastore.Advance{Header: l.Leader.Header(), Recent: keys[:mostRecentKeys]})
 	}
 	return keys, err
 }
@@ -103,7 +104,7 @@ func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
 		}
 		for _, name := range later.Names() {
 			name = nameBefore(name, moves)
-			if !within(name, r.Name) || name == r.Name && (!later.Dir || later.File == dir) {
+			if !nspath.Within(name, r.Name) || name == r.Name && (!later.Dir || later.File == dir) {
 				continue
 			}
 			if !later.Dir {
@@ -122,7 +123,7 @@ func (l *Log) eachKnown(r *metastore.Record, do func(rest string)) error {
 // nameBefore returns what a name was called before some moves of directories.
 func nameBefore(name string, moves []*metastore.Record) string {
 	for _, move := range slices.Backward(moves) {
-		if within(name, move.Name) {
+		if nspath.Within(name, move.Name) {
 			name = move.From + name[len(move.Name):]
 		}
 	}

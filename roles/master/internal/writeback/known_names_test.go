@@ -23,7 +23,9 @@ type reopening struct {
 	store  atomic.Pointer[objects.UFS]
 }
 
-func (r *reopening) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do(r.store.Load()) }
+func (r *reopening) UseSource(_ metastore.Mount, do func(ufs.UFS) error) error {
+	return do(r.store.Load())
+}
 
 func (r *reopening) reopen() {
 	u, err := objects.New(objects.ProfileNamed("cos").Apply(objects.Options{
@@ -127,7 +129,7 @@ func TestLateListingChangesNothingThatAFormerLeaderDid(t *testing.T) {
 		}
 		c := listing()
 		c.Header, c.Dir, c.DirID, c.Final = s.Header(), "/", metastore.RootID, true
-		s.must(s.Propose(s.ctx, c))
+		s.must(s.ProposeReserved(s.ctx, c))
 		s.publish("/new", "new", false)
 		s.publish("/replaced", "other", false)
 		s.removeAll("/removed")

@@ -42,18 +42,18 @@ type Command interface{ Encode() []byte }
 type Leader interface {
 	// Header begins a command.
 	Header() metastore.Header
-	// Propose has all masters apply a command, also on a disk that is nearly full, and tells mounts that the paths have changed.
-	Propose(ctx context.Context, c Command, paths ...string) (*metastore.Result, error)
+	// ProposeReserved has all masters apply a command, also on a disk that is nearly full, and tells mounts that the paths have changed.
+	ProposeReserved(ctx context.Context, c Command, paths ...string) (*metastore.Result, error)
 	// Confirm returns nil if a quorum says that this master still leads.
 	Confirm(ctx context.Context) error
-	// KnowsFormat reports whether all masters know a format of the journal.
-	KnowsFormat(ctx context.Context, format int) bool
-	// Use calls do with the under file system of a mount.
-	Use(m metastore.Mount, do func(ufs.UFS) error) error
-	// Describe tells a worker how to reach the mount of a put, and where the blocks of its file are.
-	Describe(m metastore.Mount, r *metastore.Record) (*clusterpb.UploadOrder, error)
-	// Lost says whether a block of the file of a put is on no worker any more.
-	Lost(r *metastore.Record) bool
+	// AwaitFormat reports whether all masters know a format of the journal.
+	AwaitFormat(ctx context.Context, format int) bool
+	// UseSource calls do with the under file system of a mount.
+	UseSource(m metastore.Mount, do func(ufs.UFS) error) error
+	// UploadOrder tells a worker how to reach the mount of a put, and where the blocks of its file are.
+	UploadOrder(m metastore.Mount, r *metastore.Record) (*clusterpb.UploadOrder, error)
+	// PutLost says whether a block of the file of a put is on no worker any more.
+	PutLost(r *metastore.Record) bool
 }
 
 // Workers is what a Log needs of the workers.
@@ -185,7 +185,7 @@ func (l *Log) mountOf(id int64) metastore.Mount {
 
 // use calls do with the store of a mount.
 func (l *Log) use(m metastore.Mount, do func(store) error) error {
-	return l.Leader.Use(m, func(u ufs.UFS) error {
+	return l.Leader.UseSource(m, func(u ufs.UFS) error {
 		l.lagging(m.ID, u)
 		return do(store{ufs.ChangerOf(u), u})
 	})
@@ -209,7 +209,7 @@ func (l *Log) abilities(ctx context.Context, m metastore.Mount) (a metastore.Abi
 		if _, able := s.plain.(ufs.Linker); able {
 			a |= metastore.KeepsLinks
 		}
-		if ufs.KeeperOf(s.plain) != nil && (l.keeper(s) != nil || l.Leader.KnowsFormat(ctx, metastore.MetadataFormat)) {
+		if ufs.KeeperOf(s.plain) != nil && (l.keeper(s) != nil || l.Leader.AwaitFormat(ctx, metastore.MetadataFormat)) {
 			a |= metastore.KeepsMetadata | metastore.KeepsAttributes | metastore.KeepsLinks
 		}
 		return nil

@@ -41,7 +41,7 @@ func newStand(tb testing.TB, u ufs.UFS, changes ...func(*Options)) *stand {
 		tb.Fatal(err)
 	}
 	s := &stand{tb: tb, store: store, ufs: u}
-	s.must(s.Propose(tb.Context(), metastore.AddMount{Path: "/", UFS: "mem://root"}))
+	s.must(s.ProposeReserved(tb.Context(), metastore.AddMount{Path: "/", UFS: "mem://root"}))
 	ctx, cancel := context.WithCancel(context.Background())
 	o := Options{
 		Store: store, Leader: s, Workers: s, Logger: slog.New(slog.DiscardHandler), Cluster: "c", Every: time.Second, Retry: time.Second,
@@ -71,7 +71,7 @@ func (s *stand) must(r *metastore.Result, err error) *metastore.Result {
 
 func (s *stand) Header() metastore.Header { return metastore.Header{Time: time.Now().UnixMilli()} }
 
-func (s *stand) Propose(_ context.Context, c Command, _ ...string) (*metastore.Result, error) {
+func (s *stand) ProposeReserved(_ context.Context, c Command, _ ...string) (*metastore.Result, error) {
 	if _, steps := c.(metastore.Advance); steps {
 		if do := s.beforeSteps.Swap(nil); do != nil {
 			(*do)()
@@ -94,14 +94,14 @@ func (s *stand) Confirm(context.Context) error {
 	return nil
 }
 
-func (s *stand) KnowsFormat(context.Context, int) bool               { return !s.older.Load() }
-func (s *stand) Use(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
-func (s *stand) Lost(*metastore.Record) bool                         { return true }
-func (s *stand) Uploaders() map[int64]bool                           { return nil }
-func (s *stand) CacheOn(*clusterpb.FileSource)                       {}
-func (s *stand) MarkPersisted([]int64)                               {}
+func (s *stand) AwaitFormat(context.Context, int) bool                     { return !s.older.Load() }
+func (s *stand) UseSource(_ metastore.Mount, do func(ufs.UFS) error) error { return do(s.ufs) }
+func (s *stand) PutLost(*metastore.Record) bool                            { return true }
+func (s *stand) Uploaders() map[int64]bool                                 { return nil }
+func (s *stand) CacheOn(*clusterpb.FileSource)                             {}
+func (s *stand) MarkPersisted([]int64)                                     {}
 
-func (s *stand) Describe(metastore.Mount, *metastore.Record) (*clusterpb.UploadOrder, error) {
+func (s *stand) UploadOrder(metastore.Mount, *metastore.Record) (*clusterpb.UploadOrder, error) {
 	return nil, syscall.ENOSYS
 }
 
@@ -109,7 +109,7 @@ func (s *stand) Describe(metastore.Mount, *metastore.Record) (*clusterpb.UploadO
 func (s *stand) publish(path, content string, open bool) {
 	s.tb.Helper()
 	if s.left == 0 {
-		s.next, s.left = s.must(s.Propose(s.ctx, metastore.ReserveIDs{Header: s.Header()})).Reserved, metastore.ReservedIDs
+		s.next, s.left = s.must(s.ProposeReserved(s.ctx, metastore.ReserveIDs{Header: s.Header()})).Reserved, metastore.ReservedIDs
 	}
 	c := metastore.PublishFile{Path: path, ID: s.next, Length: int64(len(content)), Content: []byte(content), Persist: true}
 	s.next, s.left = metastore.NextReserved(s.next), s.left-1
@@ -315,7 +315,7 @@ func BenchmarkBacklog(b *testing.B) {
 					for end := n + waiting; n < end; n++ {
 						dir := fmt.Sprint("/d", n/perDir)
 						if n%perDir == 0 {
-							s.must(s.Propose(s.ctx, metastore.CreateDirectory{Header: s.Header(), Path: dir}))
+							s.must(s.ProposeReserved(s.ctx, metastore.CreateDirectory{Header: s.Header(), Path: dir}))
 						}
 						s.publish(fmt.Sprint(dir, "/f", n), "x", false)
 					}
@@ -340,8 +340,8 @@ func TestFileThatAnOlderLeaderHasPlaced(t *testing.T) {
 	s := newStand(t, store)
 	placed, err := store.Stat(s.ctx, "f")
 	s.must(nil, err)
-	s.must(s.Propose(s.ctx, metastore.CreateFile{Header: s.Header(), Path: "/f", Persisted: true}))
-	s.must(s.Propose(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
+	s.must(s.ProposeReserved(s.ctx, metastore.CreateFile{Header: s.Header(), Path: "/f", Persisted: true}))
+	s.must(s.ProposeReserved(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
 	s.must(s.Apply(s.ctx, Change{Path: "/f", Header: s.Header(), Wait: true, Command: func(h metastore.Header) Command {
 		return metastore.CompleteFile{Header: h, Path: "/f", Length: placed.Size}
 	}}))

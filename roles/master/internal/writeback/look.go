@@ -4,6 +4,8 @@ import (
 	"context"
 	"path"
 	"syscall"
+
+	"goosefs/roles/master/internal/nspath"
 )
 
 // Look is a reading of a store under way, at or below a directory. What it saw of a name may be older than a change that the log has
@@ -80,10 +82,10 @@ func (l *Log) tellLooks(ended ...outcome) {
 	for k := range l.mu.looks {
 		for _, o := range ended {
 			for _, p := range o.paths {
-				if within(p, k.dir) {
+				if nspath.Within(p, k.dir) {
 					k.settled[p] = true
 				}
-				if (o.moves || o.rereads) && within(k.dir, p) || o.rereads && within(p, k.dir) {
+				if (o.moves || o.rereads) && nspath.Within(k.dir, p) || o.rereads && nspath.Within(p, k.dir) {
 					k.spoiled = true
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 )
 
 // While a master does not know the log, or is down and may not, the leader uses the commands of format 7. It makes the same requests
@@ -38,7 +39,7 @@ func followed(m metastore.Mount, paths ...string) error {
 	for _, i := range m.Intents {
 		for _, p := range paths {
 			for _, name := range []string{i.From, i.To} {
-				if dir := path.Join(m.Path, name); name != "" && (within(p, dir) || within(dir, p)) {
+				if dir := path.Join(m.Path, name); name != "" && (nspath.Within(p, dir) || nspath.Within(dir, p)) {
 					return errorf(p, syscall.EBUSY, "%s cannot be changed until all masters run this version: the under file system has yet to follow a change of %s", p, dir)
 				}
 			}
@@ -97,7 +98,7 @@ func (l *Log) applyOlder(ctx context.Context, m metastore.Mount, c Change, store
 		return nil, errOpened
 	}
 	if !stores {
-		return l.Leader.Propose(ctx, command, c.Touched...)
+		return l.Leader.ProposeReserved(ctx, command, c.Touched...)
 	}
 	if err := l.Leader.Confirm(ctx); err != nil {
 		return nil, err
@@ -149,9 +150,9 @@ func (l *Log) changeOlder(ctx context.Context, m metastore.Mount, r *metastore.R
 
 // proposeOlder proposes a command that the store has followed. In format 7 a directory that exists is not marked by CreateDirectory.
 func (l *Log) proposeOlder(ctx context.Context, command Command, c Change) (*metastore.Result, error) {
-	result, err := l.Leader.Propose(ctx, command, c.Touched...)
+	result, err := l.Leader.ProposeReserved(ctx, command, c.Touched...)
 	if _, mkdir := command.(metastore.CreateDirectory); err != nil || !mkdir || result.Inode.Persistence == metastore.Persisted {
 		return result, err
 	}
-	return l.Leader.Propose(ctx, metastore.SetAttribute{Header: l.Leader.Header(), Path: result.Path, IfID: result.Inode.ID, Persistence: new(metastore.Persisted)})
+	return l.Leader.ProposeReserved(ctx, metastore.SetAttribute{Header: l.Leader.Header(), Path: result.Path, IfID: result.Inode.ID, Persistence: new(metastore.Persisted)})
 }

@@ -67,7 +67,7 @@ func (l *Log) unlogged(ctx context.Context) ([]*metastore.Record, error) {
 	if err != nil || len(records) == 0 && l.Store.LastRecord() == 0 {
 		return nil, err
 	}
-	if l.Leader.KnowsFormat(ctx, metastore.LogFormat) {
+	if l.Leader.AwaitFormat(ctx, metastore.LogFormat) {
 		return nil, l.open(ctx)
 	}
 	return records, nil
@@ -174,7 +174,7 @@ func (l *Log) putOlder(r *metastore.Record) error {
 		defer l.tellLooks(outcome{paths: []string{at}})
 	}
 	set := metastore.SetAttribute{Header: l.Leader.Header(), Path: at, IfID: r.File, Persistence: new(metastore.Persisted), Version: &k.settled.Version}
-	if _, err := l.Leader.Propose(l.ctx, set); err != nil {
+	if _, err := l.Leader.ProposeReserved(l.ctx, set); err != nil {
 		return err
 	}
 	l.Workers.MarkPersisted([]int64{r.File})

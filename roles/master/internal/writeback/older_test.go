@@ -45,7 +45,7 @@ func TestClosedLogWithAStoreDown(t *testing.T) {
 		store := &deafTo{UFS: mem.New(), name: "stuck"}
 		s := newStand(t, store)
 		s.older.Store(true)
-		s.must(s.Propose(s.ctx, metastore.AddMount{Path: "/down", UFS: "mem://down"}))
+		s.must(s.ProposeReserved(s.ctx, metastore.AddMount{Path: "/down", UFS: "mem://down"}))
 		s.publish("/down/stuck", "x", false)
 		s.publish("/a", "x", false)
 		time.Sleep(2 * time.Second)
@@ -75,7 +75,7 @@ func TestReplaceWhatAnOlderLeaderHasPlaced(t *testing.T) {
 			s.publish("/f", "one", false)
 			placed, err := store.PutFile(s.ctx, ufs.Draft{Name: "f", Size: 3}, []byte("one"))
 			s.must(nil, err)
-			s.must(s.Propose(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
+			s.must(s.ProposeReserved(s.ctx, metastore.SetAttribute{Header: s.Header(), Path: "/f", Version: new(string(placed.Version))}))
 			if rotated {
 				s.must(s.Apply(s.ctx, Change{Path: "/g", Touched: []string{"/f", "/g"}, Header: s.Header(), Command: func(h metastore.Header) Command {
 					return metastore.Rename{Header: h, Src: "/f", Dst: "/g"}

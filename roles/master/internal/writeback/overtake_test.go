@@ -24,7 +24,7 @@ func TestChangesPassAConflictOnceAllMastersKnowHow(t *testing.T) {
 				if s == nil {
 					return syscall.ENOTSUP
 				}
-				_, err := s.Propose(ctx, metastore.RaiseFormat{Format: format})
+				_, err := s.ProposeReserved(ctx, metastore.RaiseFormat{Format: format})
 				return err
 			}
 		})

@@ -56,7 +56,7 @@ func (l *Log) beginPart(ctx context.Context, s store, u metastore.Multipart, fil
 		}
 		part.Upload = shared.(string)
 	}
-	_, err := l.Leader.Propose(ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: part.Token, Upload: part.Handle()})
+	_, err := l.Leader.ProposeReserved(ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: part.Token, Upload: part.Handle()})
 	return part.Handle(), err
 }
 
@@ -70,7 +70,7 @@ func (l *Log) beginInBucket(ctx context.Context, s store, u metastore.Multipart,
 	if err != nil {
 		return "", forCallers(draft, u.Path, err)
 	}
-	_, err = l.Leader.Propose(l.ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: draft.Token, Upload: upload})
+	_, err = l.Leader.ProposeReserved(l.ctx, metastore.BeginPart{Header: l.Leader.Header(), Path: u.Path, Multipart: u.ID, File: file, Token: draft.Token, Upload: upload})
 	if errors.As(err, new(*metastore.Error)) { // after any other error the log may have it
 		_ = l.cancelUpload(m, draft, upload) // it has no byte
 	}
@@ -154,7 +154,7 @@ func (t *try) storePart(ctx context.Context, s store, k *task, u metastore.Multi
 		return nil, err
 	}
 	r.Receipt = sent.GetReceipt()
-	_, err = t.Leader.Propose(ctx, metastore.BeginUpload{Header: t.Leader.Header(), File: p.ID, Upload: r.Upload, Receipt: r.Receipt, Length: p.Length})
+	_, err = t.Leader.ProposeReserved(ctx, metastore.BeginUpload{Header: t.Leader.Header(), File: p.ID, Upload: r.Upload, Receipt: r.Receipt, Length: p.Length})
 	return r, err
 }
 

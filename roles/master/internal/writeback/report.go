@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -48,7 +49,7 @@ func (l *Log) pendingAt(ctx context.Context, path string, upTo uint64) (all []*p
 		}
 	}
 	for _, m := range l.Store.Mounts() {
-		if within(m.Path, path) || within(path, m.Path) {
+		if nspath.Within(m.Path, path) || nspath.Within(path, m.Path) {
 			records = append(records, l.Store.Records(m.ID)...)
 		}
 	}
@@ -57,7 +58,7 @@ func (l *Log) pendingAt(ctx context.Context, path string, upTo uint64) (all []*p
 			continue
 		}
 		paths := l.Store.PathsOf(r)
-		if slices.ContainsFunc(paths, func(p string) bool { return within(p, path) || r.Dir && within(path, p) }) {
+		if slices.ContainsFunc(paths, func(p string) bool { return nspath.Within(p, path) || r.Dir && nspath.Within(path, p) }) {
 			all = append(all, &pending{Record: r, paths: paths, park: r.Park})
 		}
 	}

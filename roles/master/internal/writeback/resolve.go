@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -23,7 +24,7 @@ func (l *Log) Resolve(ctx context.Context, path string, keep clusterpb.ResolveRe
 	reply := &clusterpb.ResolveReply{}
 	for _, p := range all {
 		// Changes of a directory above the path are more than the caller has named.
-		if p.Park == metastore.NotParked || p.Seq == 0 || !slices.ContainsFunc(p.paths, func(at string) bool { return within(at, path) }) {
+		if p.Park == metastore.NotParked || p.Seq == 0 || !slices.ContainsFunc(p.paths, func(at string) bool { return nspath.Within(at, path) }) {
 			continue
 		}
 		if err := l.resolve(ctx, p.Seq, keep); err != nil {
@@ -60,7 +61,7 @@ func (l *Log) overrule(ctx context.Context, s store, r *metastore.Record, step *
 	impossible := func(why string) error {
 		return errorf(l.pathOf(r), syscall.EBUSY, "Cannot keep goosefs's version of %s: %s. Mend that, or use --keep store", l.pathOf(r), why)
 	}
-	if r.Park == metastore.BytesLost && l.Leader.Lost(r) {
+	if r.Park == metastore.BytesLost && l.Leader.PutLost(r) {
 		return impossible("no worker has its bytes")
 	}
 	if r.Park != metastore.Conflict {
@@ -168,7 +169,7 @@ func (l *Log) Unmount(ctx context.Context, c metastore.RemoveMount, discard bool
 	}
 	if open, _ := l.Store.LogState(); err == nil {
 		c.Discard = discard && open
-		_, err = l.Leader.Propose(ctx, c, c.Path)
+		_, err = l.Leader.ProposeReserved(ctx, c, c.Path)
 	}
 	l.gate.Release(whole)
 	if err != nil || m.Path != c.Path {

@@ -36,7 +36,7 @@ type order struct {
 
 // chooseSender chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
 func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
-	if t.Leader.Lost(r) {
+	if t.Leader.PutLost(r) {
 		return 0, false, judged{errorf(t.pathOf(r), syscall.EIO, "no worker has all bytes of %s any more; see goosefs fsadmin report lost", t.pathOf(r)), lost}
 	}
 	live, held, busy := t.Workers.Uploaders(), t.Workers.CachedBytes(r.File), map[int64]int{}
@@ -67,7 +67,7 @@ func (t *try) send(k *task, worker int64, current bool) (*clusterpb.PersistedReq
 	defer t.senders.remove(ticket)
 	orders := &clusterpb.WorkerOrders{Persist: []int64{k.File}}
 	if current {
-		upload, err := t.Leader.Describe(t.mount, k.Record)
+		upload, err := t.Leader.UploadOrder(t.mount, k.Record)
 		if err != nil {
 			return nil, err
 		}
@@ -165,7 +165,7 @@ func (s *senders) deliver(answer *clusterpb.PersistedRequest) bool {
 // Sent hears what came of an order to a worker, or of a file that a client wrote through it.
 func (l *Log) Sent(ctx context.Context, answer *clusterpb.PersistedRequest) error {
 	if answer.GetTicket() == 0 && answer.GetReceipt() != "" {
-		_, err := l.Leader.Propose(ctx, metastore.BeginUpload{
+		_, err := l.Leader.ProposeReserved(ctx, metastore.BeginUpload{
 			Header: l.Leader.Header(), File: answer.GetFileId(), Upload: answer.GetUpload(), Receipt: answer.GetReceipt(), Length: answer.GetLength(),
 		})
 		return err

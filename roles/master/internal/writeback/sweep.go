@@ -19,7 +19,7 @@ func (l *Log) Sweep(age time.Duration) {
 		}
 		ctx, cancel := context.WithTimeout(l.ctx, sweepLimit)
 		swept := 0
-		err := l.Leader.Use(m, func(u ufs.UFS) (err error) {
+		err := l.Leader.UseSource(m, func(u ufs.UFS) (err error) {
 			if s, able := u.(ufs.Sweeper); able {
 				swept, err = s.Sweep(ctx, age)
 			}

@@ -24,7 +24,7 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 	}
 	// The log has the token first: by that the upload is canceled if the store's answer never arrives.
 	begin := metastore.BeginUpload{Header: l.Leader.Header(), File: r.Inode.ID, Name: draft.Name, Token: draft.Token}
-	if _, err := l.Leader.Propose(ctx, begin); err != nil {
+	if _, err := l.Leader.ProposeReserved(ctx, begin); err != nil {
 		return "", "", err
 	}
 	err = l.use(r.Mount, func(s store) (err error) {
@@ -39,7 +39,7 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 		return "", "", errorf(r.Path, ufs.Errno(forCallers(draft, r.Path, err)), "cannot write %s to the under file system: %v", r.Path, err)
 	}
 	begin.Header, begin.Upload = l.Leader.Header(), upload
-	if _, err := l.Leader.Propose(l.ctx, begin); err != nil {
+	if _, err := l.Leader.ProposeReserved(l.ctx, begin); err != nil {
 		_ = l.cancelUpload(r.Mount, draft, upload) // it has no byte
 		return "", "", err
 	}
@@ -80,7 +80,7 @@ func (l *Log) dropStaged(ctx context.Context, m metastore.Mount, staged string) 
 	if stopped(m) != nil {
 		return
 	}
-	if err := l.Leader.Use(m, func(u ufs.UFS) error { return ufs.Discard(ctx, u, staged) }); err != nil {
+	if err := l.Leader.UseSource(m, func(u ufs.UFS) error { return ufs.Discard(ctx, u, staged) }); err != nil {
 		l.Logger.Warn("cannot remove the temporary object of an incomplete file", "mount", m.Path, "name", staged, "err", err)
 	}
 }

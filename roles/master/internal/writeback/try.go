@@ -262,7 +262,7 @@ func (l *Log) propose(list []metastore.Step) error {
 		defer l.gate.Release(whole)
 		defer l.tellLooks(ended...)
 	}
-	result, err := l.Leader.Propose(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent})
+	result, err := l.Leader.ProposeReserved(l.ctx, metastore.Advance{Header: l.Leader.Header(), Steps: list, Recent: recent})
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -55,14 +56,14 @@ func (l *Log) logOlderLinks(ctx context.Context) (left bool, err error) {
 	if err != nil || len(links) == 0 {
 		return left, err
 	}
-	if !l.Leader.KnowsFormat(ctx, metastore.MetadataFormat) {
+	if !l.Leader.AwaitFormat(ctx, metastore.MetadataFormat) {
 		return true, nil
 	}
 	if err := l.open(ctx); err != nil {
 		return true, err
 	}
 	for batch := range slices.Chunk(links, openBatch) {
-		if _, err := l.Leader.Propose(ctx, metastore.PersistLinks{Header: l.Leader.Header(), Links: batch}); err != nil {
+		if _, err := l.Leader.ProposeReserved(ctx, metastore.PersistLinks{Header: l.Leader.Header(), Links: batch}); err != nil {
 			return true, err
 		}
 	}
@@ -74,7 +75,7 @@ func (l *Log) unstoredAt(ctx context.Context, dir string, named bool) (*clusterp
 	found := &clusterpb.Unstored{}
 	err := l.Store.Unstored(ctx, func(n *metastore.Inode, path string) bool {
 		switch {
-		case !within(path, dir):
+		case !nspath.Within(path, dir):
 			return true
 		case wire.IsSpecial(n.Symlink):
 			found.Specials++

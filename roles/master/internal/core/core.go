@@ -1,0 +1,121 @@
+// Package core is what all services of a master share: it resolves paths, authorizes callers, proposes commands and reaches sources.
+//
+// propose.go has the path of a command through the journal, writeback.go that of a change which a source has to follow, and term.go the
+// state of one leadership. Operations that several services perform, such as creating and removing a file, have a file each.
+package core
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"goosefs/internal/history"
+	"goosefs/internal/shares"
+	"goosefs/metastore"
+	"goosefs/raftlog"
+	"goosefs/roles/master/access"
+	"goosefs/roles/master/internal/membership"
+	"goosefs/roles/master/internal/metasync"
+	"goosefs/roles/master/internal/sealing"
+	"goosefs/roles/master/internal/sources"
+	"goosefs/roles/master/workers"
+	"goosefs/wire/auth"
+)
+
+// Options are the master's options of the same names.
+type Options struct {
+	Address string // of this master, for clients
+	Sources sources.Options
+	Log     *slog.Logger
+
+	ReadOnly        bool
+	SyncInterval    time.Duration
+	SyncAtStart     bool
+	FollowInterval  time.Duration
+	ReadThroughRate int64
+	BlockSize       int64
+	ContentBytes    int64
+	StripeSize      int64
+	VirtualNodes    int
+	WorkerTimeout   time.Duration
+	NewMountsOnly   bool
+	AbandonedAfter  time.Duration
+	TTLEvery        time.Duration
+	CopiesEvery     time.Duration
+	BacklogChanges  int64
+	BacklogBytes    int64
+	PersistEvery    time.Duration
+	PersistTries    time.Duration
+	NameLease       time.Duration
+	Election        time.Duration
+	Heartbeat       time.Duration
+	CacheShares     []shares.Share
+	Auth            auth.Options
+	Permissions     bool
+	Supergroup      string
+	User            string
+	Release         string
+	Format          int
+}
+
+// Core is the namespace as one master serves it. Its exported fields are set before the master serves clients, and do not change afterwards.
+//
+// A change is admitted by the claims ([Core.Admit]) before it takes any lock. The lock of the leadership is never held during a call.
+type Core struct {
+	Options  Options
+	Log      *slog.Logger
+	Started  time.Time
+	Now      func() time.Time
+	Sources  *sources.Pool
+	Keys     *sealing.Keyring
+	Workers  *workers.Registry
+	Settings *Settings
+
+	// The master sets these while it joins its cluster.
+	Quorum   *membership.Quorum
+	Identity raftlog.Identity
+	Raft     *raftlog.Log
+
+	// [Core.Open] sets these.
+	Store    *metastore.Store
+	History  history.Name
+	Metadata *metasync.Syncer
+	Rights   *access.Checker
+
+	Invalidations *Invalidations
+	Expiries      *semaphore.Weighted // one for each file that is being removed because its time is over, of TTLRemovals
+	InfosGot      atomic.Int64        // descriptions of files that clients were sent
+
+	ctx          context.Context // ends when the master stops
+	spawn        func(func())
+	leadership   leadership
+	retryCache   retryCache
+	mounting     sync.RWMutex // of a read-only master: a change holds it for reading from its check on, a new mount for writing
+	quotas       quotas
+	reservations reservations
+}
+
+// New returns a Core that has no namespace yet. ctx ends when the master stops, which then waits for what spawn has started.
+func New(ctx context.Context, o Options, spawn func(func())) *Core {
+	co := &Core{
+		Options: o, Log: o.Log, Started: time.Now(), Now: time.Now, Sources: sources.NewPool(o.Sources),
+		Workers: workers.New(o.WorkerTimeout, o.VirtualNodes, time.Now()), Invalidations: newInvalidations(),
+		Expiries: semaphore.NewWeighted(TTLRemovals), ctx: ctx, spawn: spawn,
+	}
+	co.Keys, co.Settings = co.Sources.Keys(), &Settings{core: co}
+	return co
+}
+
+// Open gives the core its namespace. Identity must be set.
+func (co *Core) Open(store *metastore.Store) {
+	co.Store, co.retryCache.store = store, store
+	co.History = history.Of(membership.ClusterName(co.Identity.ClusterID), co.Identity.Recovery.Epoch)
+	co.Metadata, co.Rights = co.newSyncer(), co.newChecker()
+}
+
+// Go starts a goroutine that the master waits for when it stops.
+func (co *Core) Go(run func()) { co.spawn(run) }

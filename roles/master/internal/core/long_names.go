@@ -1,0 +1,39 @@
+package core
+
+import (
+	"errors"
+	"path"
+	"strings"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/ufs"
+)
+
+// CheckName refuses a new path that is too long for its under file system, which would never take what is written there.
+func (co *Core) CheckName(op, p string, dir bool) error {
+	p = path.Clean(p)
+	mount := co.Store.MountAt(p)
+	if mount.ID == 0 {
+		return nil
+	}
+	src, err := co.Sources.Get(mount)
+	if err != nil {
+		return nil // the write-back log reports that
+	}
+	name := strings.Trim(strings.TrimPrefix(p, mount.Path), "/")
+	if dir {
+		name += "/"
+	}
+	var refusal error
+	_ = src.Use(func(u ufs.UFS) error {
+		if checker, able := u.(ufs.NameChecker); able {
+			refusal = checker.CheckName(op, name)
+		}
+		return nil
+	})
+	if reason, ok := errors.AsType[*ufs.Reason](refusal); ok {
+		return &metastore.Error{Text: p + " is too long: " + reason.Text, Err: fserr.Path(op, p, reason.Errno)}
+	}
+	return refusal
+}

@@ -1,0 +1,111 @@
+package core
+
+import (
+	"context"
+	"path"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
+	"goosefs/roles/master/internal/sessions"
+	"goosefs/roles/master/workers"
+	"goosefs/wire"
+)
+
+// newKeeper makes the sessions of a leadership, and what keeps their open files.
+func (co *Core) newKeeper() *sessions.Keeper {
+	return &sessions.Keeper{
+		Table: sessions.New(co, co.Store.Sessions(), co.Log), Store: co.Store, Cache: retainedBytes{co.Store, co.Workers, co.Settings, co.Options.StripeSize}, Log: co.Log,
+		Release: func(ctx context.Context, numbers []int64) error {
+			_, err := co.ProposeReserved(ctx, metastore.Release{Header: co.Header(), Files: numbers})
+			return err
+		},
+	}
+}
+
+// KnowsFiles reports whether all masters and workers know [metastore.FilesFormat].
+func (co *Core) KnowsFiles() bool {
+	return (co.Store.Format() >= metastore.FilesFormat || co.KnowsFormat(metastore.FilesFormat)) && co.Workers.Assemble()
+}
+
+// Protect is called before a command that takes a name away, and done after it. It decides whether the file has to be retained.
+func (co *Core) Protect(ctx context.Context, p string, tree bool) (r metastore.Retention, done func()) {
+	t, done := co.CurrentTerm(), func() {}
+	if t == nil || t.Keeper.Table.Len() == 0 || !co.KnowsFiles() {
+		return r, done
+	}
+	r.Retain = co.Store.Format() >= metastore.FilesFormat // also if another file has the name by then
+	at, err := co.Store.Resolve(p)
+	if err != nil || at.Inode == nil || at.Inode.Dir && !tree {
+		return r, t.Keeper.Wake
+	}
+	number := at.Inode.FileNumber()
+	except := ""
+	if wire.HasDoomed(ctx, number) {
+		except = wire.ClientOf(ctx)
+	}
+	end := t.Keeper.Table.BeginDelete(ctx, except, metastore.File{Inode: *at.Inode, Path: at.Path})
+	if t.Keeper.Table.UseOf(number) == sessions.Unused {
+		r.Unused = number
+		return r, end
+	}
+	return metastore.Retention{Retain: true}, func() {
+		end()
+		t.Keeper.Wake()
+	}
+}
+
+// deleteOpenFiles removes, one by one, the open files below a directory that a command is about to remove.
+func (co *Core) deleteOpenFiles(ctx context.Context, c metastore.Delete, wait bool) error {
+	t := co.CurrentTerm()
+	if t == nil || !co.KnowsFiles() {
+		return nil
+	}
+	if _, err := co.Store.Plan(c); err != nil {
+		return nil // the command has the same error
+	}
+	for _, number := range t.Keeper.Table.OpenFiles() {
+		for {
+			f, err := co.Store.File(number)
+			if err != nil || f.Gone || !nspath.Below(f.Path, path.Clean(c.Path)) {
+				break
+			}
+			one := metastore.Delete{Header: co.Header(), Path: f.Path, GoosefsOnly: c.GoosefsOnly}
+			if err := co.Delete(ctx, one, wait); fserr.Errno(err) == syscall.ENOENT {
+				break
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// RecordSessions logs the ids of the sessions. It does not raise the format: a mount that only reads must not prevent a downgrade.
+func (co *Core) RecordSessions(ctx context.Context, ids []uint64) bool {
+	if co.Store.Format() < metastore.FilesFormat {
+		return false
+	}
+	_, err := co.ProposeReserved(ctx, metastore.SetSessions{Header: co.Header(), IDs: ids})
+	return err == nil
+}
+
+// retainedBytes has workers keep removed files that are still open. It is a [sessions.Cache].
+type retainedBytes struct {
+	store    *metastore.Store
+	workers  *workers.Registry
+	settings *Settings
+	stripe   int64
+}
+
+func (r retainedBytes) Retain(p metastore.Part) { r.workers.Retain(p, r.stripe) }
+
+func (r retainedBytes) Retained(p metastore.Part) (bool, string) { return r.workers.Retained(p) }
+
+func (r retainedBytes) Unretain(file int64) {
+	r.workers.Unretain(file)
+	if _, _, err := r.store.Get(file); err == nil { // its removal was refused, and a user may have pinned it
+		r.settings.PinAll()
+	}
+}

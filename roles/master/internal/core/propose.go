@@ -1,0 +1,117 @@
+package core
+
+import (
+	"context"
+	"errors"
+
+	"goosefs/metastore"
+	"goosefs/raftlog"
+	"goosefs/roles/master/internal/writeback"
+	"goosefs/wire"
+	"goosefs/wire/auth"
+	"goosefs/wire/pb"
+)
+
+// command is a command of the metastore.
+type command = writeback.Command
+
+// Propose makes a command happen on all masters, has workers drop what it removed, and tells mounts that the paths and
+// the listings that they are in are not what they were.
+func (co *Core) Propose(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
+	if err := co.CheckDiskSpace(); err != nil && !co.logsOnFullDisk(c) {
+		return nil, err
+	}
+	return co.ProposeReserved(ctx, c, paths...)
+}
+
+// ProposeReserved is propose for a command that tells of a change in an under file system, which has happened: a disk that is
+// full by now has space in reserve for it.
+func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string) (*metastore.Result, error) {
+	c, err := co.sealed(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if format := metastore.FormatOf(c); format > 1 {
+		if err := co.WantFormat(ctx, format); err != nil {
+			return nil, err
+		}
+	}
+	t := co.CurrentTerm()
+	settled, done := t.beginSettling(co.Store, c)
+	defer done()
+	v, err := co.Raft.ProposeReserved(ctx, c.Encode())
+	if err != nil {
+		co.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
+		return nil, co.Redirect(err)
+	}
+	if held, busy := v.(*metastore.HeldError); busy {
+		if err := co.WithLog(func(l *writeback.Log) error { return l.AwaitHeld(ctx, held) }); err != nil {
+			return nil, err
+		}
+		return co.ProposeReserved(ctx, c, paths...)
+	}
+	if err, failed := v.(error); failed {
+		return nil, err
+	}
+	result := v.(*metastore.Result)
+	if result.Held != 0 {
+		return result, nil // nothing has changed yet
+	}
+	change := changeOf(ctx, co.Store, c, result, paths, settled)
+	pending := co.notifyMounts(t, change)
+	co.useChanged(settled)
+	if awaited(c) {
+		co.useChanged(change.Paths)
+		t.awaitMounts(ctx, pending)
+	}
+	co.Workers.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions
+	if result.Unreaped {
+		if t, err := co.Leads(); err == nil {
+			t.wakeReaper()
+		}
+	}
+	co.awaitNameLeases(ctx, t, namesAddedBy(c, paths))
+	return result, nil
+}
+
+// Redirect words an error of the log for clients: what another master can do better is UNAVAILABLE, with a hint.
+func (co *Core) Redirect(err error) error {
+	for _, elsewhere := range []error{raftlog.ErrNotLeader, raftlog.ErrUnknown, raftlog.ErrClosed, raftlog.ErrBusy} {
+		if errors.Is(err, elsewhere) {
+			return co.NotLeader()
+		}
+	}
+	return err
+}
+
+// LeaderAddress is where clients find the leader, as far as this master knows.
+func (co *Core) LeaderAddress() string { return co.Quorum.LeaderAddress() }
+
+// HeaderWith is the header of a command that makes nothing which somebody would own, with the caller's operation id, if any.
+// [Core.HeaderOf] is for the others.
+func (co *Core) HeaderWith(o *pb.FileSystemMasterCommonPOptions) metastore.Header {
+	h := metastore.Header{Time: co.Now().UnixMilli(), User: co.Options.User, Group: co.Options.User}
+	if id := o.GetOperationId(); id != nil {
+		putInt64(h.OpID[:8], id.GetMostSignificantBits())
+		putInt64(h.OpID[8:], id.GetLeastSignificantBits())
+	}
+	return h
+}
+
+// HeaderOf is the header of a command for the caller with the context ctx, who owns what it makes, with his own group.
+func (co *Core) HeaderOf(ctx context.Context, o *pb.FileSystemMasterCommonPOptions) metastore.Header {
+	h := co.HeaderWith(o)
+	if id, ok := auth.Of(ctx); ok {
+		h.User, h.Group = id.User, id.User
+		if groups := co.Options.Auth.Groups.Of(id.User); len(groups) > 0 {
+			h.Group = groups[0]
+		}
+	}
+	return h
+}
+
+// Header is the header of a command that the master makes by itself.
+func (co *Core) Header() metastore.Header { return co.HeaderWith(nil) }
+
+// NotLeader is the error that sends a caller to the leader.
+func (co *Core) NotLeader() error { return wire.NotLeader(co.LeaderAddress()) }

@@ -1,0 +1,46 @@
+package core
+
+import (
+	"context"
+	"path"
+	"syscall"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+)
+
+// WalkFrom visits those below a directory.
+func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(at string, n *metastore.Inode)) error {
+	type dir struct {
+		id int64
+		at string
+	}
+	for dirs := []dir{{root, at}}; len(dirs) > 0; {
+		d := dirs[len(dirs)-1]
+		dirs = dirs[:len(dirs)-1]
+		for after := ""; ; {
+			children, err := co.Store.List(d.id, after, ListPage)
+			if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+				break // it was removed just now
+			}
+			if err == nil {
+				err = ctx.Err()
+			}
+			if err != nil {
+				return err
+			}
+			for i := range children {
+				n := &children[i]
+				if after = n.Name; n.Dir {
+					dirs = append(dirs, dir{n.ID, path.Join(d.at, n.Name)})
+					continue
+				}
+				visit(path.Join(d.at, n.Name), n)
+			}
+			if len(children) < ListPage {
+				break
+			}
+		}
+	}
+	return nil
+}

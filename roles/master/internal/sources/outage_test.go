@@ -1,0 +1,81 @@
+package sources
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/fserr"
+	"goosefs/ufs"
+	"goosefs/ufs/mem"
+	"goosefs/ufs/ufstest"
+)
+
+const testOutageWait = 10 * time.Second
+
+// patientSource returns a source with an outage wait, and a lookup in it that waits if it is needed.
+func patientSource(t *testing.T) (store *ufstest.FaultyUFS, lookUp func(ctx context.Context, needed bool) error) {
+	store = ufstest.Faulty(mem.New())
+	s := sourcesOver(map[string]ufs.UFS{"u": store})
+	s.wait = testOutageWait
+	src := mustSource(t, s, metastore.Mount{ID: 1, UFS: "u"})
+	return store, func(ctx context.Context, needed bool) error {
+		return waitOutOutage(ctx, func() bool { return needed }, func() error { return src.Call(ctx, statRoot) })
+	}
+}
+
+func TestLookupsWaitOutShortOutages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, lookUp := patientSource(t)
+		for _, lasts := range []time.Duration{time.Millisecond, 4 * time.Second, testOutageWait - time.Millisecond} {
+			store.SetPlan(ufstest.Fault{Err: outage("u")})
+			time.AfterFunc(lasts, func() { store.SetPlan() })
+			if err := lookUp(t.Context(), true); err != nil {
+				t.Errorf("an outage of %s: %v", lasts, err)
+			}
+		}
+	})
+}
+
+// The clock is simulated, so it shows exactly who has waited.
+func TestLookupsDoNotWaitInVain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, lookUp := patientSource(t)
+		store.SetPlan(ufstest.Fault{Err: outage("u")})
+		want := func(ctx context.Context, what string, needed, waits bool) {
+			t.Helper()
+			began := time.Now()
+			if err := lookUp(ctx, needed); !errors.Is(err, syscall.EIO) || !OutOfReach(err) || waits != (time.Since(began) > time.Second) {
+				t.Errorf("%s: %v after %s", what, err, time.Since(began))
+			}
+		}
+		want(t.Context(), "one that can do with what is known", false, false)
+		impatient, cancel := context.WithTimeout(t.Context(), outagePause/2)
+		defer cancel()
+		want(impatient, "one whose caller leaves", true, false)
+		want(t.Context(), "the first of a long outage", true, true)
+		want(t.Context(), "the next", true, false)
+		time.Sleep(time.Hour)
+		want(t.Context(), "one after a long time without calls", true, true)
+	})
+}
+
+func TestRefusedKeysAreNoOutage(t *testing.T) {
+	for _, expired := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			store, lookUp := patientSource(t)
+			store.SetPlan(ufstest.Fault{Err: &fs.PathError{Op: "stat", Path: "u", Err: &ufs.Reason{Errno: syscall.EACCES, Source: true, Temporary: expired}}})
+			began := time.Now()
+			for i := range 2 * tripAfter {
+				if err := lookUp(t.Context(), true); fserr.Errno(err) != syscall.EACCES || time.Since(began) > 0 || expired && !OutOfReach(err) {
+					t.Errorf("expired: %v, call %d: %v after %s", expired, i, err, time.Since(began))
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,338 @@
+// Package sources keeps the under file systems of the mounts open for a master, each with its own limits and circuit breaker.
+package sources
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"goosefs/metastore"
+	"goosefs/roles/master/internal/sealing"
+	"goosefs/secrets"
+	"goosefs/ufs"
+	"goosefs/ufs/limit"
+	"goosefs/ufs/pool"
+)
+
+const (
+	tripAfter = 5               // failures in a row
+	tripFor   = 5 * time.Second // how long a failing under file system is left alone
+)
+
+// Options are the master's options of the same names.
+type Options struct {
+	OpenUFS    func(uri string, options map[string]string) (u ufs.UFS, kind string, err error)
+	UFSOptions map[string]string
+	UFSCalls   int
+	UFSTimeout time.Duration
+	OutageWait time.Duration
+	KeyFile    string
+}
+
+// Pool keeps the under file systems of the mounts open, each apart from the others: a sick one has its own bounded
+// pool of calls, and is left alone for a while when it keeps failing.
+type Pool struct {
+	open   func(uri string, options map[string]string) (u ufs.UFS, kind string, err error)
+	keys   *sealing.Keyring
+	calls  int           // at once, to one under file system
+	limit  time.Duration // of a call about one object
+	wait   time.Duration // see [Options.OutageWait]
+	Meters *limit.Meters
+
+	mu struct {
+		sync.Mutex
+		options map[string]string // for all
+		byMount map[int64]*Source
+	}
+}
+
+// Source is one mount's under file system.
+type Source struct {
+	mount   metastore.Mount // with its secrets in clear
+	stored  metastore.Mount // as the namespace has it; guarded by the lock of sources
+	Locked  error           // not nil: a secret does not open
+	limit   time.Duration
+	slots   chan struct{}
+	Connect func() error // opens it, once
+	Kind    string       // web, local; once connected
+	Shared  pool.Source
+	breaker limit.Breaker
+	outage  outageClock
+	next    atomic.Pointer[Source] // took its place with other options; nil while it is in use, or if its mount has gone
+}
+
+func NewPool(o Options) *Pool {
+	s := &Pool{open: o.OpenUFS, keys: sealing.NewKeyring(o.KeyFile), calls: o.UFSCalls, limit: o.UFSTimeout, wait: o.OutageWait, Meters: limit.NewMeters()}
+	s.mu.options, s.mu.byMount = o.UFSOptions, make(map[int64]*Source)
+	return s
+}
+
+// Get opens the under file system of mount m, or finds it open.
+func (s *Pool) Get(m metastore.Mount) (*Source, error) {
+	src := s.Entry(m)
+	if err := src.Connect(); err != nil {
+		s.Drop(m.ID) // so that the next call tries again
+		return nil, src.Failure(err)
+	}
+	return src, nil
+}
+
+// Entry is the source of m, perhaps not open yet. It does no I/O.
+func (s *Pool) Entry(m metastore.Mount) *Source {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	src := s.mu.byMount[m.ID]
+	if src != nil && src.Locked == nil && sameSource(src.stored, m) {
+		return src
+	}
+	next := s.Unpooled(m)
+	if src != nil && sameSource(src.mount, next.mount) { // sealed anew, or still locked
+		src.stored = m
+		return src
+	}
+	if src != nil {
+		src.Close()
+	}
+	s.mu.byMount[m.ID] = next
+	return next
+}
+
+func sameSource(a, b metastore.Mount) bool { return a.UFS == b.UFS && maps.Equal(a.Options, b.Options) }
+
+// ForWorkers returns what a worker opens the under file system of m with. Those of a locked mount make it refuse.
+func (s *Pool) ForWorkers(m metastore.Mount) (uri string, options map[string]string, locked bool) {
+	m, err := s.keys.Open(m)
+	if err != nil {
+		return secrets.MaskURI(m.UFS), map[string]string{limit.NoAccess: "true", limit.NoAccessReason: err.Error()}, true
+	}
+	return m.UFS, s.withDefaults(m.Options), false
+}
+
+// Unpooled makes a source for m without keeping or opening it.
+func (s *Pool) Unpooled(stored metastore.Mount) *Source {
+	m, locked := s.keys.Open(stored)
+	src := &Source{mount: m, stored: stored, Locked: locked, limit: s.limit, slots: make(chan struct{}, s.calls), breaker: limit.Breaker{Failures: tripAfter, Pause: tripFor}}
+	src.outage.limit = s.wait
+	src.Connect = sync.OnceValue(func() error {
+		if err := cmp.Or(locked, limit.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
+			return err
+		}
+		u, kind, err := s.open(m.UFS, s.withDefaults(m.Options))
+		if err != nil {
+			return err
+		}
+		if src.Kind = kind; m.ID != 0 { // else it is only tried
+			s.Meters.Attach(m.ID, u)
+		}
+		src.Shared.Open(u)
+		return nil
+	})
+	return src
+}
+
+// withDefaults are the options of all under file systems, and those of one mount before them.
+func (s *Pool) withDefaults(options map[string]string) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Merged(s.mu.options, options)
+}
+
+func Merged(common, own map[string]string) map[string]string {
+	all := make(map[string]string, len(common)+len(own))
+	maps.Copy(all, common)
+	maps.Copy(all, own)
+	return all
+}
+
+// Drop closes the under file system of a mount that is no more.
+func (s *Pool) Drop(mount int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if src := s.mu.byMount[mount]; src != nil {
+		delete(s.mu.byMount, mount)
+		src.Close()
+	}
+}
+
+func (s *Pool) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.mu.byMount {
+		src.Close()
+	}
+}
+
+// KindOf names the kind of m's under file system.
+func (s *Pool) KindOf(m metastore.Mount) string {
+	if m.ID == 0 {
+		return ""
+	}
+	src, err := s.Get(m)
+	if err != nil {
+		return "unknown"
+	}
+	return src.Kind
+}
+
+// Close closes the under file system when nobody uses it any more.
+func (src *Source) Close() { src.Shared.Retire() }
+
+// Call runs one call on the under file system, about one object.
+func (src *Source) Call(ctx context.Context, call func(context.Context, ufs.UFS) error) error {
+	return src.CallFor(ctx, src.limit, call)
+}
+
+// CallFor runs one call of at most limit on the under file system. When that fails for reasons of the under file
+// system itself, the error is EIO: it must not look like a busy or slow master.
+func (src *Source) CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error {
+	src, err := src.acquire()
+	if err != nil {
+		return err
+	}
+	defer src.Shared.Release()
+	said := context.Canceled // nothing, if the caller left, or the namespace refused
+	defer func() { src.breaker.Note(said) }()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	select {
+	case src.slots <- struct{}{}:
+	case <-limited.Done():
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return src.Failure(fmt.Errorf("%d calls to %s are running and none finished within %s", cap(src.slots), secrets.MaskURI(src.mount.UFS), limit))
+	}
+	defer func() { <-src.slots }()
+	began := time.Now()
+	err = call(limited, src.Shared.UFS())
+	if refused := (*metastore.Error)(nil); ctx.Err() != nil || errors.As(err, &refused) {
+		return err // the caller left, or the namespace refused: that says nothing about the source
+	}
+	said = err
+	src.outage.note(began, ufs.Retryable(err) && !refusesKeys(err))
+	if ufs.Retryable(err) {
+		return src.outage.mark(src.Failure(err))
+	}
+	return err
+}
+
+// Use runs work of the write-back log, which may take hours and has its own bounds and pauses. It keeps no other call waiting.
+func (src *Source) Use(work func(ufs.UFS) error) error {
+	src, err := src.present()
+	if err != nil {
+		return err
+	}
+	defer src.Shared.Release()
+	return work(src.Shared.UFS())
+}
+
+// acquire begins a call, unless the source is left alone or its mount has just gone. It returns the source to call: this one, or
+// the one that took its place.
+func (src *Source) acquire() (*Source, error) {
+	src, err := src.present()
+	if err != nil {
+		return nil, err
+	}
+	if cause := src.breaker.Allow(); cause != nil {
+		src.Shared.Release()
+		return nil, src.outage.mark(src.Failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %s: %w",
+			src.mount.Path, tripFor, secrets.MaskURI(src.mount.UFS), limit.WithoutPath(cause))))
+	}
+	return src, nil
+}
+
+// present is acquire without the breaker.
+func (src *Source) present() (*Source, error) {
+	for !src.Shared.Acquire() {
+		next := src.next.Load()
+		if next == nil {
+			return nil, src.Failure(fmt.Errorf("the mount of %s at %s has just been changed", secrets.MaskURI(src.mount.UFS), src.mount.Path))
+		}
+		if src = next; src.Connect() != nil {
+			return nil, src.Failure(src.Connect())
+		}
+	}
+	return src, nil
+}
+
+// Failure is the error of a source that cannot be asked, in the words of cause. It is EIO, or EACCES if the keys are refused.
+func (src *Source) Failure(cause error) error {
+	at := &fs.PathError{Op: "ufs", Path: secrets.MaskURI(src.mount.UFS), Err: syscall.EIO}
+	if refusesKeys(cause) {
+		at.Err = syscall.EACCES
+	}
+	return &metastore.Error{Text: cause.Error(), Err: at}
+}
+
+// refusesKeys reports whether a source denies access whatever it is asked for.
+func refusesKeys(err error) bool {
+	reason, ok := errors.AsType[*ufs.Reason](err)
+	return ok && reason.Source && reason.Errno == syscall.EACCES
+}
+
+// OutOfReach says whether an error is a [Source.Failure].
+func OutOfReach(err error) bool {
+	at, is := errors.AsType[*fs.PathError](err)
+	return is && at.Op == "ufs" && (at.Err == syscall.EIO || at.Err == syscall.EACCES)
+}
+
+// Flat says whether the under file system lists a tree as fast as a directory.
+func (src *Source) Flat() bool {
+	if !src.Shared.Acquire() {
+		return false
+	}
+	defer src.Shared.Release()
+	_, flat := src.Shared.UFS().(ufs.Flat)
+	return flat
+}
+
+// LocalFolder is the folder of this host that uri names, if it does.
+func LocalFolder(uri string) (dir string, ok bool) {
+	for _, scheme := range []string{"file://", "local://"} {
+		uri = strings.TrimPrefix(uri, scheme)
+	}
+	return uri, strings.HasPrefix(uri, "/")
+}
+
+// Probe asks a source for its top directory, as a new mount would. It opens the source anew, so no cache answers and no counter moves.
+// A source that is closed on purpose, or whose secrets do not open, is left alone: doctor names the latter elsewhere.
+func (s *Pool) Probe(ctx context.Context, mount metastore.Mount) error {
+	mount.ID = 0
+	src := s.Unpooled(mount)
+	defer src.Close()
+	if src.Locked != nil || limit.Allowed(secrets.MaskURI(src.mount.UFS), src.mount.Options) != nil {
+		return nil
+	}
+	if err := src.Connect(); err != nil {
+		return err
+	}
+	return src.Use(func(u ufs.UFS) error {
+		_, err := u.Stat(ctx, "")
+		return err
+	})
+}
+
+// Pinned returns the options of a mount to be, with those that hold its source to one state. See [ufs.Pinner].
+func (src *Source) Pinned(ctx context.Context) (options map[string]string, err error) {
+	pinner, able := src.Shared.UFS().(ufs.Pinner)
+	if !able {
+		return src.mount.Options, nil
+	}
+	err = src.Call(ctx, func(ctx context.Context, _ ufs.UFS) error {
+		pins, err := pinner.Pin(ctx)
+		options = Merged(src.mount.Options, pins)
+		return err
+	})
+	return options, err
+}
+
+// Keys open the secrets of mounts.
+func (s *Pool) Keys() *sealing.Keyring { return s.keys }

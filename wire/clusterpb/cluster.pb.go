@@ -3621,6 +3621,7 @@ type HandoutRequest struct {
 	Store         *StoreBlock            `protobuf:"bytes,10,opt,name=store,proto3" json:"store,omitempty"`                              // instead of all but cluster_id: a descriptor comes with this
 	ReadsPacks    bool                   `protobuf:"varint,11,opt,name=reads_packs,json=readsPacks,proto3" json:"reads_packs,omitempty"` // with a range: the asker can read a small file from a pack
 	Pack          *PackRequest           `protobuf:"bytes,12,opt,name=pack,proto3" json:"pack,omitempty"`                                // instead of all but cluster_id
+	CachedOnly    bool                   `protobuf:"varint,14,opt,name=cached_only,json=cachedOnly,proto3" json:"cached_only,omitempty"` // with a range: nothing is fetched, and the reply to a miss is partial
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3737,6 +3738,13 @@ func (x *HandoutRequest) GetPack() *PackRequest {
 		return x.Pack
 	}
 	return nil
+}
+
+func (x *HandoutRequest) GetCachedOnly() bool {
+	if x != nil {
+		return x.CachedOnly
+	}
+	return false
 }
 
 // PackRequest is about a pack of small files. The reply names the pack if the worker still has it.
@@ -7042,7 +7050,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12&\n" +
 	"\x0flast_contact_ms\x18\x06 \x01(\x03R\rlastContactMs\x12\x12\n" +
 	"\x04near\x18\a \x01(\bR\x04near\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\xf4\x02\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\x95\x03\n" +
 	"\x0eHandoutRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -7058,7 +7066,9 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	" \x01(\v2\x1e.goosefs.cluster.v1.StoreBlockR\x05store\x12\x1f\n" +
 	"\vreads_packs\x18\v \x01(\bR\n" +
 	"readsPacks\x123\n" +
-	"\x04pack\x18\f \x01(\v2\x1f.goosefs.cluster.v1.PackRequestR\x04packJ\x04\b\r\x10\x0e\"\x95\x01\n" +
+	"\x04pack\x18\f \x01(\v2\x1f.goosefs.cluster.v1.PackRequestR\x04pack\x12\x1f\n" +
+	"\vcached_only\x18\x0e \x01(\bR\n" +
+	"cachedOnlyJ\x04\b\r\x10\x0e\"\x95\x01\n" +
 	"\vPackRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x128\n" +
 	"\x04open\x18\x02 \x01(\x0e2$.goosefs.cluster.v1.PackRequest.PartR\x04open\x12\x12\n" +

@@ -25,6 +25,9 @@ func (f *FS) Cluster(ctx context.Context) (Cluster, error) {
 	defer enough()
 	c, err := callAnyMaster(asking, f, "cluster", func(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
 		c, err := askStatus(ctx, conn)
+		if err == nil && f.isStray(c.ID) {
+			return Cluster{}, errLeaderless
+		}
 		if err == nil && c.Leader == "" {
 			mu.Lock()
 			defer mu.Unlock()

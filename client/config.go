@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/internal/history"
+	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
 	"goosefs/wire"
@@ -31,6 +32,9 @@ type Config struct {
 
 	// Cluster returns the id of the cluster that a worker belongs to. Servers of another cluster refuse its calls. nil by default.
 	Cluster func() string
+
+	// Roster has the masters that a worker or a mount remembers. It is made from Masters by default.
+	Roster *roster.Roster
 
 	Visitor *auth.Identity // in whose place a master's console calls, see [auth.ForVisitor]; nil by default
 

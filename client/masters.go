@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/history/roster"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 
@@ -26,13 +27,12 @@ const masterWindow = 1 << 20
 // masters keeps a connection to each master and remembers who led last.
 type masters struct {
 	cfg    Config
-	addrs  []string // as configured
-	source string   // where they were found, for errors
+	roster *roster.Roster
+	source string // where they were found, for errors
 
 	mu struct {
 		sync.Mutex
-		learned     []string  // those that came later, as masters told
-		asked       time.Time // when they were asked for that
+		asked       time.Time // when they were last asked who the masters are
 		conns       map[string]*grpc.ClientConn
 		leader      string               // tried first
 		turn        int                  // of [masters.next]
@@ -43,7 +43,7 @@ type masters struct {
 
 func newMasters(cfg Config) *masters {
 	cfg.Network = wire.ToMasters(cfg.Network)
-	m := &masters{cfg: cfg, source: cfg.Source, addrs: slices.Clone(cfg.Masters)}
+	m := &masters{cfg: cfg, source: cfg.Source, roster: cmp.Or(cfg.Roster, roster.New(cfg.Masters, "", cfg.Log))}
 	m.mu.conns = make(map[string]*grpc.ClientConn)
 	m.mu.silentUntil = make(map[string]time.Time)
 	return m
@@ -94,7 +94,7 @@ const silentFor = 5 * time.Second
 func (m *masters) next() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	known := m.addressesLocked()
+	known := m.addresses()
 	m.mu.turn %= len(known)
 	for range known {
 		m.mu.turn = (m.mu.turn + 1) % len(known)
@@ -187,7 +187,7 @@ func callWithFailover[T any](ctx context.Context, f *FS, addr string, call func(
 	if err != nil && context.Cause(within) == errLeaderReplaced && ctx.Err() == nil {
 		err = errLeaderReplaced
 	}
-	return reply, err
+	return reply, f.passOverStray(err)
 }
 
 // findNewLeader looks for a leader other than the master at addr, until it finds one or ctx ends. That master itself is
@@ -366,7 +366,7 @@ func (f *FS) Masters() []string { return f.masters.addresses() }
 func (f *FS) LearnMasters(ctx context.Context) error {
 	c, err := f.Cluster(ctx)
 	if err == nil {
-		f.masters.update(c.Masters)
+		f.learnMasters(c)
 	}
 	return err
 }
@@ -378,7 +378,7 @@ func (f *FS) refreshMasters(addr string) {
 	}
 	f.background(func(ctx context.Context) {
 		if c, err := f.ClusterOf(ctx, addr); err == nil {
-			f.masters.update(c.Masters)
+			f.learnMasters(c)
 		}
 	})
 }
@@ -394,22 +394,5 @@ func (m *masters) refreshDue(now time.Time) bool {
 	return true
 }
 
-func (m *masters) update(members []Master) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.mu.learned = nil
-	for _, member := range members {
-		if member.Address != "" && !slices.Contains(m.addrs, member.Address) {
-			m.mu.learned = append(m.mu.learned, member.Address)
-		}
-	}
-}
-
-func (m *masters) addresses() []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.addressesLocked()
-}
-
-// addressesLocked begins with those of the configuration, in its order.
-func (m *masters) addressesLocked() []string { return append(slices.Clone(m.addrs), m.mu.learned...) }
+// addresses begins with those of the configuration, in its order.
+func (m *masters) addresses() []string { return m.roster.Addresses() }

@@ -36,7 +36,7 @@ func (x *File) callMasterInstead(ctx context.Context, call func(context.Context,
 	_, err = callMaster(ctx, f.masters, leader, func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
 		return struct{}{}, call(ctx, conn)
 	})
-	if err == nil {
+	if err = f.passOverStray(err); err == nil {
 		if !f.workers.through.recent() {
 			f.cfg.Log.Warn("no worker answers: reading from the source by way of the leading master", "path", x.info.Path, "master", leader)
 		}

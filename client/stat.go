@@ -77,7 +77,7 @@ func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(
 	within, cancel := context.WithTimeout(wire.Known(ctx), f.cfg.SuspectAfter)
 	defer cancel()
 	reply, err = callMaster(within, f.masters, addr, call)
-	if err == nil {
+	if err = f.passOverStray(err); err == nil {
 		return reply, true, nil
 	}
 	// The master sees the deadline too, and may say so before the clock here does.

@@ -151,7 +151,7 @@ func TestSilentMasterIsAvoided(t *testing.T) {
 		if len(given) != 3 {
 			t.Errorf("after its rest: %v", given)
 		}
-		for _, addr := range f.masters.addrs {
+		for _, addr := range f.masters.addresses() {
 			f.masters.markSilent(addr)
 		}
 		if f.masters.next() == "" {

@@ -35,7 +35,7 @@ func (f *FS) keepWatching(ctx context.Context, lost func(), watch func(leader st
 		leader, err := f.Leader(ctx)
 		if err == nil {
 			err = watch(leader, func() { up = true })
-			f.binding.Observe(err)
+			f.binding.Observe(f.passOverStray(err))
 		}
 		if ctx.Err() != nil {
 			break

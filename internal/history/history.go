@@ -58,11 +58,16 @@ const (
 
 // Pin restricts the calls under the returned context to a history, unless that is unknown. A call must match all its pins.
 func Pin[N ~string](ctx context.Context, name N) context.Context {
-	if name == "" {
+	if name == "" || ctx.Value(unpinned{}) != nil {
 		return ctx
 	}
 	return metadata.AppendToOutgoingContext(ctx, header, string(name))
 }
+
+type unpinned struct{}
+
+// Unpinned returns a context that [Pin] leaves alone, for a call that asks a server for its history.
+func Unpinned(ctx context.Context) context.Context { return context.WithValue(ctx, unpinned{}, true) }
 
 // refusal is the answer of a server in one history to a call for another. It is an ESTALE as package wire encodes it.
 func refusal(own Name) error {

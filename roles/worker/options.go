@@ -3,8 +3,6 @@ package worker
 import (
 	"cmp"
 	"log/slog"
-	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -48,6 +46,8 @@ type Options struct {
 	Network wire.Network
 	Log     *slog.Logger
 	Conf    *conf.Conf // what administrators are shown; nil in tests
+
+	rosterDir string // where it remembers the masters; empty: it does not
 }
 
 // OpenUFS opens the under file system at uri and names its kind. What it returns may be an io.Closer.
@@ -111,11 +111,10 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 	if c.Bool("goosefs.worker.security.lost.sessions.accepted") {
 		o.Auth.Lost = []string{pb.BlockWorker_WriteBlock_FullMethodName}
 	}
-	if o.Host == "" {
-		if o.Host, err = OwnAddress(wire.TCP{Hosts: c.HostTable()}, o.Masters); err != nil {
-			return o, err
-		}
+	if err := o.chooseHost(wire.TCP{Hosts: c.HostTable()}, c.String("goosefs.master.bind.host")); err != nil {
+		return o, err
 	}
+	o.rosterDir = c.String("goosefs.worker.data.folder")
 	o.Cache = blockcache.Options{Policy: policy(c.String("goosefs.worker.block.annotator.class")), Log: log,
 		Notes: filepath.Join(c.String("goosefs.worker.data.folder"), "disks"), Spool: Spool(c), Neighbor: journal(c),
 		ScrubRate: c.Bytes("goosefs.worker.scrub.rate"), ScrubInterval: c.Duration("goosefs.worker.scrub.interval"),
@@ -151,18 +150,4 @@ func policy(annotator string) string {
 		return blockcache.TINYLFU
 	}
 	return name
-}
-
-// OwnAddress is the address that this host has on its way to the masters: others reach it there. Nothing is sent.
-func OwnAddress(network wire.TCP, masters []string) (string, error) {
-	for _, master := range masters {
-		conn, err := net.Dial("udp", network.Resolve(master))
-		if err != nil {
-			continue
-		}
-		defer conn.Close()
-		host, _, err := net.SplitHostPort(conn.LocalAddr().String())
-		return host, err
-	}
-	return os.Hostname()
 }

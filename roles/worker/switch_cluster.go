@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/internal/history"
+	"goosefs/internal/history/roster"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -23,6 +25,9 @@ type membership struct {
 	switching sync.RWMutex
 	id        atomic.Pointer[string]
 	leaving   atomic.Bool
+
+	roster   *roster.Roster
+	deciding sync.Mutex // held from the decision to change until the change is made; taken before switching
 }
 
 // cluster returns the id that the worker's own calls are pinned to.
@@ -49,9 +54,8 @@ func (m *membership) join(cluster string) {
 	m.leaving.Store(false)
 }
 
-// checkCluster asks a master for its cluster before the worker reports to it: file ids are valid in one cluster only. If the
-// master belongs to another cluster that has a leader, the worker switches to that cluster. If that cluster has no leader,
-// the master may be left over from an old installation, and the worker does not report to it.
+// checkCluster asks a master for its cluster before the worker reports to it: file ids are valid in one cluster only. It also learns the
+// other masters, so that the worker never depends on this one alone.
 func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (cluster string, epoch uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -59,15 +63,45 @@ func (w *Worker) checkCluster(ctx context.Context, conn *grpc.ClientConn) (clust
 	if err != nil {
 		return "", 0, err
 	}
-	w.epochs.note(s.GetClusterId(), s.GetEpoch())
-	switch id := s.GetClusterId(); {
-	case id == "" || w.inCluster(id):
-		return id, s.GetEpoch(), nil
-	case s.GetLeader() == "":
-		return "", 0, fmt.Errorf("the master belongs to cluster %s, which has no leader; this worker belongs to another cluster", id)
-	default:
-		return id, s.GetEpoch(), w.switchCluster(id)
+	cluster, epoch = s.GetClusterId(), s.GetEpoch()
+	w.epochs.note(cluster, epoch)
+	if cluster != "" && !w.inCluster(cluster) {
+		if err := w.follow(s); err != nil {
+			return "", 0, err
+		}
 	}
+	if s.GetLeader() != "" {
+		var members []string
+		for _, m := range s.GetMasters() {
+			members = append(members, m.GetAddress())
+		}
+		w.membership.roster.Learn(cluster, members)
+		if len(members) > 1 {
+			w.reports.reportTo(w.masters.Masters())
+		}
+	}
+	return cluster, epoch, nil
+}
+
+// follow switches to a master's cluster if that has a leader, and the worker's own cluster is gone. Otherwise the master is a stray.
+func (w *Worker) follow(s *clusterpb.ClusterStatus) error {
+	m, next := &w.membership, s.GetClusterId()
+	if s.GetLeader() == "" {
+		return fmt.Errorf("the master belongs to cluster %s, which has no leader; this worker belongs to another cluster", next)
+	}
+	m.deciding.Lock()
+	defer m.deciding.Unlock()
+	own := cmp.Or(m.cluster(), m.roster.Cluster()) // a cache in memory forgets its cluster at a reboot
+	if own != next && m.roster.Stays(w.ctx, own, w.clusterAt) {
+		return fmt.Errorf("the master belongs to cluster %s; this worker stays with cluster %s", next, own)
+	}
+	return w.switchCluster(next)
+}
+
+// clusterAt returns the cluster of the master at an address, or "" if it does not tell.
+func (w *Worker) clusterAt(ctx context.Context, addr string) string {
+	c, _ := w.masters.ClusterOf(history.Unpinned(ctx), addr)
+	return c.ID
 }
 
 // inCluster reports whether the worker serves a cluster, with all its directories.

@@ -77,7 +77,12 @@ func TestSwitchCluster(t *testing.T) {
 }
 
 // A master of another cluster that has no leader may be a relic: it is told nothing, and nothing is dropped for it.
-func TestMasterOfAnotherClusterWithoutLeader(t *testing.T) {
+func TestMasterOfAnotherClusterWithoutLeader(t *testing.T) { ignoresStray(t, "") }
+
+// The same holds for one that leads, while the worker's own cluster answers.
+func TestStrayLeader(t *testing.T) { ignoresStray(t, "m1:9200") }
+
+func ignoresStray(t *testing.T, leader string) {
 	s := newTestWorker(t, 2, Options{})
 	s.belong("one", "m0:9200")
 	for _, m := range s.masters { // what was cached before it knew its cluster would be dropped
@@ -92,14 +97,14 @@ func TestMasterOfAnotherClusterWithoutLeader(t *testing.T) {
 	relic := s.masters[1]
 	relic.stop()
 	relic.mu.Lock()
-	relic.mu.cluster, relic.mu.leader, relic.mu.blocks = "zero", "", make(map[int64]int64)
+	relic.mu.cluster, relic.mu.leader, relic.mu.blocks = "zero", leader, make(map[int64]int64)
 	resets, met := relic.mu.resets, relic.mu.met
 	relic.mu.Unlock()
 	relic.start()
 	wait.Until(t, "the old master is asked", func() bool {
 		relic.mu.Lock()
 		defer relic.mu.Unlock()
-		return relic.mu.met > met+1
+		return relic.mu.met > met+2
 	})
 	relic.mu.Lock()
 	defer relic.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/internal/history"
+	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
 	"goosefs/roles/inspect"
@@ -100,9 +101,10 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	w.membership.join(w.cache.Cluster())
+	w.membership.roster = roster.New(o.Masters, o.rosterDir, o.Log)
 	w.masters, err = client.New(client.Config{
 		Masters: o.Masters, Network: o.Network, Login: o.Login, Worker: true, Cluster: w.membership.cluster, Log: o.Log,
-		RetryFor: mastersFor, RefusedFor: refusedFor,
+		RetryFor: mastersFor, RefusedFor: refusedFor, Roster: w.membership.roster,
 	})
 	if err != nil {
 		return err
@@ -142,7 +144,7 @@ func (w *Worker) start() (err error) {
 	})
 	w.backgroundFills = w.startBackgroundFills()
 	w.shortCircuit = w.startShortCircuit()
-	w.reports.reportTo(o.Masters)
+	w.reports.reportTo(w.masters.Masters())
 	w.wg.Go(w.reports.followMasters)
 	w.wg.Go(func() { w.shares.run(w.ctx) })
 	return nil

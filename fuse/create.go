@@ -21,7 +21,7 @@ func (s *fileSystem) Create(cancel <-chan struct{}, in *gofuse.CreateIn, name st
 		f, errno := s.create(ctx, &in.InHeader, name, in.Mode, in.Flags, &out.EntryOut)
 		if errno == 0 {
 			s.m.retries.end(in.Pid)
-			s.openWriter(node{s.m, out.NodeId}, f, in.Flags, &out.OpenOut)
+			s.openWriter(node{s.m, out.NodeId}, f, in.Flags, in.Pid, &out.OpenOut)
 		}
 		if errno != syscall.EEXIST || in.Flags&syscall.O_EXCL != 0 {
 			return status(errno)

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"goosefs/draft"
+	"goosefs/fuse/internal/authors"
 )
 
 // handles are the open files and directories of this process, by the numbers that the kernel calls them. A number says which process
@@ -15,8 +16,13 @@ type handles struct {
 	mu      sync.RWMutex
 	last    uint64
 	files   map[uint64]*handle
-	writers map[uint64]*draft.File
+	writers map[uint64]writeHandle
 	dirs    map[uint64]*dirHandle
+}
+
+type writeHandle struct {
+	file    *draft.File
+	authors *authors.Set
 }
 
 const (
@@ -27,7 +33,7 @@ const (
 )
 
 func newHandles(process uint64) *handles {
-	return &handles{process: process, files: make(map[uint64]*handle), writers: make(map[uint64]*draft.File), dirs: make(map[uint64]*dirHandle)}
+	return &handles{process: process, files: make(map[uint64]*handle), writers: make(map[uint64]writeHandle), dirs: make(map[uint64]*dirHandle)}
 }
 
 func (h *handles) addFile(f *handle, passed bool) (number uint64) {
@@ -117,12 +123,12 @@ func (h *handles) addWriter(f *draft.File, direct bool) (number uint64) {
 	if direct {
 		number |= handleDirect
 	}
-	h.writers[number] = f
+	h.writers[number] = writeHandle{f, &authors.Set{}}
 	return number
 }
 
-// writer gives a file that is open for writing; nil: it is not, or another process opened it.
-func (h *handles) writer(number uint64) *draft.File {
+// writer returns a file that is open for writing; zero: it is not, or another process opened it.
+func (h *handles) writer(number uint64) writeHandle {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.writers[number]
@@ -131,7 +137,7 @@ func (h *handles) writer(number uint64) *draft.File {
 func (h *handles) removeWriter(number uint64) *draft.File {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := h.writers[number]
+	f := h.writers[number].file
 	delete(h.writers, number)
 	return f
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/filelock"
+	"goosefs/fuse/internal/authors"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -28,8 +29,9 @@ type lastChange struct {
 	at     atomic.Uint64 // [fileLocks.taken] then
 }
 
-// noteChange is called before a thread changes an open file.
-func (n node) noteChange(thread uint32) {
+// noteChange is called before a thread changes an open file. The handle and the lock owner are 0 if the request has none.
+func (n node) noteChange(fh uint64, thread uint32, owner uint64) {
+	n.m.handles.writer(fh).authors.Add(authors.Caller{Thread: thread, Table: owner})
 	if o := n.m.openNodes.find(n.id); o != nil && n.m.locks != nil {
 		o.changed.thread.Store(thread)
 		o.changed.at.Store(n.m.locks.taken.Load())

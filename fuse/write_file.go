@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/draft"
+	"goosefs/fuse/internal/authors"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -38,7 +39,7 @@ func (s *fileSystem) openForWriting(ctx context.Context, in *gofuse.OpenIn, out 
 		return n.refuse("open", in.Pid, err)
 	}
 	s.m.retries.end(in.Pid)
-	s.openWriter(n, f, in.Flags, out)
+	s.openWriter(n, f, in.Flags, in.Pid, out)
 	return 0
 }
 
@@ -55,7 +56,7 @@ func (n node) prepareWriter(ctx context.Context, f *draft.File, in *gofuse.OpenI
 	if in.Flags&syscall.O_TRUNC == 0 {
 		return nil
 	}
-	n.noteChange(in.Pid)
+	n.noteChange(0, in.Pid, 0)
 	n.appendsEnded()
 	empty := f.Info().Length == 0
 	err := f.Truncate(0)
@@ -92,7 +93,7 @@ func (s *fileSystem) openDraft(info client.Info, request uint64) *draft.File {
 // writer gives a file that is open for writing, whichever process of the mount opened it; nil: it is not, or what that process had of it
 // is gone.
 func (s *fileSystem) writer(id, fh uint64) *draft.File {
-	if f := s.m.handles.writer(fh); f != nil || fh&handleWritten == 0 || fh>>handleProcess == s.m.handles.process {
+	if f := s.m.handles.writer(fh).file; f != nil || fh&handleWritten == 0 || fh>>handleProcess == s.m.handles.process {
 		return f
 	}
 	if f := (node{s.m, id}).draft(); f != nil && f.Resumed() {
@@ -101,17 +102,20 @@ func (s *fileSystem) writer(id, fh uint64) *draft.File {
 	return nil
 }
 
-func (s *fileSystem) openWriter(n node, f *draft.File, flags uint32, out *gofuse.OpenOut) {
+func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out *gofuse.OpenOut) {
 	n.noteMappable(f, flags)
 	s.m.stats.opens.Add(1)
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
 	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
 	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.notifier.mapsDirect())
-	if direct {
+	// Of a program in a pod, only direct writes say who makes them.
+	if direct = direct || thread == 0 && flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY|syscall.O_TRUNC; direct {
 		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO
 	}
-	out.Fh = s.m.handles.addWriter(f, direct)
+	if out.Fh = s.m.handles.addWriter(f, direct); thread != 0 {
+		s.m.handles.writer(out.Fh).authors.Add(authors.Caller{Thread: thread})
+	}
 }
 
 // Write writes at an offset, or appends.
@@ -123,7 +127,7 @@ func (s *fileSystem) Write(_ <-chan struct{}, in *gofuse.WriteIn, data []byte) (
 	mapped, direct := in.WriteFlags&gofuse.WRITE_CACHE != 0, in.Fh&handleDirect != 0
 	appends := in.Flags&syscall.O_APPEND != 0 && !mapped && (!repeated(&in.InHeader) || f.NotesRequests())
 	if !mapped { // msync publishes those
-		n.noteChange(in.Pid)
+		n.noteChange(in.Fh, in.Pid, in.LockOwner)
 	}
 	var err error
 	if appends {
@@ -190,13 +194,13 @@ func (s *fileSystem) Fallocate(_ <-chan struct{}, in *gofuse.FallocateIn) gofuse
 	}
 	if end := int64(in.Offset + in.Length); end > f.Info().Length {
 		n := node{s.m, in.NodeId}
-		n.noteChange(in.Pid)
+		n.noteChange(in.Fh, in.Pid, 0)
 		return status(n.resize(f, end, f.Extend))
 	}
 	return gofuse.OK
 }
 
-// Flush is asked at each close of a file. What was written is there for all when it has answered.
+// Flush is asked at each close of a file. What was written is there for all when it has answered one of the [authors].
 //
 // Of a mount without writes it is asked once, by kernels that do not know FOPEN_NOFLUSH, and where there is no OPEN: the kernel remembers
 // the answer.
@@ -205,6 +209,9 @@ func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status 
 		return gofuse.ENOSYS
 	}
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, true) // when others can see what was written
+	if s.m.handles.writer(in.Fh).authors.Excludes(authors.Caller{Thread: in.Pid, Table: in.LockOwner}) {
+		return gofuse.OK
+	}
 	return s.publish(in.NodeId, in.Fh, in.Pid)
 }
 

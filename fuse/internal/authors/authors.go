@@ -1,0 +1,93 @@
+// Package authors decides which close of a written file publishes it.
+//
+// The kernel reports the close of every copy of a descriptor. A child process closes its copies when it starts a program or exits, which
+// may be in the middle of its parent's checkpoint. So a close counts only in a process that has opened the file, or has changed it.
+package authors
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// Caller is what a request of the kernel says about its sender.
+type Caller struct {
+	Thread uint32 // 0 outside the mount's PID namespace, as in a pod
+	Table  uint64 // identifies the table of descriptors: FUSE's lock owner. 0 if the request has none
+}
+
+// maxAuthors bounds the memory of a log that short-lived processes write for months.
+const maxAuthors = 4096
+
+// Set holds the authors of one open file description. If it does not know them all, every close counts. The zero value is empty, and a nil
+// Set stays so. It is safe for concurrent use.
+type Set struct {
+	mu         sync.Mutex
+	callers    map[Caller]bool // each with one field: a thread, the first thread of its process, or a table
+	incomplete bool
+}
+
+// Add records a caller that opens or changes the file.
+func (s *Set) Add(c Caller) {
+	if s == nil {
+		return
+	}
+	if c.Thread != 0 {
+		c.Table = 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.incomplete || s.callers[c] {
+		return
+	}
+	process := c.process() // now: the thread may end before the close
+	if s.incomplete = process == (Caller{}) || len(s.callers) >= maxAuthors; s.incomplete {
+		s.callers = nil
+		return
+	}
+	if s.callers == nil {
+		s.callers = map[Caller]bool{}
+	}
+	s.callers[c], s.callers[process] = true, true
+}
+
+// Excludes reports whether a caller is known to be no author.
+func (s *Set) Excludes(c Caller) bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.callers) == 0 || s.callers[Caller{Thread: c.Thread}] {
+		return false
+	}
+	process := c.process()
+	return process != Caller{} && !s.callers[process]
+}
+
+// process returns what all threads of the caller's process have in common, or the zero value if that is unknown.
+func (c Caller) process() Caller {
+	if c.Thread == 0 {
+		return c
+	}
+	thread := int(c.Thread)
+	if belongs(thread, thread) {
+		return Caller{Thread: c.Thread}
+	}
+	status, _ := os.ReadFile("/proc/" + strconv.Itoa(thread) + "/status")
+	_, rest, _ := strings.Cut(string(status), "\nTgid:\t")
+	digits, _, _ := strings.Cut(rest, "\n")
+	if process, err := strconv.Atoi(digits); err == nil && belongs(thread, process) { // /proc may be of another namespace
+		return Caller{Thread: uint32(process)}
+	}
+	return Caller{}
+}
+
+// belongs reports whether a thread is of a process. Signal 0 is not delivered.
+func belongs(thread, process int) bool {
+	err := unix.Tgkill(process, thread, 0)
+	return err == nil || err == unix.EPERM
+}

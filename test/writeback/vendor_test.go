@@ -215,6 +215,11 @@ func (m *vendorMount) ReplaceAttributes(ctx context.Context, o ufs.Object, a ufs
 	return m.UFS.ReplaceAttributes(ctx, o, a)
 }
 
+func (m *vendorMount) UpdateAttributes(ctx context.Context, o ufs.Object, update func(ufs.Info) ufs.Attributes) (ufs.Info, error) {
+	defer m.compare()()
+	return m.UFS.UpdateAttributes(ctx, o, update)
+}
+
 func (m *vendorMount) MoveDir(ctx context.Context, from, to string, step ufs.Step) error {
 	defer m.compare()()
 	return m.UFS.MoveDir(ctx, from, to, step)

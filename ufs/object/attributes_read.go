@@ -64,23 +64,27 @@ func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, bega
 // on, or on any that is later than the newest entry in question.
 func (u *UFS) attributesSince(ctx context.Context, dir string, began time.Time, newest int64) (int64, error) {
 	m := u.markings.update(u.folder(dir), nil)
-	if m.since() > newest && m.listed.Before(began) && m.checked <= newest {
+	if m.readSince() > newest && m.listed.Before(began) && m.checked <= newest {
 		var err error
 		if m, err = u.listMarks(ctx, dir); err != nil && !ufs.Refused(err) { // as above the prefix that a policy allows
 			return 0, err
 		}
 	}
 	if m.marker <= m.read {
-		return m.since(), nil
+		return m.readSince(), nil
 	}
+	probe := false
 	if dir != "" {
 		above, err := u.attributesSince(ctx, ufs.Parent(dir), began, m.marker)
-		if err != nil || above > m.marker {
+		if probe = above > m.marker; err != nil || probe && !u.markings.mayProbe() {
 			return m.since(), err
 		}
 	}
 	_, m, err := u.readMarker(ctx, dir)
-	return m.since(), err
+	if probe && m.readSince() != 0 {
+		u.markings.probedInVain()
+	}
+	return m.readSince(), err
 }
 
 // listMarks asks the store for the marker and the marks of a directory.
@@ -129,6 +133,7 @@ func (u *UFS) readMarker(ctx context.Context, dir string) (minio.ObjectInfo, mar
 		if o.Key == "" && m.confirmed.After(asked) { // it has been written meanwhile
 			return
 		}
+		m.s3fs = s3fs.MadeDirectory(o.UserMetadata)
 		if m.own, m.read = o.UserMetadata[madeKey] != "", max(m.marker, o.LastModified.Unix()); m.own {
 			m.confirmed = asked
 		}

@@ -135,7 +135,7 @@ func TestAnotherMountReadsAttributes(t *testing.T) {
 	}
 }
 
-func TestForeignObjectsCostNoRequests(t *testing.T) {
+func TestForeignObjectsCostOnlyProbes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := standin.New(standin.Store("amazon"))
@@ -150,7 +150,7 @@ func TestForeignObjectsCostNoRequests(t *testing.T) {
 			return [2]int{b.Asked(standin.List) - lists, b.Asked(standin.Head) - heads}
 		}
 		tree := func(u *UFS) { describeTree(t, u, u.ListAll(t.Context(), ""), "") }
-		if got := cost(tree); got != [2]int{1, 0} {
+		if got := cost(tree); got != [2]int{1, vainProbes} {
 			t.Errorf("the tree takes %v listings and HEADs", got)
 		}
 		time.Sleep(time.Hour)
@@ -158,11 +158,11 @@ func TestForeignObjectsCostNoRequests(t *testing.T) {
 			for name := range describeTree(t, u, u.List(t.Context(), ""), "") {
 				describeTree(t, u, u.List(t.Context(), name), name)
 			}
-		}); got != [2]int{31, 0} {
+		}); got != [2]int{31, vainProbes} {
 			t.Errorf("31 directories take %v listings and HEADs", got)
 		}
 		putWith(t, mountStandIn(t, b, "amazon"), "d0/ours", script())
-		if got := cost(tree); got != [2]int{1, 2} { // the file, and the directory beside it
+		if got := cost(tree); got != [2]int{1, 2 + vainProbes} { // the file, and the directory beside it
 			t.Errorf("with one file of goosefs the tree takes %v listings and HEADs", got)
 		}
 	})
@@ -257,6 +257,33 @@ func TestRefusalsOfAttributes(t *testing.T) {
 			if _, err := u.ReplaceAttributes(ctx, file, script()); ufs.Errno(err) != want {
 				t.Errorf("attributes for %v: %v, want %v", file, err, want)
 			}
+		}
+	})
+}
+
+func TestTreesOfS3FS(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := standin.New(standin.Store("amazon"))
+		b.Put("console/", nil)
+		const acl = "%7B%22system.acl%22%3A%22eA%3D%3D%22%7D"
+		for i := range 3 * vainProbes {
+			b.Put(fmt.Sprintf("console/d%d/", i), nil, "X-Amz-Meta-Mode", "493", "X-Amz-Meta-Uid", "0")
+			b.Put(fmt.Sprintf("console/d%d/link", i), []byte("x"), "X-Amz-Meta-Mode", "41471")
+		}
+		b.Put("console/d0/setuid", nil, "X-Amz-Meta-Mode", "35309", "X-Amz-Meta-Xattr", acl)
+		u := mountStandIn(t, b, "amazon")
+		tree := describeTree(t, u, u.ListAll(t.Context(), ""), "")
+		for i := range 3 * vainProbes {
+			name := fmt.Sprintf("console/d%d/link", i)
+			wantAttributes(t, name, tree[name], linkTo("x"))
+		}
+		file := ufs.Object{Name: "console/d0/setuid", Version: tree["console/d0/setuid"].Version}
+		_, err := u.ReplaceAttributes(t.Context(), file, ufs.Attributes{Mode: 0o755, HasMode: true, ModTime: time.Unix(5, 0)})
+		noError(t, err)
+		o, err := u.head(t.Context(), "stat", file.Name)
+		if m := o.UserMetadata; err != nil || m["Mode"] != "35309" || m["Xattr"] != acl || m["Mtime"] != "5.000000000" {
+			t.Errorf("after a touch the metadata is %v: %v", m, err)
 		}
 	})
 }

@@ -157,20 +157,9 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
 	marker, _, err := u.readMarker(ctx, dir)
 	if err == nil && s3fs.Decode(marker.UserMetadata) != nil {
-		_, err = u.putMarker(ctx, dir, withAttributes(marker.UserMetadata, ufs.Attributes{}, true))
+		_, err = u.putMarker(ctx, dir, s3fs.Update(marker.UserMetadata, ufs.Attributes{}, true))
 	}
 	return err
-}
-
-// withAttributes returns metadata in which attributes take the place of those that it had.
-func withAttributes(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
-	merged := s3fs.Encode(a, dir)
-	for key, value := range metadata {
-		if !s3fs.IsKey(key) {
-			merged[key] = value
-		}
-	}
-	return merged
 }
 
 // sameAttributes reports whether the metadata of two objects hold the same attributes.
@@ -185,22 +174,28 @@ func sameAttributes(a, b map[string]string) bool {
 
 // ReplaceAttributes implements [ufs.AttributeKeeper]. A store changes metadata only by copying an object onto itself.
 func (u *UFS) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attributes) (info ufs.Info, err error) {
+	return u.UpdateAttributes(ctx, file, func(ufs.Info) ufs.Attributes { return a })
+}
+
+// UpdateAttributes is ReplaceAttributes for attributes that depend on the stored ones. update gets those, and the time of the object.
+func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func(stored ufs.Info) ufs.Attributes) (info ufs.Info, err error) {
 	const op = "setattr"
 	if file.Name, err = u.enterTarget(ctx, op, file.Name); err != nil {
 		return info, err
 	}
 	if file.Version == "" {
-		return u.replaceMarker(ctx, op, file.Name, a)
+		return u.replaceMarker(ctx, op, file.Name, update)
 	}
 	old, err := u.head(ctx, op, file.Name)
 	if err != nil {
 		return info, err
 	}
+	a := update(storedAttributes(old))
 	if !u.is(old, file.Version) || s3fs.IsLink(old.UserMetadata) != (a.Link != "") {
 		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
 	wanted, now := old, old
-	if wanted.UserMetadata = withAttributes(old.UserMetadata, a, false); sizeOf(wanted.UserMetadata)-len(old.UserMetadata[wasKey]) > mostMetadata-roomForWas {
+	if wanted.UserMetadata = s3fs.Update(old.UserMetadata, a, false); sizeOf(wanted.UserMetadata)-len(old.UserMetadata[wasKey]) > mostMetadata-roomForWas {
 		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
 	}
 	if !sameAttributes(old.UserMetadata, wanted.UserMetadata) {
@@ -211,6 +206,10 @@ func (u *UFS) ReplaceAttributes(ctx context.Context, file ufs.Object, a ufs.Attr
 	info = u.info(file.Name, now)
 	info.Described = info.ModTime
 	return info, nil
+}
+
+func storedAttributes(o minio.ObjectInfo) ufs.Info {
+	return ufs.Info{ModTime: o.LastModified, Attributes: s3fs.Decode(o.UserMetadata)}
 }
 
 // copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
@@ -236,14 +235,14 @@ func (u *UFS) copyInPlace(ctx context.Context, op string, file ufs.Object, wante
 	return u.copyOver(ctx, op, file.Name, file, now)
 }
 
-// replaceMarker is ReplaceAttributes for a directory.
-func (u *UFS) replaceMarker(ctx context.Context, op, name string, a ufs.Attributes) (ufs.Info, error) {
+// replaceMarker is UpdateAttributes for a directory.
+func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(ufs.Info) ufs.Attributes) (ufs.Info, error) {
 	old, _, err := u.readMarker(ctx, name)
 	there := old.Key != ""
 	if err == nil && !there {
 		there, err = u.holdsKeys(ctx, op, name, u.folder(name))
 	}
-	metadata := withAttributes(old.UserMetadata, a, true)
+	metadata := s3fs.Update(old.UserMetadata, update(storedAttributes(old)), true)
 	switch {
 	case err != nil:
 		return ufs.Info{}, err

@@ -16,6 +16,8 @@ import (
 //     attributes. This is a mark. T is a time of the store's clock, in seconds. Objects that are older than the earliest mark have none.
 //   - A directory that goosefs made is its own: its marker says so in its metadata, and all its entries may have attributes. That marker is
 //     itself an entry with attributes in the parent, so it is read only below a marked or own directory.
+//   - A directory that s3fs made is read like an own one. No listing tells its marker from that of another program, so the markers of
+//     unmarked directories are probed, within a budget.
 //
 // Marks are never rewritten, so writers need not agree on them. They are hidden, and move and go with their directory.
 // A reader that misses a mark, as in a late listing, leaves the entries undescribed, and the next listing describes them.
@@ -63,6 +65,7 @@ type marking struct {
 
 	read      int64 // own is known for a marker that is no newer than this
 	own       bool
+	s3fs      bool      // known whenever own is. Writers still mark such a directory: a reader may not probe it
 	confirmed time.Time // when a request last wrote or showed what makes it marked or own
 }
 
@@ -74,11 +77,43 @@ func (m marking) since() int64 {
 	return m.mark
 }
 
+// readSince is since for a reader.
+func (m marking) readSince() int64 {
+	if m.s3fs {
+		return 0
+	}
+	return m.since()
+}
+
+// A mount probes markers until vainProbes of them in a probePeriod were not of s3fs.
+const (
+	vainProbes  = 8
+	probePeriod = time.Minute
+)
+
+// mayProbe reports whether the budget has room for a probe.
+func (s *markings) mayProbe() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.mu.period) > probePeriod {
+		s.mu.period, s.mu.vain = time.Now(), 0
+	}
+	return s.mu.vain < vainProbes
+}
+
+func (s *markings) probedInVain() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.vain++
+}
+
 // markings remembers the directories that were used last, by their prefixes. The zero value is empty.
 type markings struct {
 	mu struct {
 		sync.Mutex
 		recent, older map[string]marking
+		period        time.Time // when the present probePeriod began
+		vain          int
 	}
 }
 
@@ -173,6 +208,6 @@ func (m *marking) learn(dir scannedDir, began time.Time, checked int64) {
 	}
 	m.mark, m.marker, m.confirmed = dir.mark, dir.marker, began
 	if dir.marker == 0 || dir.marker > m.read {
-		m.own, m.read = false, 0
+		m.own, m.s3fs, m.read = false, false, 0
 	}
 }

@@ -8,6 +8,7 @@ package s3fs
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ const (
 	modeKey  = "Mode"
 	timeKey  = "Mtime"
 	xattrKey = "Xattr"
+	ownerKey = "Uid"
 )
 
 const (
@@ -53,9 +55,36 @@ func Encode(a ufs.Attributes, dir bool) map[string]string {
 	return metadata
 }
 
+// Update returns metadata with other attributes. It keeps what goosefs does not read: other names, extended attributes outside of "user.",
+// and the set-id bits and the notation of a file's mode whose permissions stay.
+func Update(metadata map[string]string, a ufs.Attributes, dir bool) map[string]string {
+	updated := Encode(a, dir)
+	for key, value := range metadata {
+		if !IsKey(key) {
+			updated[key] = value
+		}
+	}
+	if mode, ok := parseMode(metadata[modeKey]); ok && !dir && a.HasMode && mode&0o777 == a.Mode {
+		updated[modeKey] = metadata[modeKey]
+	}
+	others := parseAllXattr(metadata[xattrKey])
+	maps.DeleteFunc(others, func(name string, _ []byte) bool { return strings.HasPrefix(name, userPrefix) })
+	if len(others) > 0 {
+		updated[xattrKey] = encodeXattrWith(others, a.Xattr)
+	}
+	return updated
+}
+
+// MadeDirectory reports whether s3fs has written the metadata of a marker. Unlike goosefs, it stores an owner.
+func MadeDirectory(metadata map[string]string) bool {
+	return metadata[modeKey] != "" && metadata[ownerKey] != ""
+}
+
 // EncodeXattr returns the value of the metadata that holds extended attributes.
-func EncodeXattr(xattr map[string][]byte) string {
-	full := make(map[string][]byte, len(xattr))
+func EncodeXattr(xattr map[string][]byte) string { return encodeXattrWith(map[string][]byte{}, xattr) }
+
+// encodeXattrWith adds the attributes of users to some that have their full names, and encodes all.
+func encodeXattrWith(full, xattr map[string][]byte) string {
 	for name, value := range xattr {
 		full[userPrefix+name] = append([]byte{}, value...) // nil would be null
 	}
@@ -104,13 +133,16 @@ func parseTime(text string) time.Time {
 	return time.Unix(seconds, int64(nanos))
 }
 
-func parseXattr(text string) map[string][]byte {
-	var full, xattr map[string][]byte
+func parseAllXattr(text string) (full map[string][]byte) {
 	plain, err := url.PathUnescape(text)
 	if err != nil || json.Unmarshal([]byte(plain), &full) != nil {
 		return nil
 	}
-	for name, value := range full {
+	return full
+}
+
+func parseXattr(text string) (xattr map[string][]byte) {
+	for name, value := range parseAllXattr(text) {
 		if name, ok := strings.CutPrefix(name, userPrefix); ok {
 			if xattr == nil {
 				xattr = map[string][]byte{}

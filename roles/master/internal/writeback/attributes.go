@@ -88,7 +88,7 @@ func (t *try) setAttributes(s store, k *task) error {
 func (t *try) attributesRequest(s store, k *task) func() (ufs.Info, error) {
 	file := object(k.Name, k.Over)
 	if a := t.attributes(s, k); a != nil {
-		return func() (ufs.Info, error) { return t.keeper(s).ReplaceAttributes(t.ctx, file, *a) }
+		return func() (ufs.Info, error) { return t.storeAttributes(t.keeper(s), k, *a) }
 	}
 	attributer, able := s.plain.(ufs.Attributer)
 	if !able {

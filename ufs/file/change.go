@@ -152,7 +152,7 @@ func makeDirs(root *os.Root, name string, mode fs.FileMode) error {
 			return err
 		}
 		if err = root.Mkdir(name, mode); err == nil {
-			if err := root.Chmod(name, mode); err != nil { // whatever the umask
+			if err := setPermissions(root, name, mode); err != nil { // whatever the umask
 				return err
 			}
 			return syncParent(root, name)
@@ -183,7 +183,7 @@ func (u *UFS) SetAttributes(ctx context.Context, o ufs.Object, mode *fs.FileMode
 			return syscall.ESTALE
 		}
 		if mode != nil && !isLink(found) && found.Mode().Perm() != mode.Perm() { // even the same one makes another version
-			if err := root.Chmod(name, found.Mode()&(fs.ModeSetgid|fs.ModeSticky)|mode.Perm()); err != nil {
+			if err := setPermissions(root, name, *mode); err != nil {
 				return err
 			}
 		}

@@ -124,7 +124,7 @@ func discard(root *os.Root, hidden string) error {
 
 // dress gives a file the permissions and the time of a draft.
 func dress(root *os.Root, name string, d ufs.Draft) error {
-	if err := root.Chmod(name, d.Mode.Perm()); err != nil {
+	if err := chmod(root, name, d.Mode.Perm()); err != nil {
 		return err
 	}
 	return touch(root, name, d.ModTime)

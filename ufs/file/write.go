@@ -123,12 +123,7 @@ func (u *UFS) Mkdir(ctx context.Context, name string, mode fs.FileMode) error {
 		if err := root.Mkdir(local, mode.Perm()); err != nil {
 			return err
 		}
-		dir, err := root.Open(local)
-		if err != nil {
-			return err
-		}
-		defer dir.Close()
-		if err := dir.Chmod(mode.Perm()); err != nil { // whatever the umask
+		if err := setPermissions(root, local, mode); err != nil { // whatever the umask
 			return err
 		}
 		return syncParent(root, name)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"goosefs/fuse"
 	"goosefs/wire"
@@ -36,6 +37,8 @@ type Driver struct {
 	Options
 	log    *slog.Logger
 	mounts *mounts
+
+	showing sync.Map // the targets at which volumes are being mounted
 }
 
 // Socket is where servers of mounts find the driver, below the folder for mounts. No namespace has such a name.

@@ -80,30 +80,29 @@ func (d *Driver) show(point string, v volume, target string) error {
 	}
 	defer unix.Close(from)
 	// Links in a dataset may lead anywhere, and are followed as if it was all there is.
-	shown, err := unix.Openat2(from, v.path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
+	shown, err := resolveIn(from, v.path)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(shown)
-	if done, err := ready(point, target); done || err != nil {
-		return err
-	}
-	if err := makeTarget(shown, target); err != nil {
-		return err
-	}
-	tree, err := unix.OpenTree(shown, "", unix.AT_EMPTY_PATH|unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	source, err := sourceOf(shown)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(tree)
+	bind := source.bind
 	if v.readOnly {
-		if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err != nil {
-			return err
-		}
+		bind = source.bindReadOnly
+	}
+	if _, busy := d.showing.LoadOrStore(target, true); busy {
+		return errors.New("an earlier request for the volume is still under way")
+	}
+	defer d.showing.Delete(target)
+	if done, err := ready(point, target); done || err != nil {
+		return err
 	}
 	image := d.imageOf(v, from, shown)
 	defer image.Close()
-	if err := unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil || image == nil {
+	if err := bind(target); err != nil || image == nil {
 		return err
 	}
 	return unix.MoveMount(int(image.Fd()), "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
@@ -143,23 +142,4 @@ func ready(point, target string) (bool, error) {
 		return err == nil, err
 	}
 	return false, hide(target)
-}
-
-// makeTarget makes what a file or folder can be mounted on.
-func makeTarget(shown int, target string) error {
-	var st unix.Stat_t
-	if err := unix.Fstat(shown, &st); err != nil {
-		return err
-	}
-	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		if err := os.Mkdir(target, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-		return nil
-	}
-	file, err := os.OpenFile(target, os.O_CREATE|os.O_RDONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	return file.Close()
 }

@@ -19,7 +19,7 @@ func (d *Driver) NodeUnpublishVolume(_ context.Context, r *spec.NodeUnpublishVol
 	if r.VolumeId == "" || r.TargetPath == "" {
 		return nil, status.Error(codes.InvalidArgument, "a volume id and a target path are needed")
 	}
-	err := hide(r.TargetPath)
+	err := errors.Join(hide(r.TargetPath), unstage(r.TargetPath))
 	if err == nil {
 		err = forgetGroup(d.Mounts, r.TargetPath)
 	}

@@ -17,8 +17,7 @@ import (
 // Page is the unit of direct reads.
 const Page = 4096
 
-// Reader reads a file from the page cache if that has the bytes, and else straight from the disk. It needs Linux 6.5. It is safe for
-// concurrent use.
+// Reader reads a file from the page cache if that has the bytes, and else straight from the disk. It is safe for concurrent use.
 type Reader struct {
 	file   *os.File
 	unable atomic.Bool
@@ -48,14 +47,38 @@ func (r *Reader) lacks(off int64, n int) bool {
 	if r.unable.Load() {
 		return false
 	}
-	var stat unix.Cachestat_t
-	err := control(r.file, func(fd int) error {
-		return unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
+	cached := 0
+	err := control(r.file, func(fd int) (err error) {
+		var stat unix.Cachestat_t
+		err = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
+		if cached = int(stat.Cache); err != nil {
+			cached, err = residentPages(fd, off, n)
+		}
+		return err
 	})
 	if err != nil {
 		r.unable.Store(true)
 	}
-	return err == nil && stat.Cache*uint64(os.Getpagesize()) < uint64(n)
+	return err == nil && cached*os.Getpagesize() < n
+}
+
+// residentPages counts the cached pages of a range where cachestat (Linux 6.5) is missing or filtered. The mapping is never touched.
+func residentPages(fd int, off int64, n int) (count int, err error) {
+	size := os.Getpagesize()
+	before := off % int64(size)
+	mapped, err := unix.Mmap(fd, off-before, n+int(before), unix.PROT_NONE, unix.MAP_SHARED)
+	if err != nil {
+		return 0, err
+	}
+	defer unix.Munmap(mapped)
+	pages := make([]byte, (len(mapped)+size-1)/size)
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&pages[0]))); errno != 0 {
+		return 0, errno
+	}
+	for _, state := range pages {
+		count += int(state & 1)
+	}
+	return count, nil
 }
 
 // readDirect returns how many bytes it has read. After a failure the buffered read finds out what is wrong.

@@ -53,7 +53,7 @@ func TestWholePagesStayOutOfThePageCache(t *testing.T) {
 	f, content := coldFile(t)
 	r := NewReader(f)
 	defer r.Close()
-	cold := r.lacks(0, Page) // it is not on tmpfs, or before Linux 6.5
+	cold := r.lacks(0, Page) // it is not on tmpfs
 	p := make([]byte, 32*Page)
 	if _, err := r.ReadAt(p, 0); err != nil || !bytes.Equal(p, content[:len(p)]) {
 		t.Fatalf("wrong bytes, or %v", err)
@@ -73,5 +73,18 @@ func TestErrorsAreThoseOfTheFile(t *testing.T) {
 	f.Close()
 	if _, err := NewReader(f).ReadAt(make([]byte, 16*Page), 0); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("read: %v", err)
+	}
+}
+
+func TestResidentPages(t *testing.T) {
+	f, _ := coldFile(t)
+	size, end := os.Getpagesize(), int64(1<<30)
+	if _, err := f.WriteAt(make([]byte, 3*size), end); err != nil {
+		t.Fatal(err)
+	}
+	for off, want := range map[int64]int{end: 3, end / 2: 0} {
+		if got, err := residentPages(int(f.Fd()), off, 3*size); err != nil || got != want {
+			t.Errorf("at %d: %d pages, want %d: %v", off, got, want, err)
+		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 // adaptive is the policy ADAPTIVE. It sorts the blocks of a directory into three queues, each in the order of last use:
 //
 //	once     were used once. New blocks push out the oldest of them, so a scan passes through here
-//	kept     were used again, or loaded on request. New blocks take their place only while once has less than its part
+//	kept     were used again, or loaded on request. New blocks take their place only for a reader, while once has less than its part
 //	leaving  did not fit into the other two. They are evicted first
 //
 // A block that returns after its eviction is recognized by the [history], which tells its reuse distance. As in LIRS it joins
@@ -32,6 +32,7 @@ type adaptive struct {
 	fraction float64 // of the room, that once may take from kept
 	churn    int64   // bytes that returning blocks may take from once, because new ones push its blocks out anyway
 	fresh    int64   // bytes of new blocks since one returned
+	repeated uint64  // when a block was last used for at least the third time
 	period   period
 }
 
@@ -104,6 +105,7 @@ func (a *adaptive) arrive(b *block) *queue {
 	}
 	s.distance, s.earlier, s.proven = past.distance, past.earlier, past.proven
 	a.period.add(s.distance)
+	a.noteUse(*s)
 	a.fresh = 0
 	return &p.kept
 }
@@ -113,6 +115,7 @@ func (a *adaptive) reuse(b *block) {
 	held, s := b.part.holds(b), &b.standing
 	s.last = a.past.advance(b.charge.Load())
 	s.distance, s.earlier, s.began = max(1, s.last-s.began), s.distance, s.last
+	a.noteUse(*s)
 	a.join(b).kept.push(b)
 	if !held {
 		a.admit(b)
@@ -245,14 +248,14 @@ func (a *adaptive) loser(b *block, among parts, room int64) *block {
 	onceIsSmall := float64(among.sum(func(p *part) int64 { return p.once.bytes })) <= a.fraction*float64(max(room, 0))
 	isNew, old := b.place.queue == &b.part.once, older(once, kept)
 	switch {
-	case isNew && kept != nil && onceIsSmall:
+	case isNew && kept != nil && onceIsSmall && b.use.hasReader():
 		return kept
 	case isNew:
 		if a.returning() {
 			a.churn = min(a.churn+once.place.bytes, max(room/churnPart, once.place.bytes))
 		}
 		return once
-	case old != b && a.overdue(old, b.standing):
+	case old != b && (a.overdue(old, b.standing) || a.superseded(kept, b.standing)):
 		if old == kept && !b.standing.proven { // a larger once would have had a hit
 			a.shift(old.place.bytes)
 		}
@@ -284,6 +287,18 @@ func (a *adaptive) overdue(b *block, than standing) bool {
 		limit = min(limit, periodMargin*(d+float64(than.earlier)))
 	}
 	return a.age(b) > limit
+}
+
+func (a *adaptive) noteUse(s standing) {
+	if s.earlier > 0 {
+		a.repeated = s.last
+	}
+}
+
+// superseded reports whether the work has moved on from a block that was used repeatedly: between the first two uses of another block,
+// neither it nor any other such block was used. The period cannot tell that yet, because it still describes the old work.
+func (a *adaptive) superseded(b *block, by standing) bool {
+	return b.standing.distance > 0 && by.distance > 0 && max(b.standing.last, a.repeated)+by.distance <= by.began+ChunkSize
 }
 
 // period describes the reuse distances of the blocks that returned lately.

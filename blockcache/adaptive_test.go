@@ -2,6 +2,7 @@ package blockcache
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -230,5 +231,69 @@ func TestAPassingFileIsNotShared(t *testing.T) {
 	wait.Until(t, "the first block is evicted", func() bool { c.round(t.Context()); return f.Evicted(0) })
 	if f.Evicted(6*mib) || c.CachedBytes(12) != mib {
 		t.Error("a block that was never cached counts as evicted, or the hottest file is gone")
+	}
+}
+
+// A reader that is always 100 blocks behind its readahead does not keep the directory above the high watermark.
+func TestSteadyReadsStayBelowHigh(t *testing.T) {
+	const ahead, perRound, high = 100, 50, 800
+	p := newPaper(ADAPTIVE, paperBlocks*mib)
+	d := p.cache.dirs[0]
+	d.tier.high = 0.8
+	var ages ages
+	above, fetched, requests := 0, 0, slices.Repeat(numbers(0, 2_000), 5)
+	for i, id := range requests[ahead:] {
+		if p.blocks[id] == nil {
+			p.fetch(id)
+			fetched++
+		}
+		p.read(requests[i])
+		if i%perRound != 0 {
+			continue
+		}
+		d.age(ages.next(p.cache.touches.Load(), 0))
+		p.round()
+		if above++; len(p.blocks) <= high {
+			above = 0
+		}
+		if above > busyRounds {
+			t.Fatalf("request %d: %d blocks, above the watermark for %d rounds", i, len(p.blocks), above)
+		}
+	}
+	if most := len(requests) - 3*600; fetched > most {
+		t.Errorf("%d blocks were fetched, want at most %d", fetched, most)
+	}
+}
+
+func TestUnreadCheckpointsGoBeforeADataset(t *testing.T) {
+	for _, n := range []int64{500, 750, 880} {
+		p, r := newPaper(ADAPTIVE, paperBlocks*mib), rand.New(rand.NewPCG(1, 2))
+		p.run(epochs(r, 0, n, 2))
+		for epoch := range int64(4) {
+			for _, id := range numbers(10_000*(1+epoch), 400) {
+				p.write(id)
+			}
+			if hits := p.run(shuffled(r, 0, n)); hits < 1 {
+				t.Errorf("%d blocks, epoch %d: %.3f hits", n, epoch, hits)
+			}
+		}
+	}
+}
+
+func TestANewDatasetThatFitsIsFetchedTwiceAtMost(t *testing.T) {
+	for _, old := range []int64{900, 2_000, 5_000} {
+		for _, n := range []int64{100, 600, 880} {
+			for _, shuffle := range []bool{false, true} {
+				p, r := newPaper(ADAPTIVE, paperBlocks*mib), rand.New(rand.NewPCG(1, 2))
+				p.run(epochs(r, 0, old, 4))
+				requests := slices.Repeat(numbers(10_000, n), 6)
+				if shuffle {
+					requests = epochs(r, 10_000, n, 6)
+				}
+				if times := 6 * (1 - p.run(requests)); times > 2.001 {
+					t.Errorf("%d blocks after %d, shuffled %t: fetched %.2f times", n, old, shuffle, times)
+				}
+			}
+		}
 	}
 }

@@ -170,6 +170,7 @@ func (d *dir) makeShard(id int64) (made bool, err error) {
 	if known {
 		d.cleared.Store(true)
 	}
+	d.durableShards.Delete(name)
 	err = os.Mkdir(at, 0o700)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = os.Mkdir(filepath.Dir(at), 0o700); errors.Is(err, fs.ErrNotExist) {

@@ -10,10 +10,11 @@ import (
 // entry is what the cache knows of one file id: while somebody has acquired it,
 // or while something of it is on disk.
 type entry struct {
-	info     FileInfo
-	share    atomic.Pointer[share] // nil: it is in none
-	assigned atomic.Bool           // see [Cache.Unassigned]
-	wanted   atomic.Int32          // handles on which [File.Want] was called
+	info      FileInfo
+	share     atomic.Pointer[share] // nil: it is in none
+	assigned  atomic.Bool           // see [Cache.Unassigned]
+	verifyAll atomic.Bool           // see [Cache.CheckShared]
+	wanted    atomic.Int32          // handles on which [File.Want] was called
 
 	// names is held while the file's pair on disk is made, opened, punched or
 	// unlinked, so that a pair never meets the names of its predecessor.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"goosefs/internal/smallmap"
@@ -61,6 +62,7 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, er
 		if c.checkInPlace(d) != nil {
 			continue
 		}
+		d.takeTurn(about + pageSize)
 		w, err := c.begin(d, id, kept)
 		if judge(err) == faultDevice {
 			c.failDir(d, err)
@@ -273,7 +275,7 @@ func (w *Writer) publish(info FileInfo) (index diskFile, err error) {
 	}
 	_, err = index.WriteAt(append(header{w.dir.storeID, info, w.kept}.encode(), encodeSlots(w.records)...), 0)
 	if err == nil && w.kept {
-		err = errors.Join(w.data.Sync(), index.Sync())
+		err = errors.Join(w.data.writeOut(), index.writeOut())
 	}
 	if err == nil {
 		err = os.Rename(w.path, w.dir.dataPath(w.id))
@@ -285,7 +287,7 @@ func (w *Writer) publish(info FileInfo) (index diskFile, err error) {
 		}
 	}
 	if err == nil && w.kept {
-		err = w.dir.syncNames(w.id)
+		err = w.sync(index)
 	}
 	if err != nil {
 		_ = index.Close()
@@ -295,19 +297,34 @@ func (w *Writer) publish(info FileInfo) (index diskFile, err error) {
 	return index, nil
 }
 
-// syncNames makes the names of a file durable.
-func (d *dir) syncNames(id int64) error {
-	shard := filepath.Dir(d.dataPath(id))
-	for _, path := range []string{shard, filepath.Dir(shard)} {
+// sync makes the files and their names durable. The calls run side by side, so that they share one commit of the file system's
+// journal, with each other and with other writers. One after the other, each would flush the disk.
+func (w *Writer) sync(index diskFile) error {
+	d, name := w.dir, shard(w.id)
+	folders := []string{filepath.Join(d.path, "blocks", name)}
+	if _, durable := d.durableShards.Load(name); !durable {
+		folders = append(folders, filepath.Dir(folders[0]))
+	}
+	files := []diskFile{w.data, index}
+	for _, path := range folders {
 		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
-			return err
-		}
+		defer f.Close()
+		files = append(files, osFile{f})
 	}
-	return nil
+	errs := make([]error, len(files))
+	var syncs sync.WaitGroup
+	for i, f := range files {
+		syncs.Go(func() { errs[i] = f.Sync() })
+	}
+	syncs.Wait()
+	err := errors.Join(errs...)
+	if err == nil && len(folders) > 1 {
+		d.durableShards.Store(name, true)
+	}
+	return err
 }
 
 // install puts the written files into service and takes over the writer's descriptor, unless the directory has failed.

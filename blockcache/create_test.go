@@ -274,6 +274,7 @@ func TestWritingToASickDisk(t *testing.T) {
 		{"write", newSuffix, syscall.ENOSPC, syscall.ENOSPC, false},
 		{"write", ".idx" + newSuffix, syscall.EIO, syscall.EIO, true},
 		{"open", ".idx" + newSuffix, syscall.EMFILE, syscall.EIO, false},
+		{"write out", newSuffix, syscall.EIO, syscall.EIO, true},
 		{"sync", newSuffix, syscall.EIO, syscall.EIO, true},
 	} {
 		t.Run(fmt.Sprint(i, " ", sick.op), func(t *testing.T) {

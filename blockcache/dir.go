@@ -35,6 +35,8 @@ type dir struct {
 	marks    marks       // guarded by checking
 	cleared  atomic.Bool // a folder of it vanished
 
+	durableShards sync.Map // the names of those that were synced since they were made
+
 	packer packer
 	watch  diskWatch
 	pace   readPace
@@ -43,6 +45,8 @@ type dir struct {
 	hot      *fileQueue   // gets the files that are used often; nil: there is no faster tier for them
 	spare    atomic.Int64 // bytes of the disk that are left to the [Neighbor]
 
+	turn atomic.Int64 // see [dir.takeTurn]
+
 	evicting   sync.Mutex   // one at a time frees space here
 	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
 	readErrors atomic.Int32 // in a row; see maxReadErrors
@@ -50,14 +54,15 @@ type dir struct {
 
 	mu struct {
 		sync.Mutex
-		used   int64 // reserved or on disk; above the quota only while that is being lowered
-		limit  int64 // the quota or, if less, what the disk has room for
-		failed error
-		policy policy
-		put    int64           // bytes that were ever put
-		idle   uint64          // blocks that were last touched up to then are not being read
-		near   queue           // near copies, which the policy does not know
-		shards map[string]bool // sub-directories of blocks that exist
+		used     int64 // reserved or on disk; above the quota only while that is being lowered
+		limit    int64 // the quota or, if less, what the disk has room for
+		failed   error
+		policy   policy
+		put      int64           // bytes that were ever put
+		idle     uint64          // blocks that were last touched up to then are not being read
+		near     queue           // near copies, which the policy does not know
+		shards   map[string]bool // sub-directories of blocks that exist
+		pressure pressure
 		// orphans are unlinked pairs of which somebody holds a descriptor;
 		// owed are their bytes.
 		orphans []orphan
@@ -139,7 +144,12 @@ func (d *dir) setLimitLocked(limit int64) {
 }
 
 // touch ranks a block that has become evictable. Only blocks with space on disk are ranked.
-func (d *dir) touch(b *block, now uint64) { d.rank(b, now, func() { d.mu.policy.touch(b) }) }
+func (d *dir) touch(b *block, now uint64) {
+	d.rank(b, now, func() {
+		d.mu.put += b.charge.Load()
+		d.mu.policy.touch(b)
+	})
+}
 
 // found ranks a block that was on disk when the cache was opened.
 func (d *dir) found(b *block, now uint64) {
@@ -211,7 +221,7 @@ func (d *dir) state() dirState {
 	if d.mu.failed != nil || d.avoided() {
 		return dirState{}
 	}
-	s := dirState{limit: d.mu.limit, used: d.mu.used, owed: d.mu.owed, near: d.mu.near.bytes}
+	s := dirState{limit: d.mu.limit, used: d.mu.used, owed: d.mu.owed, near: d.mu.near.bytes, steady: d.mu.pressure.steady(), turn: d.turn.Load()}
 	for class, b := range d.coldestLocked() {
 		s.coldest = heat{class, b.touched}
 		break
@@ -254,6 +264,7 @@ func (d *dir) surplus(need int64) []candidate {
 			break
 		}
 		switch {
+		case c.busy && d.mu.pressure.steady():
 		case c.busy:
 			above -= c.bytes
 		case !c.inUse:

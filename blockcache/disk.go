@@ -21,6 +21,8 @@ type diskFile interface {
 	NextData(off int64) (int64, error)
 	// writeBack has the disk begin to write a range, so that Sync has less to wait for.
 	writeBack(off, n int64)
+	// writeOut hands all bytes to the disk and waits for that. It does not flush the disk's cache.
+	writeOut() error
 	// punch frees the space of a range, which then reads as zeros.
 	punch(off, n int64) error
 	stat() (diskState, error)
@@ -61,6 +63,15 @@ func openOS(path string, flag int) (diskFile, error) {
 
 func (f osFile) writeBack(off, n int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) // Sync tells of errors
+}
+
+func (f osFile) writeOut() error {
+	switch err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err {
+	case unix.ENOSYS, unix.EOPNOTSUPP, unix.EINVAL, unix.EPERM, unix.EINTR:
+		return f.Sync()
+	default:
+		return os.NewSyscallError("sync_file_range", err) // a later Sync would not report it again
+	}
 }
 
 func (f osFile) punch(off, n int64) error {

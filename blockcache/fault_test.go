@@ -122,8 +122,8 @@ func TestASickDirectoryVanishesAndOthersGoOn(t *testing.T) {
 				g := mustAcquire(t, c, FileInfo{ID: 2, Length: 3 * mib, BlockSize: mib})
 				h := mustAcquire(t, c, FileInfo{ID: 3, Length: 2 * mib, BlockSize: mib})
 				put(t, f, 0, 2*mib) // to a: it has most room
-				put(t, g, 0, 2*mib) // a has 14 left: to a as well
-				put(t, h, 0, 2*mib) // a has less than 12 left: to b
+				put(t, h, 0, 2*mib) // to b: it is its turn
+				put(t, g, 0, 2*mib) // to a again
 				if c.Usage()[0].Dirs[1].Used < 2*mib {
 					t.Fatalf("the third file is not in the second directory: %+v", c.Usage())
 				}

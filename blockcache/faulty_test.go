@@ -81,6 +81,13 @@ func (f faultyFile) Sync() error {
 	return f.diskFile.Sync()
 }
 
+func (f faultyFile) writeOut() error {
+	if err := f.faults.check("write out", f.path); err != nil {
+		return err
+	}
+	return f.diskFile.writeOut()
+}
+
 func (f faultyFile) punch(off, n int64) error {
 	if err := f.faults.check("punch", f.path); err != nil {
 		return err

@@ -27,6 +27,7 @@ func (*packed) stat() (diskState, error)           { return diskState{}, syscall
 func (*packed) NextData(off int64) (int64, error)  { return off, nil }
 func (*packed) Close() error                       { return nil }
 func (*packed) Sync() error                        { return nil }
+func (*packed) writeOut() error                    { return nil }
 func (*packed) writeBack(_, _ int64)               {}
 func (*packed) lockAlone() bool                    { return true } // other processes check what they read
 func (*packed) unlock()                            {}

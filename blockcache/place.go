@@ -23,7 +23,7 @@ func (c *Cache) place(e *entry, near bool) *dir {
 	delete(p.dirs, e)
 	states := statesOf(c.tiers)
 	for other, d := range p.dirs {
-		rest := other.toCome()
+		rest := other.remainingBytes()
 		if rest <= 0 {
 			delete(p.dirs, other)
 			continue
@@ -34,14 +34,29 @@ func (c *Cache) place(e *entry, near bool) *dir {
 	if p.dirs == nil {
 		p.dirs = make(map[*entry]*dir)
 	}
+	if d != nil {
+		d.takeTurn(whole(e.info))
+	}
 	if d != nil && !near {
 		p.dirs[e] = d
 	}
 	return d
 }
 
-// toCome is how many bytes a file may still grow by: none once nobody has a handle on it.
-func (e *entry) toCome() int64 {
+// takeTurn counts a new file of a directory. As in start-time fair queueing, the directories of a tier that have room get equal
+// numbers of bytes, so that all disks work. One that had no room does not catch up.
+func (d *dir) takeTurn(bytes int64) {
+	bytes = min(bytes, d.quota.Load())
+	start := d.turn.Add(bytes) - bytes
+	for _, other := range d.tier.dirs {
+		if turn := other.turn.Load(); turn < start {
+			other.turn.CompareAndSwap(turn, start)
+		}
+	}
+}
+
+// remainingBytes is how many bytes a file may still grow by: none once nobody has a handle on it.
+func (e *entry) remainingBytes() int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {

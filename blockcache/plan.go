@@ -18,6 +18,8 @@ type dirState struct {
 	limit, used, owed int64
 	near              int64       // bytes of near copies within used
 	promised          int64       // bytes that files which are being put will add to used
+	steady            bool        // busy blocks keep coming, see [pressure]
+	turn              int64       // the directory with the lowest gets the next file
 	coldest           heat        // of its coldest block; zero if it has none
 	cold              []candidate // coldest first, at least as many as are needed
 }
@@ -74,7 +76,7 @@ func (t tierState) withoutNear() tierState {
 
 // plan chooses the victims that bring every tier and every directory that is
 // above high down to low: the coldest first, none that is in use or busy. Spared blocks go only as far as their
-// directory would stay above high, and never in the place of busy ones.
+// directory would stay above high, and in the place of busy ones only under steady reads.
 func plan(tiers []tierState) []candidate {
 	var victims []candidate
 	for _, t := range tiers {
@@ -97,7 +99,7 @@ func plan(tiers []tierState) []candidate {
 				tier, dirs = t.withoutNear().needs()
 				above = t.withoutNear().aboveHigh()
 			}
-			if c.busy {
+			if c.busy && !t.dirs[c.dir].steady {
 				above[c.dir] -= c.bytes
 			}
 			if c.inUse || c.busy || tier <= 0 && dirs[c.dir] <= 0 || c.spared && above[c.dir] <= 0 {
@@ -146,7 +148,7 @@ func planPromotion(cold []candidate, need int64, age uint64) (victims []candidat
 // planDir chooses the directory for a file that will take need bytes when it is
 // cached whole:
 //
-//  1. in the first tier where it stays below high, the directory with most room;
+//  1. in the first tier where it stays below high, the directory whose turn it is, and of several the one with most room;
 //  2. if there is none: where the coldest block of all is, among those that
 //     could hold the file, so that all tiers together evict as one;
 //  3. if there is none: the largest, through which the file streams.
@@ -179,11 +181,12 @@ func planDir(tiers []tierState, need int64) (tier, dir int, ok bool) {
 // planRoomy is the first step of planDir. Near copies take no room: they give way.
 func planRoomy(tiers []tierState, need int64) (tier, dir int, ok bool) {
 	for i, t := range tiers {
-		room := int64(-1)
+		var room, turn int64
 		for j, d := range t.withoutNear().dirs {
 			d.used += d.promised
-			if free := d.limit - d.used; d.limit > 0 && free > room && float64(d.used+need) <= t.high*float64(d.limit) {
-				tier, dir, ok, room = i, j, true, free
+			free, fits := d.limit-d.used, d.limit > 0 && float64(d.used+need) <= t.high*float64(d.limit)
+			if fits && (!ok || d.turn < turn || d.turn == turn && free > room) {
+				tier, dir, ok, room, turn = i, j, true, free, d.turn
 			}
 		}
 		if ok {

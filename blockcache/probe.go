@@ -14,9 +14,10 @@ import (
 
 // probeResult is what one probe of a disk found.
 type probeResult struct {
-	took   time.Duration // to write a page and read a chunk
-	rate   int64         // bytes a second that the device has moved for anybody since the last probe; 0: not known
-	broken error         // the disk gives errors
+	took     time.Duration // to write a page and read a chunk
+	rate     int64         // bytes a second that the device has moved for anybody since the last probe; 0: not known
+	requests int64         // a second that it has completed; 0 if it was mostly idle, so that no queue explains a delay
+	broken   error         // the disk gives errors
 }
 
 // diskProbe writes and reads a file without a name, past the page cache. Real calls cannot show a stall early: the page cache
@@ -27,9 +28,9 @@ type diskProbe struct {
 	stats string   // the kernel's file with the counters of the device
 	buf   []byte   // aligned, as O_DIRECT needs it
 
-	errors int // EIO in a row
-	moved  int64
-	at     time.Time
+	errors                   int // EIO in a row
+	moved, completed, active int64
+	at                       time.Time
 }
 
 // probeErrors is how many probes in a row may fail with EIO before the directory counts as failed.
@@ -64,7 +65,7 @@ func (p *diskProbe) run() (r probeResult) {
 	if err != nil {
 		p.close()
 	}
-	r.rate = p.rate()
+	r.rate, r.requests = p.progress()
 	return r
 }
 
@@ -104,21 +105,27 @@ func (p *diskProbe) measure() (took time.Duration, err error) {
 	return took, os.NewSyscallError("fdatasync", unix.Fdatasync(int(p.file.Fd())))
 }
 
-func (p *diskProbe) rate() (bytesPerSecond int64) {
-	const sector, sectorsRead, sectorsWritten = 512, 2, 6
+// progress returns the bytes and the requests a second of the device since the last call.
+func (p *diskProbe) progress() (bytes, requests int64) {
+	const sector, reads, sectorsRead, writes, sectorsWritten, activeMs = 512, 0, 2, 4, 6, 9
 	text, _ := os.ReadFile(p.stats) // not every file system has a device
 	fields := strings.Fields(string(text))
-	if len(fields) <= sectorsWritten {
-		return 0
+	if len(fields) <= activeMs {
+		return 0, 0
 	}
-	read, _ := strconv.ParseInt(fields[sectorsRead], 10, 64)
-	written, _ := strconv.ParseInt(fields[sectorsWritten], 10, 64)
-	moved, now := (read+written)*sector, time.Now()
+	field := func(i int) int64 {
+		n, _ := strconv.ParseInt(fields[i], 10, 64)
+		return n
+	}
+	moved, completed, now := (field(sectorsRead)+field(sectorsWritten))*sector, field(reads)+field(writes), time.Now()
 	if seconds := now.Sub(p.at).Seconds(); !p.at.IsZero() && seconds > 0 {
-		bytesPerSecond = int64(float64(moved-p.moved) / seconds)
+		bytes, requests = int64(float64(moved-p.moved)/seconds), int64(float64(completed-p.completed)/seconds)
 	}
-	p.moved, p.at = moved, now
-	return bytesPerSecond
+	if field(activeMs)-p.active < now.Sub(p.at).Milliseconds()/2 {
+		requests = 0
+	}
+	p.moved, p.completed, p.active, p.at = moved, completed, field(activeMs), now
+	return bytes, requests
 }
 
 func (p *diskProbe) close() {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"goosefs/test/wait"
 )
 
 func TestRestartKeepsTheCache(t *testing.T) {
@@ -114,5 +116,30 @@ func TestAPartlyEvictedFileSurvivesRestart(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(path, "blocks", shard(9), "9")); !os.IsNotExist(err) {
 		t.Errorf("a file without blocks is still there: %v", err)
+	}
+}
+
+func TestALookAtAFileDoesNotVerifyAllOfIt(t *testing.T) {
+	o := one(t.TempDir(), 64*mib)
+	fill(t, o, FileInfo{ID: 1, Length: 16 * mib, BlockSize: 4 * mib})
+	c := mustOpen(t, o)
+	verified := func() int64 {
+		wait.Until(t, "the verifier is idle", func() bool {
+			c.unverified.mu.Lock()
+			defer c.unverified.mu.Unlock()
+			return len(c.unverified.mu.waiting) == 0
+		})
+		off, _ := c.lookup(1).nextUnverified(0)
+		return off
+	}
+	for _, want := range []int64{mib, 3 * mib} {
+		if _, err := c.OpenShared(1); err != ErrUnverified || verified() != want {
+			t.Fatalf("%v, and %d bytes verified, want %d", err, verified(), want)
+		}
+	}
+	_ = c.CheckShared(1)
+	verified()
+	if err := c.CheckShared(1); err != nil {
+		t.Error(err)
 	}
 }

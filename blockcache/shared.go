@@ -17,26 +17,27 @@ var errReplaced = errors.New("another program replaced or truncated the file")
 // directly. The descriptor carries a shared flock that lasts as long as any copy of it. Until then the file is not evicted,
 // and if it is dropped, its readers keep the bytes. The caller closes the file. A file in a pack is moved out of it.
 //
-// The errors ErrMiss, ErrPartial, ErrUnverified and ErrTooMany give the reason. After ErrUnverified the file is verified in
-// the background.
+// The errors ErrMiss, ErrPartial, ErrUnverified and ErrTooMany give the reason. After each ErrUnverified a growing part
+// of the file is verified in the background.
 func (c *Cache) OpenShared(id int64) (*os.File, error) {
-	f, err := c.openWhole(id)
+	f, err := c.openWhole(id, false)
 	if err == nil {
 		c.Used(id) // reads through the descriptor are not seen
 	}
 	return f, err
 }
 
-// CheckShared returns the error that [Cache.OpenShared] would. It does not count as a use of the file.
+// CheckShared returns the error that [Cache.OpenShared] would. It does not count as a use of the file. After ErrUnverified
+// all of the file is verified.
 func (c *Cache) CheckShared(id int64) error {
-	f, err := c.openWhole(id)
+	f, err := c.openWhole(id, true)
 	if err != nil {
 		return err
 	}
 	return f.Close()
 }
 
-func (c *Cache) openWhole(id int64) (*os.File, error) {
+func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 	c.running.RLock()
 	defer c.running.RUnlock()
 	e := c.lookup(id)
@@ -51,6 +52,7 @@ func (c *Cache) openWhole(id int64) (*os.File, error) {
 	switch err {
 	case nil, ErrMiss, ErrPartial, ErrTooMany:
 	case ErrUnverified:
+		e.verifyAll.CompareAndSwap(false, verifyAll)
 		c.unverified.add(id)
 	default:
 		c.openFailed(b, err)

@@ -31,7 +31,8 @@ const (
 	slowFactor = 20                    // times the usual duration of a probe
 	slowFloor  = 50 * time.Millisecond // a faster probe is never slow
 	usualMost  = 25 * time.Millisecond // a disk that was slow from the start is not usual
-	busyFloor  = 4 << 20               // bytes a second; a disk that moves fewer is never busy
+	busyFloor  = 4 << 20               // bytes a second; fewer do not make a disk busy
+	busySeeks  = 50                    // requests a second that do: a hard disk seeks 75 to 200 times
 )
 
 // diskWatch is what is known of the disk of one directory. A goroutine probes it: see [Cache.watchDisk].
@@ -74,14 +75,15 @@ func (j *diskJudge) tick(probing bool) {
 	}
 }
 
-// probed takes the duration of a probe, and the bytes a second that the disk has moved since the one before.
-func (j *diskJudge) probed(took time.Duration, rate int64) {
+// probed takes the result of a probe. A late one does not count against a disk that makes progress: it has waited in the queue.
+func (j *diskJudge) probed(r probeResult) {
+	took, rate := r.took, r.rate
 	j.waiting, j.last, j.peak = 0, took, max(j.peak, rate)
 	late := took > max(slowFloor, slowFactor*j.usual)
 	if j.usual == 0 {
 		j.usual = min(took, usualMost)
 	}
-	if late && rate < max(busyFloor, j.peak/slowFactor) {
+	if late && r.requests < busySeeks && rate < max(busyFloor, j.peak/slowFactor) {
 		j.good, j.slow = 0, max(j.slow, 1)
 		if j.slow > ticksToSlow || j.stall == Hung && j.slow > 1 {
 			j.stall = Slow
@@ -129,7 +131,7 @@ func (c *Cache) watchDisk(ctx context.Context, d *dir, tick time.Duration) {
 			}
 		case r := <-results:
 			probing = false
-			judge.probed(r.took, r.rate)
+			judge.probed(r)
 			if r.broken != nil {
 				c.failDir(d, r.broken)
 			}

@@ -26,17 +26,31 @@ func TestDiskJudge(t *testing.T) {
 		"slowness is never usual": {{1000, late, 0, Slow}},
 	} {
 		var j diskJudge
-		j.probed(fast, 0)
+		j.probed(probeResult{took: fast})
 		for i, p := range phases {
 			for range p.ticks {
 				j.tick(p.took == 0)
 				if p.took != 0 {
-					j.probed(p.took, p.rate)
+					j.probed(probeResult{took: p.took, rate: p.rate})
 				}
 			}
 			if j.stall != p.want {
 				t.Errorf("%s, phase %d: %v, want %v", name, i, j.stall, p.want)
 			}
+		}
+	}
+}
+
+func TestADiskThatSeeksIsBusy(t *testing.T) {
+	for requests, want := range map[int64]Stall{160: NoStall, 75: NoStall, 10: Slow} {
+		var j diskJudge
+		j.probed(probeResult{took: time.Millisecond, rate: 180 * mib})
+		for range 100 {
+			j.tick(false)
+			j.probed(probeResult{took: time.Second, rate: requests * pageSize, requests: requests})
+		}
+		if j.stall != want {
+			t.Errorf("%d requests a second: %v, want %v", requests, j.stall, want)
 		}
 	}
 }

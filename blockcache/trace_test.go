@@ -224,6 +224,17 @@ func (p *paper) fetch(id int64) *block {
 	return b
 }
 
+// write adds a block as a client does: it is ranked once it is persisted.
+func (p *paper) write(id int64) {
+	d := chooseDir(p.cache.tiers, FileInfo{Length: mib}, false)
+	b := &block{body: &body{entry: &entry{info: FileInfo{ID: id + 1, Length: mib, BlockSize: mib}}, dir: d}}
+	for b.charge.Load() < mib && p.reserve(d) {
+		b.charge.Add(paperStep)
+	}
+	d.touch(b, p.cache.touches.Add(1))
+	p.blocks[id] = b
+}
+
 func (p *paper) reserve(d *dir) bool {
 	ok, nearFull := d.reserve(paperStep, false)
 	if p.cache.evicts && !ok {

@@ -26,6 +26,9 @@ func (u use) begins(off, n, length, held int64) bool {
 	return u.first == anyOffset || u.read > 0 && off <= u.first && u.first < off+n && u.read >= min(length/2, 2*held)
 }
 
+// hasReader reports whether a block was read, or fetched for a reader. One that was only written has none.
+func (u use) hasReader() bool { return u.read > 0 || u.unread > 0 }
+
 // note counts a read.
 func (u *use) note(off, n int64) {
 	if u.read == 0 {
@@ -217,11 +220,31 @@ func (a *ages) next(touches, now uint64) (idle, expired uint64) {
 	return idle, a.expired
 }
 
+// pressure tells a burst of reads from steady ones. Busy blocks may lift a directory above its high watermark for a few rounds.
+// Under steady reads new ones keep coming, so spared blocks must make room for them.
+type pressure struct {
+	put    int64 // dir.mu.put in the last round
+	rounds int   // with puts above the watermark, since the directory was last at rest below it
+}
+
+func (p *pressure) note(put int64, aboveHigh bool) {
+	switch {
+	case aboveHigh && put != p.put:
+		p.rounds++
+	case !aboveHigh && put == p.put:
+		p.rounds = 0
+	}
+	p.put = put
+}
+
+func (p *pressure) steady() bool { return p.rounds >= busyRounds }
+
 // age tells a directory what [ages.next] returned.
 func (d *dir) age(idle, expired uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.idle = idle
+	d.mu.pressure.note(d.mu.put, float64(d.mu.used-d.mu.owed) > d.tier.high*float64(d.mu.limit))
 	if d.adaptive != nil {
 		d.adaptive.expire(expired)
 	}

@@ -89,12 +89,30 @@ func (c *Cache) verify(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case id := <-c.unverified.next:
-			for off := int64(0); off >= 0 && ctx.Err() == nil; {
+			for off, left := int64(0), c.verifyBudget(id); off >= 0 && left > 0 && ctx.Err() == nil; left -= int64(len(buf)) {
 				off = c.verifyFrom(id, off, buf)
 			}
 			c.unverified.remove(id)
 		}
 	}
+}
+
+// verifyBudget is how many bytes one request for a descriptor has verified: twice as many as are already, by readers or by earlier
+// requests. So a look at a footer does not read the file, and a file in use is soon done.
+func (c *Cache) verifyBudget(id int64) int64 {
+	e := c.lookup(id)
+	if e == nil {
+		return 0
+	}
+	if e.verifyAll.Swap(false) {
+		return maxLength
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.mu.body == nil {
+		return 0
+	}
+	return max(maxSpan, 2*e.mu.body.trusted) * ChunkSize
 }
 
 // verifyFrom verifies a part of a file from off on, and returns where to continue, or a negative number at the end.

@@ -276,6 +276,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			files = slices.DeleteFunc(files, r.worker.retained.has)
 		}
 		r.worker.release(files, orders.GetFreeBlocks(), orders.GetLetGo())
+		for _, block := range orders.GetEvictBlocks() {
+			r.worker.cache.DropBlock(wire.FileID(block), wire.BlockIndex(block))
+		}
 		if mounts := orders.GetForgetMounts(); len(mounts) > 0 {
 			r.worker.sources.forgetMounts(mounts)
 		}

@@ -27,7 +27,7 @@ func (r *Registry) isLost(w *worker, now time.Time) bool {
 // blockStateLocked decides about a block. What is known is soft: a worker that comes back with it changes it.
 // Copies with fewer bytes than length are damaged, and do not count.
 func (r *Registry) blockStateLocked(block, length int64, now time.Time) blockState {
-	holders := slices.DeleteFunc(slices.Clone(r.mu.locations[wire.FileID(block)].Get(block)), func(h holder) bool { return h.bytes < length })
+	holders := slices.DeleteFunc(r.mu.locations.ofBlock(block), func(h holder) bool { return h.bytes < length })
 	if len(holders) == 0 {
 		return r.unreportedLocked(now)
 	}
@@ -65,16 +65,16 @@ func (r *Registry) FirstLostBlock(n *metastore.Inode, now time.Time) (index int6
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, places := (n.Length-1)/n.BlockSize, r.mu.locations[n.ID]
+	last := (n.Length - 1) / n.BlockSize
 	index = last + 1
-	for block := range places.All() {
+	for block := range r.mu.locations.ofFile(n.ID) {
 		if i := wire.BlockIndex(block); i < index && r.blockStateLocked(block, BlockLength(i, n.BlockSize, n.Length), now) == blockLost {
 			index = i
 		}
 	}
 	if r.unreportedLocked(now) == blockLost { // a length may be absurd: this ends at the first block that nobody told of
 		unseen := int64(0)
-		for unseen < index && len(places.Get(wire.BlockID(n.ID, unseen))) > 0 {
+		for unseen < index && len(r.mu.locations.ofBlock(wire.BlockID(n.ID, unseen))) > 0 {
 			unseen++
 		}
 		index = unseen
@@ -87,7 +87,7 @@ func (r *Registry) Holders(block int64, now time.Time) *clusterpb.BlockWhereabou
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	found := &clusterpb.BlockWhereabouts{Lost: r.blockStateLocked(block, 0, now) == blockLost}
-	for _, h := range r.mu.locations[wire.FileID(block)].Get(block) {
+	for _, h := range r.mu.locations.ofBlock(block) {
 		w := r.mu.workers[h.worker]
 		found.Holders = append(found.Holders, &clusterpb.BlockHolder{
 			WorkerId: w.id, Host: w.host, RpcPort: int32(w.port), Live: w.session != nil, Bytes: h.bytes, LastContactMs: now.Sub(w.lastSeen).Milliseconds(), Near: h.near, Leaving: w.departure != nil,

@@ -22,7 +22,7 @@ func (r *Registry) Copier(file, gone int64) (chosen int64) {
 	defer r.mu.Unlock()
 	first := wire.BlockID(file, 0)
 	held := make(map[int64]int64)
-	for _, holders := range r.mu.locations[file].All() {
+	for _, holders := range r.mu.locations.ofFile(file) {
 		for _, h := range holders {
 			if !h.near {
 				held[h.worker] += h.bytes

@@ -4,6 +4,8 @@
 //
 //   - registry.go: workers report, are lost after a timeout, and are asked for blocks ([Registry.Locate]); wire/ring chooses
 //     the owner of a block that nobody holds
+//   - locations.go: the compact table of what each holds
+//   - substitutes.go: copies that were fetched while a worker was away are freed when it is back
 //   - worker_commands.go: orders to workers, numbered, so that it is known when they are carried out
 //   - free_blocks.go: a call that frees files waits until no worker holds them
 //   - block_locations.go: who holds a block, and when it counts as lost

@@ -40,7 +40,7 @@ func (r *Registry) planCopies(f Unpersisted, want, round int, orders map[int64][
 	if r.mu.doubled[f.ID] {
 		want = max(want, 2)
 	}
-	for block, holders := range r.mu.locations[f.ID].All() {
+	for block, holders := range r.mu.locations.ofFile(f.ID) {
 		length := BlockLength(wire.BlockIndex(block), f.BlockSize, f.Length)
 		var have []*worker
 		for _, h := range holders {
@@ -87,7 +87,7 @@ func chooseTakers(block int64, have, live []*worker, want, round int) (takers []
 // noteKeptLocked is told of each block that a worker keeps as unpersisted, and notes its file if a live worker on another host has it, too.
 func (r *Registry) noteKeptLocked(w *worker, block int64) {
 	file := wire.FileID(block)
-	for _, h := range r.mu.locations[file].Get(block) {
+	for _, h := range r.mu.locations.ofBlock(block) {
 		if other := r.mu.workers[h.worker]; !h.near && other.host != w.host && other.session != nil && other.departure == nil {
 			r.mu.doubled[file] = true
 		}

@@ -1,32 +1,15 @@
 package workers
 
-import (
-	"maps"
-	"slices"
-	"time"
-
-	"goosefs/wire"
-)
+import "time"
 
 // forgetAfter is how many times the timeout of a worker it is still listed after its last report.
 const forgetAfter = 100
 
 // GoneWorkers are the workers that have been silent for so long that they need not be listed, with the files that they held.
 func (r *Registry) GoneWorkers(now time.Time) map[int64][]int64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	gone := make(map[int64][]int64)
-	for id, w := range r.mu.workers {
-		if w.session != nil || now.Sub(w.lastSeen) <= forgetAfter*r.timeout {
-			continue
-		}
-		files := make(map[int64]bool)
-		for block := range w.blocks {
-			files[wire.FileID(block)] = true
-		}
-		gone[id] = slices.Collect(maps.Keys(files))
-	}
-	return gone
+	return filesOf(r, func(w *worker) (int64, bool) {
+		return w.id, w.session == nil && now.Sub(w.lastSeen) > forgetAfter*r.timeout
+	})
 }
 
 // Forget drops a worker and what it held. It returns the worker's host, or nothing if the worker is back.
@@ -37,9 +20,8 @@ func (r *Registry) Forget(id int64) (host string) {
 	if w == nil || w.session != nil {
 		return ""
 	}
-	for block := range w.blocks {
-		r.setLocationLocked(w, block, holder{})
-	}
+	r.clearLocationsLocked(w)
+	r.mu.locations.removeWorker(w.slot)
 	delete(r.mu.workers, id)
 	return w.host
 }

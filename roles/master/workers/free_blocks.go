@@ -85,7 +85,7 @@ func (r *Registry) advance(f *freeRequest) (changed <-chan struct{}) {
 
 // cachedLocked says whether a worker that lives holds something of the file.
 func (r *Registry) cachedLocked(file int64) bool {
-	for _, holders := range r.mu.locations[file].All() {
+	for _, holders := range r.mu.locations.ofFile(file) {
 		for _, h := range holders {
 			if w := r.mu.workers[h.worker]; w.session != nil {
 				return true

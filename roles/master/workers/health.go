@@ -92,8 +92,8 @@ func (r *Registry) Stranded() (blocks []Stranded) {
 			continue
 		}
 		for block := range w.kept {
-			served := slices.ContainsFunc(r.mu.locations[wire.FileID(block)].Get(block), func(h holder) bool {
-				return h.bytes >= w.blocks[block] && r.mu.workers[h.worker].serves()
+			served := slices.ContainsFunc(r.mu.locations.ofBlock(block), func(h holder) bool {
+				return h.bytes >= r.mu.locations.held(block, w.slot).bytes && r.mu.workers[h.worker].serves()
 			})
 			if !served {
 				blocks = append(blocks, Stranded{block, wire.HostPort(w.host, w.port)})
@@ -108,7 +108,7 @@ func (r *Registry) Settle(blocks []int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, block := range blocks {
-		for _, h := range r.mu.locations[wire.FileID(block)].Get(block) {
+		for _, h := range r.mu.locations.ofBlock(block) {
 			delete(r.mu.workers[h.worker].kept, block)
 		}
 	}

@@ -33,7 +33,7 @@ func (r *Registry) PlanLoadWithin(tally *Tally, file, length, blockSize, stripe,
 			owners = r.loadersLocked(id, length)
 		}
 		b := loadBlock{off: i * blockSize, length: size, owners: tally.roomyFirst(owners, size, holdable)}
-		for _, h := range r.mu.locations[file].Get(id) {
+		for _, h := range r.mu.locations.ofBlock(id) {
 			if !h.near && h.bytes >= size && r.mu.workers[h.worker].session != nil {
 				b.holders = append(b.holders, h.worker)
 				tally.found(h.worker, file, size)
@@ -170,7 +170,7 @@ func (r *Registry) LoadCapacity() (bytes int64) {
 func (r *Registry) Uncached(file, length int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, holders := range r.mu.locations[file].All() {
+	for _, holders := range r.mu.locations.ofFile(file) {
 		var most int64
 		for _, h := range holders {
 			if !h.near && r.mu.workers[h.worker].session != nil {

@@ -23,7 +23,7 @@ func (r *Registry) CachedBytes(file int64) map[int64]int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	held := make(map[int64]int64)
-	for _, holders := range r.mu.locations[file].All() {
+	for _, holders := range r.mu.locations.ofFile(file) {
 		for _, h := range holders {
 			if !h.near {
 				held[h.worker] += h.bytes

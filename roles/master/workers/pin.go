@@ -23,7 +23,7 @@ func (r *Registry) PinOn(s *Session, pin, unpin []int64) {
 func (r *Registry) TrimCopies(file int64, most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for block, holders := range r.mu.locations[file].All() {
+	for block, holders := range r.mu.locations.ofFile(file) {
 		live := slices.DeleteFunc(slices.Clone(holders), func(h holder) bool {
 			w := r.mu.workers[h.worker]
 			return h.near || w.session == nil || w.departure != nil

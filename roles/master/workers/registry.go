@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"goosefs/internal/smallmap"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/ring"
@@ -25,12 +24,12 @@ type Registry struct {
 
 	mu struct {
 		sync.Mutex
-		workers   map[int64]*worker      // by id
-		locations map[int64]blockHolders // by file id
-		doubled   map[int64]bool         // files in locations of which two hosts have kept a block
-		ring      *ring.Ring             // of live workers; nil: to be made
-		nodes     map[string][]*worker   // by host: those of the ring that tell it
-		changed   chan struct{}          // closed and replaced when places go away
+		workers   map[int64]*worker // by id
+		locations locations
+		doubled   map[int64]bool       // files in locations of which two hosts have kept a block
+		ring      *ring.Ring           // of live workers; nil: to be made
+		nodes     map[string][]*worker // by host: those of the ring that tell it
+		changed   chan struct{}        // closed and replaced when places go away
 	}
 }
 
@@ -45,17 +44,19 @@ type worker struct {
 	tiers        []*clusterpb.TierUsage
 	counters     *clusterpb.Counters
 	lastSeen     time.Time
-	session      *Session // nil: lost
-	reportedAll  bool     // it has told all that it holds since it last began anew
-	blocks       map[int64]int64
-	writing      []int64 // files that are being written on it
-	uploads      bool    // it obeys an UploadOrder
-	readsContent bool    // it takes the bytes of small files from the masters
-	loads        bool    // it obeys orders to load
-	copies       bool    // and to copy
-	takes        bool    // and to take blocks from other workers
-	fillsParts   bool    // it sends the parts of an upload to an under file system
-	assembles    bool    // it puts patched versions together, and obeys a RetainOrder
+	session      *Session     // nil: lost
+	reportedAll  bool         // it has told all that it holds since it last began anew
+	slot         int          // in the locations
+	blocks       int64        // that it holds
+	substitutes  []substitute // copies that others have fetched of its blocks while it was away
+	writing      []int64      // files that are being written on it
+	uploads      bool         // it obeys an UploadOrder
+	readsContent bool         // it takes the bytes of small files from the masters
+	loads        bool         // it obeys orders to load
+	copies       bool         // and to copy
+	takes        bool         // and to take blocks from other workers
+	fillsParts   bool         // it sends the parts of an upload to an under file system
+	assembles    bool         // it puts patched versions together, and obeys a RetainOrder
 	retained     []*clusterpb.RetainedBlocks
 	departure    *clusterpb.Departure // it leaves; nil: it stays
 	health       *clusterpb.WorkerHealth
@@ -84,9 +85,6 @@ func NewSession() *Session {
 	return &Session{Commands: make(chan *clusterpb.WorkerOrders, commandQueue), Wake: make(chan struct{}, 1)}
 }
 
-// blockHolders has the holders of the blocks of one file, by block id.
-type blockHolders = smallmap.Map[int64, []holder]
-
 // holder is a worker with bytes of a block.
 type holder struct {
 	worker int64
@@ -98,7 +96,6 @@ type holder struct {
 func New(timeout time.Duration, virtualNodes int, now time.Time) *Registry {
 	r := &Registry{timeout: timeout, since: now, virtualNodes: virtualNodes}
 	r.mu.workers = make(map[int64]*worker)
-	r.mu.locations = make(map[int64]blockHolders)
 	r.mu.doubled = make(map[int64]bool)
 	r.mu.changed = make(chan struct{})
 	return r
@@ -114,7 +111,11 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	}
 	w := r.mu.workers[in.GetWorkerId()]
 	if w == nil {
-		w = &worker{id: in.GetWorkerId(), blocks: make(map[int64]int64), kept: make(map[int64]bool)}
+		slot, ok := r.mu.locations.addWorker(in.GetWorkerId())
+		if !ok {
+			return nil, nil
+		}
+		w = &worker{id: in.GetWorkerId(), slot: slot, kept: make(map[int64]bool)}
 		r.mu.workers[w.id] = w
 	}
 	if w.session != s || w.host != in.GetHost() || w.port != int(in.GetRpcPort()) || w.node != in.GetNode() || (w.departure == nil) != (in.GetDeparture() == nil) {
@@ -138,18 +139,23 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false
-		for block := range w.blocks {
-			r.setLocationLocked(w, block, holder{})
+		r.clearLocationsLocked(w)
+	}
+	for _, list := range in.GetLists() {
+		var block int64
+		for i, step := range list.GetSteps()[:min(len(list.GetSteps()), len(list.GetBytes()))] {
+			block += step
+			r.setLocationLocked(w, block, holder{worker: w.id, bytes: list.Bytes[i], tier: list.GetTier()})
+			files = append(files, wire.FileID(block))
 		}
 	}
-	grown, keeps := make(map[int64]bool), make(map[int64]bool)
 	for _, c := range in.GetChanges() {
 		r.setLocationLocked(w, c.GetBlockId(), holder{w.id, c.GetBytes(), c.GetNear(), c.GetTier()})
 		if c.GetBytes() > 0 {
-			grown[wire.FileID(c.GetBlockId())] = true
+			files = append(files, wire.FileID(c.GetBlockId()))
 		}
 		if c.GetKept() {
-			keeps[wire.FileID(c.GetBlockId())] = true
+			kept = append(kept, wire.FileID(c.GetBlockId()))
 			r.noteKeptLocked(w, c.GetBlockId())
 		}
 		if c.GetKept() && c.GetBytes() > 0 {
@@ -162,7 +168,12 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		s.ticket = in.GetTicket()
 		s.wakeLocked()
 	}
-	return slices.Sorted(maps.Keys(grown)), slices.Sorted(maps.Keys(keeps))
+	if w.reportedAll && !w.avoided() && w.departure == nil {
+		r.freeSubstitutesLocked(w)
+	}
+	slices.Sort(files)
+	slices.Sort(kept)
+	return slices.Compact(files), slices.Compact(kept)
 }
 
 // notifyLocked wakes those who wait for places to go away.
@@ -173,45 +184,61 @@ func (r *Registry) notifyLocked() {
 
 // FilesByWorker are the files that each live worker holds something of.
 func (r *Registry) FilesByWorker() map[*Session][]int64 {
+	return filesOf(r, func(w *worker) (*Session, bool) { return w.session, w.session != nil })
+}
+
+// filesOf lists the files of the chosen workers, in order. It holds the lock for one shard at a time.
+func filesOf[K comparable](r *Registry, choose func(*worker) (K, bool)) map[K][]int64 {
+	keys, files := map[int]K{}, map[int][]int64{}
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	holdings := make(map[*Session][]int64)
 	for _, w := range r.mu.workers {
-		if w.session == nil {
-			continue
+		if key, chosen := choose(w); chosen {
+			keys[w.slot], files[w.slot] = key, nil
 		}
-		files := make(map[int64]bool)
-		for block := range w.blocks {
-			files[wire.FileID(block)] = true
-		}
-		holdings[w.session] = slices.Sorted(maps.Keys(files))
 	}
-	return holdings
+	r.mu.Unlock()
+	for shard := 0; shard < locationShards && len(files) > 0; shard++ {
+		r.mu.Lock()
+		r.mu.locations.appendFiles(files, shard)
+		r.mu.Unlock()
+	}
+	byKey := make(map[K][]int64)
+	for slot, list := range files {
+		slices.Sort(list)
+		byKey[keys[slot]] = list
+	}
+	return byKey
 }
 
 // setLocationLocked notes that w holds so much of a block.
 func (r *Registry) setLocationLocked(w *worker, block int64, held holder) {
-	file := wire.FileID(block)
-	blocks := r.mu.locations[file]
-	holders := slices.DeleteFunc(blocks.Get(block), func(h holder) bool { return h.worker == w.id })
+	had := r.mu.locations.remove(block, w.slot)
+	if had {
+		w.blocks--
+	}
 	if held.bytes > 0 {
-		w.blocks[block] = held.bytes
-		holders = append(holders, held)
-	} else {
-		delete(w.blocks, block)
-		delete(w.kept, block)
+		if !had && !held.near && w.reportedAll {
+			r.noteSubstituteLocked(w, block)
+		}
+		r.mu.locations.add(locationOf(block, w.slot, held))
+		w.blocks++
+		return
 	}
-	if len(holders) > 0 {
-		blocks.Set(block, holders)
-	} else {
-		blocks.Delete(block)
-	}
-	if blocks.Len() > 0 {
-		r.mu.locations[file] = blocks
-	} else {
-		delete(r.mu.locations, file)
+	delete(w.kept, block)
+	if file := wire.FileID(block); !r.mu.locations.hasFile(file) {
 		delete(r.mu.doubled, file)
 	}
+}
+
+// clearLocationsLocked notes that w holds nothing.
+func (r *Registry) clearLocationsLocked(w *worker) {
+	if w.blocks == 0 {
+		return
+	}
+	r.mu.locations.removeAll(w.slot)
+	w.blocks = 0
+	clear(w.kept)
+	maps.DeleteFunc(r.mu.doubled, func(file int64, _ bool) bool { return !r.mu.locations.hasFile(file) })
 }
 
 // CloseSession notes that stream s ended, and with it whichever worker reported on it. What the worker holds is remembered,
@@ -273,7 +300,7 @@ func (r *Registry) Locate(file, length, blockSize, stripe int64) (blocks [][]Loc
 		block := wire.BlockID(file, i)
 		var at, avoided, near []Location
 		var most int64
-		holders := slices.Clone(r.mu.locations[file].Get(block))
+		holders := r.mu.locations.ofBlock(block)
 		slices.SortStableFunc(holders, func(a, b holder) int { return cmp.Compare(b.bytes, a.bytes) })
 		for _, h := range holders {
 			w := r.mu.workers[h.worker]
@@ -435,7 +462,7 @@ func (r *Registry) Status(now time.Time) []*clusterpb.WorkerStatus {
 		list = append(list, &clusterpb.WorkerStatus{
 			WorkerId: w.id, Host: w.host, RpcPort: int32(w.port), Live: w.session != nil,
 			LastContactMs: now.Sub(w.lastSeen).Milliseconds(), StartTimeMs: w.started,
-			Tiers: w.tiers, Counters: w.counters, Blocks: int64(len(w.blocks)), Node: w.node, Socket: w.socket, Departure: w.departure,
+			Tiers: w.tiers, Counters: w.counters, Blocks: w.blocks, Node: w.node, Socket: w.socket, Departure: w.departure,
 			Health: w.health, Silent: w.silent && w.session != nil,
 		})
 	}

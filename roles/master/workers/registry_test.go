@@ -223,8 +223,8 @@ func TestWorkersLeaveAndAreLost(t *testing.T) {
 	for id := range c.GoneWorkers(c.now) {
 		c.Forget(id)
 	}
-	if got := c.Status(c.now); len(got) != 0 || len(c.mu.locations) != 0 {
-		t.Errorf("remembers %v and %d files", got, len(c.mu.locations))
+	if got := c.Status(c.now); len(got) != 0 || c.mu.locations.hasFile(testFile) {
+		t.Errorf("remembers %v or its file", got)
 	}
 }
 

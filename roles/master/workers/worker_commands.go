@@ -108,7 +108,7 @@ func BlockLength(i, blockSize, length int64) int64 {
 func (r *Registry) CheckLength(path string, file, blockSize, length int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for block, holders := range r.mu.locations[file].All() {
+	for block, holders := range r.mu.locations.ofFile(file) {
 		i, right := wire.BlockIndex(block), false
 		for _, h := range holders {
 			right = right || h.bytes == BlockLength(i, blockSize, length)
@@ -127,7 +127,7 @@ func (r *Registry) CheckLength(path string, file, blockSize, length int64) error
 func (r *Registry) FreeWrongLength(file, blockSize, length int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for block, holders := range r.mu.locations[file].All() {
+	for block, holders := range r.mu.locations.ofFile(file) {
 		for _, h := range holders {
 			if w := r.mu.workers[h.worker]; w.session != nil && h.bytes != BlockLength(wire.BlockIndex(block), blockSize, length) {
 				w.session.sendLocked(&clusterpb.WorkerOrders{FreeBlocks: []int64{block}})

@@ -9,8 +9,9 @@ import (
 // hostMounts connects the commands of shell to the mounts of goosefs mount.
 func hostMounts(env roles.Env) shell.HostMounts {
 	return shell.HostMounts{
-		Open: env.OpenFolder,
-		Conf: env.FolderConf,
+		Open:  env.OpenFolder,
+		Conf:  env.FolderConf,
+		Serve: env.ServeSource,
 		List: func() (mounts []shell.HostMount, err error) {
 			found, err := standalone.List()
 			for _, m := range found {

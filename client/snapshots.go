@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"io"
 	"strings"
+	"time"
 
 	"goosefs/wire/clusterpb"
 
@@ -14,13 +15,18 @@ import (
 
 // SnapshotOptions say how a snapshot is made.
 type SnapshotOptions struct {
-	Sync   bool // compare the tree with its source first
+	Sync   bool // compare the tree with its source first, and not only if they are found to differ
 	Stored bool // take the list that the directory has under this name, instead of the directory as it is
+
+	At time.Time // take the directory as its bucket had it then; zero: as it is
 }
 
 // CreateSnapshot makes a named version of a directory appear at /.snapshots/NAME, as a read-only mount. [FS.Unmount] removes it.
 func (f *FS) CreateSnapshot(ctx context.Context, path, name string, o SnapshotOptions) (*clusterpb.CreatedSnapshot, error) {
 	req := &clusterpb.CreateSnapshotRequest{Path: path, Name: name, Id: strings.ToLower(rand.Text()[:16]), Stored: o.Stored, Sync: o.Sync}
+	if !o.At.IsZero() {
+		req.Id, req.Past = "", &clusterpb.PastInstant{Id: req.Id, TimeMs: o.At.UnixMilli()}
+	}
 	return callLeader(ctx, f, "snapshot", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.CreatedSnapshot, error) {
 		return clusterpb.NewSnapshotsClient(conn).CreateSnapshot(ctx, req)
 	})
@@ -47,7 +53,7 @@ func (f *FS) SnapshotList(ctx context.Context, name string) ([]byte, error) {
 	})
 }
 
-// VerifySnapshot says which files of a snapshot its source does not have any more.
+// VerifySnapshot says which files of a snapshot cannot be read from its source now.
 func (f *FS) VerifySnapshot(ctx context.Context, name string) (*clusterpb.VerifiedSnapshot, error) {
 	return callLeader(ctx, f, "verify", name, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.VerifiedSnapshot, error) {
 		return clusterpb.NewSnapshotsClient(conn).VerifySnapshot(ctx, &clusterpb.SnapshotName{Name: name})

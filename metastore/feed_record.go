@@ -1,6 +1,9 @@
 package metastore
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // ChangeKind says what has happened to a name.
 type ChangeKind uint8
@@ -108,10 +111,22 @@ func (t *tree) shownAt(n *Inode) Place {
 	if n == nil || !n.Completed || t.s.mu.feed.last.Command == 0 {
 		return Place{}
 	}
-	if d := t.directory(n.ParentID); d != nil {
+	if d := t.directory(n.ParentID); d != nil && !t.inSnapshot(d.Path) {
 		return Place{d, n.Name}
 	}
 	return Place{}
+}
+
+// Snapshots of trees are the mounts in snapshotDir whose URIs are snapshotScheme and the path of the tree.
+const (
+	snapshotDir    = "/.snapshots"
+	snapshotScheme = "snapshot://"
+)
+
+// inSnapshot reports whether a directory is part of a snapshot. The feed shows only that a snapshot comes and goes: its entries would
+// push out the changes of all other trees.
+func (t *tree) inSnapshot(dir string) bool {
+	return strings.HasPrefix(dir, snapshotDir+"/") && strings.HasPrefix(t.s.mu.mounts.nearest(dir).UFS, snapshotScheme)
 }
 
 // recordChange tells the feed that an inode has come (old is nil), gone (now is nil), moved or changed in its place.

@@ -24,6 +24,7 @@ func optionFlags() []optionFlag {
 		{names: []string{"size"}, option: "size=", byDefault: "half of the free space, 100G at most", usage: "the `SIZE` of the cache"},
 		{names: []string{"refresh"}, option: "refresh=", byDefault: "1m", usage: "changes in the source show within this `TIME`; never: the source does not change"},
 		{names: []string{"snapshot"}, option: "snapshot=", usage: "show the source as the snapshot `NAME` has it, whose list is stored there"},
+		{names: []string{"at"}, option: "at=", usage: "show a bucket with versioning as it was at this `TIME`, such as '2h ago' or 2026-12-28T09:00Z"},
 		{names: []string{"endpoint-url", "s3-endpoint"}, option: "endpoint=", usage: "the `URL` of the store"},
 		{names: []string{"region", "s3-region"}, option: "region=", usage: "the `REGION` of the bucket"},
 		{names: []string{"profile", "s3-profile"}, option: "profile=", usage: "take keys and settings from this `PROFILE` in ~/.aws"},

@@ -13,6 +13,7 @@ import (
 	"goosefs/client"
 	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/instant"
 	"goosefs/ufs/frozen"
 )
 
@@ -73,21 +74,53 @@ func (s shownSnapshot) mount(ctx context.Context, fs *client.FS, mountpoint stri
 	return fuse.Mount(ctx, fuse.FromClient(fs), mountpoint, o)
 }
 
+// snapshotPast gives the cluster of a mount the snapshot of the instant that is asked for, in place of others, and returns its path.
+func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (string, error) {
+	name := fmt.Sprint("at-", s.At.UnixMilli())
+	at := frozen.SnapshotDir + "/" + name
+	mounts, err := masters.Mounts(ctx)
+	for _, m := range mounts {
+		if err == nil && path.Dir(m.Path) == frozen.SnapshotDir && (m.Path != at || !m.ReadOnly) {
+			err = masters.Unmount(ctx, m.Path)
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	made, err := masters.CreateSnapshot(ctx, "/", name, client.SnapshotOptions{At: s.At})
+	if err != nil && !errors.Is(err, syscall.EEXIST) { // as after an earlier mount of that instant
+		return "", err
+	}
+	s.say("the mount shows the bucket at %s; versions that a lifecycle rule has removed cannot be seen", instant.Format(s.At))
+	s.warnOfVersions(made.GetUnversioned())
+	for _, flaw := range made.GetFlaws() {
+		s.say("warning: %s", flaw)
+	}
+	return at, nil
+}
+
+func (s *sourceMount) warnOfVersions(whyNot string) {
+	if whyNot != "" {
+		s.say("warning: files that have changed since cannot be read: %s", whyNot)
+	}
+}
+
 // importSnapshot gives the cluster of a mount the snapshot whose list its source has now, and returns its path.
 func (s *sourceMount) importSnapshot(ctx context.Context, masters *client.FS) (string, error) {
 	at, err := frozen.SnapshotPath(s.Snapshot)
 	if err != nil {
 		return "", err
 	}
-	_, err = masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
+	made, err := masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
 	if errors.Is(err, syscall.EEXIST) || errors.Is(err, syscall.EBUSY) { // an earlier mount has read another list
 		if masters.Unmount(ctx, at) == nil {
-			_, err = masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
+			made, err = masters.CreateSnapshot(ctx, "/", s.Snapshot, client.SnapshotOptions{Stored: true})
 		}
 	}
 	if err != nil && !errors.Is(err, syscall.EIO) {
 		return "", err
 	}
+	s.warnOfVersions(made.GetUnversioned())
 	mounts, failed := masters.Mounts(ctx)
 	if failed == nil {
 		_, failed = findSnapshot(mounts, s.Snapshot, "/")

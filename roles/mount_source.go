@@ -181,6 +181,8 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		}
 		if s.root = "/"; err == nil && s.Snapshot != "" {
 			s.root, err = s.importSnapshot(ctx, masters)
+		} else if err == nil && !s.At.IsZero() {
+			s.root, err = s.snapshotPast(ctx, masters)
 		}
 		if err != nil {
 			return service{}, errors.Join(err, stop())

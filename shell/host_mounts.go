@@ -32,6 +32,8 @@ type HostMounts struct {
 	Locate func(path string) (m HostMount, inner string, err error)
 	Open   func(folder string) (*client.FS, error)
 	Conf   func(folder string) (*conf.Conf, error)
+	// Serve runs a temporary cluster whose root is a source, until stop is called. Open and Conf take its folder.
+	Serve func(ctx context.Context, source string) (folder string, stop func() error, err error)
 }
 
 // inFolder returns an env whose cluster is the mount that runs in a folder.
@@ -47,14 +49,14 @@ func (e env) inFolder(folder string) env {
 	return e
 }
 
-// pathArguments returns those of an fs command's arguments that are paths of the namespace, as a part of args.
+// pathArguments returns those of an fs or snapshot command's arguments that are paths of the namespace, as a part of args.
 func pathArguments(command string, args []string) []string {
 	switch command {
-	case "help", "mount", "unmount", "updateMount":
+	case "help", "mount", "unmount", "updateMount", "import":
 		return nil
-	case "chmod", "chown", "chgrp", "copyFromLocal":
+	case "chmod", "chown", "chgrp", "copyFromLocal", "restore":
 		return args[min(1, len(args)):]
-	case "copyToLocal", "freeze", "pin", "setQuota", "setTtl":
+	case "copyToLocal", "freeze", "pin", "setQuota", "setTtl", "create":
 		return args[:min(1, len(args))]
 	}
 	return args
@@ -86,10 +88,10 @@ func (s *session) redirect(ctx context.Context, command string) error {
 			return err
 		}
 	}
-	if command == "decompress" && s.flags.IsSet("C") {
-		into, err := s.pathWithin(m, s.flags.String("C"))
+	if target := map[string]string{"decompress": "C", "restore": "to"}[command]; target != "" && s.flags.IsSet(target) {
+		into, err := s.pathWithin(m, s.flags.String(target))
 		if err == nil {
-			err = s.flags.Set("C", into)
+			err = s.flags.Set(target, into)
 		}
 		if err != nil {
 			return err
@@ -101,7 +103,7 @@ func (s *session) redirect(ctx context.Context, command string) error {
 	}
 	rewritten := cli.NewContext(s.flags.App, set, s.flags) // flags are found in its parent
 	rewritten.Command = s.flags.Command
-	s.flags, s.env, s.loaded = rewritten, s.env.inFolder(m.Folder), nil
+	s.flags, s.env, s.loaded, s.mount = rewritten, s.env.inFolder(m.Folder), nil, m
 	return nil
 }
 

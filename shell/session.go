@@ -25,6 +25,8 @@ type session struct {
 	loaded   *conf.Conf // once asked for
 	reported error      // the last failure that was reported
 	checkup  checkup    // of doctor
+
+	mount HostMount // that the command was redirected to, if any
 }
 
 func newSession(flags *cli.Context, e env) *session {

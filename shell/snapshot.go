@@ -80,7 +80,7 @@ func snapshotLsVerb() verb {
 	return verb{
 		name: "ls", args: "[--json]",
 		summary:  "list the snapshots",
-		about:    "Users other than superusers see only names and paths.",
+		about:    "Users other than superusers see only the names and paths of those that they did not make.",
 		examples: []string{"goosefs snapshot ls"},
 		flags:    onlyJSON,
 		run:      runSnapshotLs,
@@ -129,6 +129,9 @@ func (one snapshot) state() string {
 		return "-"
 	case one.Unversioned > 0:
 		state = "unversioned"
+	}
+	if !one.Instant.IsZero() {
+		state = "past"
 	}
 	if one.Flaws > 0 {
 		state += ",inexact"
@@ -222,66 +225,11 @@ func loadImage(ctx context.Context, s *session, c clientCluster, one snapshot) e
 	return s.sayf("Its contents are cached\n")
 }
 
-func snapshotStoreVerb() verb {
-	return verb{
-		name: "store", args: "<name>",
-		summary:  "write the list of a snapshot into its source, for other hosts and clusters",
-		about:    "The list is the file " + frozen.ListPath("<name>") + " in the snapshot's directory. It never replaces another one.",
-		examples: []string{"goosefs snapshot store v3"},
-		min:      1, max: 1,
-		run: withSnapshot(storeList),
-	}
-}
-
-func storeList(ctx context.Context, s *session, c clientCluster, one snapshot) error {
-	list, err := c.SnapshotList(ctx, one.Name)
-	if err != nil {
-		return err
-	}
-	at := join(one.Tree, frozen.ListPath(one.Name))
-	switch stored, err := hasBytes(ctx, c, at, list); {
-	case isNotExist(err):
-		if err := c.Mkdir(ctx, path.Dir(at), client.MkdirOptions{Recursive: true, AllowExists: true}); err != nil {
-			return err
-		}
-		err = writeWhole(ctx, c, at, client.CreateOptions{Type: client.AsyncThrough, Mode: 0o600}, false, func(to newFile) error {
-			_, err := to.Write(list)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	case err != nil:
-		return err
-	case !stored:
-		return faultf("store", at, syscall.EEXIST, "%s is another list. To replace it, first run: goosefs fs rm %s", at, at)
-	}
-	if _, err := s.drain(ctx, c, at, s.env.failingFor); err != nil {
-		return err
-	}
-	return s.sayf("Stored its list as %s\n", s.name(at))
-}
-
-// hasBytes reports whether the file at a path has exactly these bytes.
-func hasBytes(ctx context.Context, c cluster, p string, want []byte) (same bool, err error) {
-	info, err := c.Stat(ctx, p, client.StatOptions{Sync: true})
-	if err != nil || info.Length != int64(len(want)) {
-		return false, err
-	}
-	err = withFile(ctx, c, p, func(from file) error {
-		var have strings.Builder
-		err := copyRange(ctx, &have, from, 0, from.Info().Length, 1<<20)
-		same = have.String() == string(want)
-		return err
-	})
-	return same, err
-}
-
 func snapshotVerifyVerb() verb {
 	return verb{
 		name: "verify", args: "<name>",
-		summary:  "say which files of a snapshot the source does not have any more",
-		about:    "It lists the source, and reads no file whole. The exit code is 1 if a file is gone, even if it is still cached.",
+		summary:  "say which files of a snapshot cannot be read from the source now",
+		about:    "It reads one byte of each file. The exit code is 1 if a file is gone, archived or denied, even if it is still cached.",
 		examples: []string{"goosefs snapshot verify v3"},
 		min:      1, max: 1, fails: exitProblems,
 		run: withSnapshot(verifySnapshot),
@@ -294,11 +242,14 @@ func verifySnapshot(ctx context.Context, s *session, c clientCluster, one snapsh
 		return err
 	}
 	for _, f := range found.GetFirst() {
-		state := "gone"
+		state, why := "gone", ""
+		if f.GetRefusal() != "" {
+			state, why = "refused", ": "+oneLine(f.GetRefusal())
+		}
 		if f.GetCached() {
 			state = "only cached"
 		}
-		s.printf("%-12s %s\n", state, s.name(f.GetPath()))
+		s.printf("%-12s %s%s\n", state, s.name(f.GetPath()), why)
 	}
 	if why := found.GetUnversioned(); why != "" {
 		s.printf("Later changes of the source may take files away: %s\n", oneLine(why))

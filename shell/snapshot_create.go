@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"syscall"
+	"time"
 
 	"goosefs/client"
+	"goosefs/internal/instant"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -13,27 +15,40 @@ import (
 
 func snapshotCreateVerb() verb {
 	return verb{
-		name: "create", args: "[--store] [--pin] [--image] [--sync] <path> <name>",
-		summary: "keep the present version of a directory under a name",
+		name: "create", args: "[--at <time>] [--store] [--pin] [--image] [--sync] <path> <name>",
+		summary: "keep the present or a past version of a directory under a name",
 		about: "The snapshot appears at " + frozen.SnapshotDir + "/<name>. It copies no data: in a bucket with versioning it names the objects' versions, " +
 			"and elsewhere a file that is changed stays readable only while it is cached. Pending writes below the path are waited for.\n\n" +
+			"Without a cluster, the path is a source's URI or in a mount of goosefs mount, and the list is always stored.\n\n" +
 			"If the snapshot is not one moment of the directory, it is kept, the paths that differ are named, and the command fails.",
-		examples: []string{"goosefs snapshot create /data/train v3", "goosefs snapshot create --store --pin /data/train v3"},
+		examples: []string{
+			"goosefs snapshot create /data/train v3", "goosefs snapshot create --store --pin /data/train v3",
+			"goosefs snapshot create --at '2h ago' /data/train before", "goosefs snapshot create s3://bucket/train v3",
+		},
 		flags: func() []cli.Flag {
 			return []cli.Flag{
+				&cli.StringFlag{Name: "at", Usage: "take the directory as its bucket with versioning had it at this `time`, such as '2h ago' or 2026-12-28T09:00Z"},
 				toggle("store", "also write its list into the source: see goosefs snapshot store"), pinFlag(), imageFlag(),
-				toggle("sync", "compare the directory with its source first"),
+				toggle("sync", "compare the directory with its source at once, which saves a listing if a bucket has changed"),
 			}
 		},
 		min: 2, max: 2,
-		run: func(ctx context.Context, s *session) error {
-			fresh, err := s.fresh(s.flags.Bool("sync"))
-			if err != nil {
-				return err
-			}
-			return s.createSnapshot(ctx, client.SnapshotOptions{Sync: fresh.Sync})
-		},
+		run: runSnapshotCreate,
 	}
+}
+
+func runSnapshotCreate(ctx context.Context, s *session) error {
+	fresh, err := s.fresh(s.flags.Bool("sync"))
+	if err != nil {
+		return err
+	}
+	o := client.SnapshotOptions{Sync: fresh.Sync}
+	if s.flags.IsSet("at") {
+		if o.At, err = instant.Parse(s.flags.String("at"), time.Now().In(s.env.zone)); err != nil {
+			return usagef("--at: %v", err)
+		}
+	}
+	return s.atSnapshotPath(ctx, "create", 0, func(c cluster, p snapshotPath) error { return s.createSnapshot(ctx, c.(clientCluster), p, o) })
 }
 
 func snapshotImportVerb() verb {
@@ -45,26 +60,16 @@ func snapshotImportVerb() verb {
 		flags:    func() []cli.Flag { return []cli.Flag{pinFlag(), imageFlag()} },
 		min:      2, max: 2,
 		run: func(ctx context.Context, s *session) error {
-			return s.createSnapshot(ctx, client.SnapshotOptions{Stored: true})
+			return s.atSnapshotPath(ctx, "import", 0, func(c cluster, p snapshotPath) error {
+				return s.createSnapshot(ctx, c.(clientCluster), p, client.SnapshotOptions{Stored: true})
+			})
 		},
 	}
 }
 
-func (s *session) createSnapshot(ctx context.Context, o client.SnapshotOptions) error {
-	tree, err := cleanPath(s.arg(0))
-	if err != nil {
-		return err
-	}
-	name := s.arg(1)
-	if _, err := frozen.SnapshotPath(name); err != nil {
-		return usagef("%v", err)
-	}
-	opened, err := s.cluster()
-	if err != nil {
-		return err
-	}
-	c := opened.(clientCluster)
-	if !o.Stored {
+func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapshotPath, o client.SnapshotOptions) error {
+	tree, name := p.path, s.arg(1)
+	if !o.Stored && o.At.IsZero() {
 		if _, err := s.drain(ctx, c, tree, s.env.failingFor); err != nil {
 			return err
 		}
@@ -77,16 +82,26 @@ func (s *session) createSnapshot(ctx context.Context, o client.SnapshotOptions) 
 	if err != nil {
 		return err
 	}
-	s.printf("The snapshot %s of %s is at %s: %d files, %s\n", name, s.name(tree), one.At, one.Files, humanSize(one.Bytes))
+	if p.source == "" {
+		s.printf("The snapshot %s of %s is at %s: %d files, %s\n", name, s.name(tree), one.At, one.Files, humanSize(one.Bytes))
+	} else {
+		s.printf("The snapshot %s of %s has %d files, %s\n", name, s.name(p.shown(tree)), one.Files, humanSize(one.Bytes))
+	}
+	if !one.Instant.IsZero() {
+		s.printf("It shows the bucket at %s. Versions that a lifecycle rule has removed cannot be seen\n", instant.Format(one.Instant))
+	}
 	if made.GetPrivate() {
-		s.printf("Only you can enter it, because not all users can reach %s\n", s.name(tree))
+		s.printf("Only you can enter it, because it cannot be told who else could read its files\n")
+	}
+	if why := made.GetUnversioned(); why != "" && (o.Stored || !o.At.IsZero()) {
+		s.printf("Files that have changed since cannot be read: %s\n", oneLine(why))
 	}
 	if one.Unversioned > 0 {
 		why, remedy := "", " With --pin they stay cached."
 		if made.GetUnversioned() != "" {
 			why = ", because " + oneLine(made.GetUnversioned())
 		}
-		if s.flags.Bool("pin") {
+		if s.flags.Bool("pin") || p.source != "" {
 			remedy = ""
 		}
 		s.printf("%d of its files are safe from changes only while they are cached%s.%s\n", one.Unversioned, why, remedy)
@@ -96,6 +111,13 @@ func (s *session) createSnapshot(ctx context.Context, o client.SnapshotOptions) 
 	}
 	if one.Flaws > 0 {
 		s.report(faultf("snapshot", tree, syscall.EAGAIN, "%s is not one moment of %s: %d path(s) differ", name, tree, one.Flaws))
+	}
+	if p.source != "" {
+		if err := storeList(ctx, s, c, one); err != nil {
+			return err
+		}
+		s.printf("Mount it: goosefs mount %s <directory> --snapshot %s\n", s.name(p.shown(tree)), name)
+		return s.result()
 	}
 	for _, step := range []struct {
 		flag string

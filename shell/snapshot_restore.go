@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 	"syscall"
 
 	"goosefs/client"
@@ -18,153 +17,201 @@ import (
 
 func snapshotRestoreVerb() verb {
 	return verb{
-		name: "restore", args: "[--overwrite] [--to <path>] <name> <path>",
+		name: "restore", args: "[--overwrite] [--delete] [--dry-run] [--to <path>] <name> <path>",
 		summary: "bring back a file or a directory as a snapshot has it",
-		about: "The path is the snapshot's directory, or one in it. Any other path gets a copy of the whole snapshot. " +
-			"Files that the snapshot does not have stay, and files that differ are reported. Within one bucket, the store copies the bytes for a superuser.",
+		about: "The path is the snapshot's directory, or one in it. Another directory gets a copy of the whole snapshot. " +
+			"Files that differ, or that the snapshot does not have, are named and stay. Within one bucket, the store copies the bytes for a superuser.\n\n" +
+			"Without a cluster, the path is in a mount of goosefs mount, or is the URI of the snapshot's directory.",
 		examples: []string{
-			"goosefs snapshot restore v3 /data/train/labels.csv", "goosefs snapshot restore --overwrite v3 /data/train",
+			"goosefs snapshot restore v3 /data/train/labels.csv", "goosefs snapshot restore --overwrite --delete v3 /data/train",
 			"goosefs snapshot restore --to /data/old-labels.csv v3 /data/train/labels.csv",
 		},
 		flags: func() []cli.Flag {
-			return []cli.Flag{toggle("overwrite", "replace files that differ"), &cli.StringFlag{Name: "to", Usage: "write to this `path` instead"}}
+			return []cli.Flag{
+				toggle("overwrite", "replace files that differ"), toggle("delete", "remove what the snapshot does not have, once all else is restored"),
+				toggle("dry-run", "say what would be done, and change nothing"), &cli.StringFlag{Name: "to", Usage: "write to this `path` instead"},
+			}
 		},
 		min: 2, max: 2,
-		run: withSnapshot(restoreSnapshot),
+		run: func(ctx context.Context, s *session) error {
+			return s.atSnapshotPath(ctx, "restore", 1, func(c cluster, p snapshotPath) error { return s.restoreSnapshot(ctx, c, p) })
+		},
 	}
 }
 
-// restoration copies a part of a snapshot to a path.
-type restoration struct {
-	c         clientCluster
-	from, to  string
-	overwrite bool
-}
-
-// errUnchanged says that a file needs no restoring.
-var errUnchanged = errors.New("it is as the snapshot has it")
-
-func restoreSnapshot(ctx context.Context, s *session, c clientCluster, one snapshot) error {
-	named, err := cleanPath(s.arg(1))
-	if err != nil {
-		return err
-	}
-	r := restoration{c: c, from: one.At, overwrite: s.flags.Bool("overwrite")}
-	if rel, inside := strings.CutPrefix(named+"/", strings.TrimSuffix(one.Tree, "/")+"/"); inside {
-		r.from = path.Join(one.At, rel)
-	} else if s.flags.IsSet("to") {
-		return usagef("%s is not in %s, which %s is of", named, one.Tree, one.Name)
-	}
-	if r.to, err = cleanPath(cmp.Or(s.flags.String("to"), named)); err != nil {
-		return err
-	}
-	top, err := c.Stat(ctx, r.from, client.StatOptions{})
-	if err != nil {
-		return err
-	}
-	made, err := r.makeDirectories(ctx, top)
-	if err == nil { // the store copies only where nothing is pending
-		_, err = s.drain(ctx, c, r.to, s.env.failingFor)
-	}
-	if err != nil {
-		return err
-	}
-	var restored, unchanged int
-	err = inParallel(ctx, tree(ctx, c, r.from, client.StatOptions{}), r.file, func(i client.Info, err error) error {
-		switch {
-		case i.Dir:
-		case err == nil:
-			restored++
-		case err == errUnchanged:
-			unchanged++
-		case stops(err):
+func (s *session) restoreSnapshot(ctx context.Context, c cluster, p snapshotPath) error {
+	if p.source != "" {
+		if err := importNearest(ctx, c.(clientCluster), p.path, s.arg(0)); err != nil {
 			return err
-		default:
-			s.report(err)
-		}
-		return nil
-	})
-	for _, dir := range slices.Backward(made) {
-		if err == nil {
-			err = r.giveRights(ctx, dir, r.target(dir))
 		}
 	}
-	if err == nil {
-		_, err = s.drain(ctx, c, r.to, s.env.failingFor)
-	}
+	one, err := completeSnapshot(ctx, c, s.arg(0))
 	if err != nil {
 		return err
 	}
-	s.printf("Restored %d file(s) of %s to %s; %d were unchanged\n", restored, one.Name, s.name(r.to), unchanged)
+	plan, err := s.planRestore(ctx, c, one, p.path)
+	if err != nil {
+		return err
+	}
+	for _, conflict := range plan.conflicts {
+		s.report(conflict)
+	}
+	r := restoration{s: s, c: c.(clientCluster), dry: s.flags.Bool("dry-run"), failed: len(plan.conflicts) > 0}
+	restored, err := r.run(ctx, plan)
+	if err != nil {
+		return err
+	}
+	did := "Restored"
+	if r.dry {
+		did = "Would restore"
+	}
+	s.printf("%s %d file(s) of %s to %s; %d were unchanged\n", did, restored, one.Name, s.name(p.shown(plan.to)), plan.unchanged)
 	return s.result()
 }
 
-func (r restoration) target(i client.Info) string { return path.Join(r.to, i.Path[len(r.from):]) }
-
-// compareTarget compares all at and below the target with its source, so that no file is taken for unchanged that is not.
-func (r restoration) compareTarget(ctx context.Context) error {
-	now := client.StatOptions{Sync: true}
-	there, err := r.c.Stat(ctx, r.to, now)
-	if err != nil || !there.Dir {
-		return err
-	}
-	return visit(ctx, r.c, r.to, now, func(client.Info) {})
+// restoration carries out a [restorePlan].
+type restoration struct {
+	s      *session
+	c      clientCluster
+	dry    bool
+	failed bool // something is not restored, so nothing is deleted
 }
 
-// makeDirectories makes those that are missing, writable for now, and returns them.
-func (r restoration) makeDirectories(ctx context.Context, top client.Info) (made []client.Info, err error) {
-	if err := r.c.Mkdir(ctx, path.Dir(r.to), client.MkdirOptions{Recursive: true, AllowExists: true}); err != nil {
-		return nil, err
+func (r *restoration) run(ctx context.Context, plan restorePlan) (restored int, err error) {
+	if err := r.makeDirectories(ctx, plan); err != nil {
+		return 0, err
 	}
-	if err := r.compareTarget(ctx); err != nil && !isNotExist(err) {
-		return nil, err
+	if restored, err = r.each(ctx, "restore", parallel, plan.files, r.file); err != nil {
+		return 0, err
 	}
-	if !top.Dir {
-		return nil, nil
+	if err := r.settleExtra(ctx, plan.extra); err != nil {
+		return 0, err
 	}
-	dirs := []client.Info{top}
-	for i, err := range tree(ctx, r.c, r.from, client.StatOptions{}) {
-		if err != nil {
-			return nil, err
+	slices.Reverse(plan.dirs) // a directory may bar the way to those in it
+	if _, err := r.each(ctx, "restore", 1, plan.dirs, r.giveRights); err != nil || r.dry {
+		return restored, err
+	}
+	_, err = r.s.drain(ctx, r.c, plan.to, r.s.env.failingFor)
+	return restored, err
+}
+
+// each takes steps, reports those that fail, and counts the others. A dry run only names them.
+func (r *restoration) each(ctx context.Context, verb string, atOnce int, steps []restoreStep, do func(context.Context, restoreStep) error) (done int, err error) {
+	if r.dry {
+		for _, step := range steps {
+			r.s.printf("would %s %s\n", verb, r.s.name(step.to))
 		}
-		if i.Dir {
-			dirs = append(dirs, i)
+		return len(steps), nil
+	}
+	all := func(yield func(restoreStep, error) bool) {
+		for _, step := range steps {
+			if !yield(step, nil) {
+				return
+			}
 		}
 	}
-	for _, dir := range dirs {
-		there, err := r.c.Stat(ctx, r.target(dir), client.StatOptions{})
+	err = inParallelOf(ctx, atOnce, all, do, func(_ restoreStep, err error) error {
 		switch {
-		case isNotExist(err):
-			made, err = append(made, dir), r.c.Mkdir(ctx, r.target(dir), client.MkdirOptions{Mode: dir.Mode | 0o700})
-		case err == nil && !there.Dir:
-			err = faultf("restore", there.Path, syscall.ENOTDIR, "%s is a directory in the snapshot, and none now: remove or rename it", there.Path)
+		case err == nil:
+			done++
+		case stops(err):
+			return err
+		default:
+			r.failed = true
+			r.s.report(err)
 		}
-		if err != nil {
-			return nil, err
+		return nil
+	})
+	return done, err
+}
+
+// makeDirectories makes those that are missing, for their owner alone until they get their rights. It waits for them, because the store
+// copies only where nothing is pending.
+func (r *restoration) makeDirectories(ctx context.Context, plan restorePlan) error {
+	if r.dry {
+		return nil
+	}
+	err := r.c.Mkdir(ctx, path.Dir(plan.to), client.MkdirOptions{Recursive: true, AllowExists: true})
+	for _, dir := range plan.dirs {
+		if err == nil && dir.old == nil {
+			err = r.c.Mkdir(ctx, dir.to, client.MkdirOptions{Mode: 0o700})
 		}
 	}
-	return made, nil
+	if err == nil {
+		_, err = r.s.drain(ctx, r.c, plan.to, r.s.env.failingFor)
+	}
+	return err
+}
+
+// settleExtra deletes or names what the snapshot does not have.
+func (r *restoration) settleExtra(ctx context.Context, extra []restoreStep) error {
+	if len(extra) == 0 {
+		return nil
+	}
+	if !r.s.flags.Bool("delete") || r.failed {
+		for _, step := range extra {
+			r.s.printf("stays %s\n", r.s.name(step.to))
+		}
+		return r.s.printf("%d path(s) are not in the snapshot, and stay: --delete removes them if all else is restored\n", len(extra))
+	}
+	var files, dirs []restoreStep
+	for _, step := range slices.Backward(extra) {
+		if step.old.Dir {
+			dirs = append(dirs, step)
+		} else {
+			files = append(files, step)
+		}
+	}
+	deleted, err := r.each(ctx, "delete", parallel, files, r.remove)
+	if err == nil {
+		_, err = r.each(ctx, "delete", 1, dirs, r.remove)
+	}
+	if err != nil || r.dry {
+		return err
+	}
+	return r.s.printf("Deleted %d file(s) that are not in the snapshot\n", deleted)
+}
+
+// checkAsPlanned returns an error if somebody has written a step's path since the plan was made.
+func (r *restoration) checkAsPlanned(ctx context.Context, step restoreStep) error {
+	now, err := r.c.Stat(ctx, step.to, client.StatOptions{})
+	if err == nil && (now.ID != step.old.ID || !now.Completed) {
+		return faultf("restore", step.to, syscall.EBUSY, "%s has been written meanwhile, and stays", step.to)
+	}
+	return err
+}
+
+// remove removes a file or an empty directory.
+func (r *restoration) remove(ctx context.Context, step restoreStep) error {
+	err := r.checkAsPlanned(ctx, step)
+	if err == nil {
+		err = r.c.Remove(ctx, step.to, client.RemoveOptions{})
+	}
+	if isNotExist(err) {
+		return nil
+	}
+	return err
 }
 
 // file restores a file or a link.
-func (r restoration) file(ctx context.Context, i client.Info) error {
-	if i.Dir {
-		return nil
+func (r *restoration) file(ctx context.Context, step restoreStep) error {
+	if step.old != nil {
+		if err := r.checkAsPlanned(ctx, step); isNotExist(err) {
+			step.old = nil
+		} else if err != nil {
+			return err
+		}
 	}
-	to := r.target(i)
-	old, err := r.c.Stat(ctx, to, client.StatOptions{})
-	exists := err == nil
-	switch {
-	case !exists && !isNotExist(err):
-		return err
-	case !exists:
-	case contentOf(old) == contentOf(i):
-		return errUnchanged
-	case old.Dir:
-		return faultf("restore", to, syscall.EISDIR, "%s is a directory now: remove or rename it", to)
-	case !r.overwrite:
-		return faultf("restore", to, syscall.EEXIST, "%s is another version, and stays: --overwrite replaces it", to)
+	if step.old == nil || contentOf(*step.old) != contentOf(*step.want) {
+		if err := r.content(ctx, step); err != nil {
+			return faultf("restore", step.to, errnoOf(err), "%s was not restored: %v", step.to, err)
+		}
 	}
+	return r.giveRights(ctx, step)
+}
+
+func (r *restoration) content(ctx context.Context, step restoreStep) (err error) {
+	i, to, old, exists := *step.want, step.to, cmp.Or(step.old, &client.Info{}), step.old != nil
 	if i.Symlink != "" {
 		return viaHiddenName(ctx, r.c, to, exists, func(hidden string) error { return r.c.Symlink(ctx, i.Symlink, hidden, client.SymlinkOptions{}) })
 	}
@@ -180,24 +227,35 @@ func (r restoration) file(ctx context.Context, i client.Info) error {
 			err = nil
 		}
 	}
-	if err != nil {
-		return faultf("restore", to, errnoOf(err), "%s was not restored: %v", to, err)
-	}
-	return r.giveRights(ctx, i, to)
+	return err
 }
 
-// giveRights gives a copy the mode and the access control list of an entry, and its owner and group if the user may.
-func (r restoration) giveRights(ctx context.Context, like client.Info, to string) error {
+// giveRights gives a path the mode and the access control lists of its entry, and its owner and group as far as the user may.
+func (r *restoration) giveRights(ctx context.Context, step restoreStep) error {
+	like, to := step.want, step.to
 	is, err := r.c.Stat(ctx, to, client.StatOptions{})
-	if err == nil && (is.Owner != like.Owner || is.Group != like.Group) {
+	if err != nil || sameRights(&is, like) {
+		return err
+	}
+	if is.Owner != like.Owner || is.Group != like.Group {
 		if err = r.c.SetAttributes(ctx, to, client.Attributes{Owner: &like.Owner, Group: &like.Group}); errors.Is(err, fs.ErrPermission) {
-			err = nil
+			err = r.c.SetAttributes(ctx, to, client.Attributes{Group: &like.Group})
+			like.Mode &^= syscall.S_ISUID // it would run as another user
+			if errors.Is(err, fs.ErrPermission) {
+				like.Mode, err = like.Mode&^syscall.S_ISGID, nil
+			}
 		}
 	}
-	if err == nil && len(like.ACL) > 0 {
-		err = r.c.SetACL(ctx, to, client.ACLReplace, like.ACL, false)
+	if err != nil || like.Symlink != "" {
+		return err
 	}
-	if err == nil && is.Mode != like.Mode {
+	if !sameACLs(&is, like) {
+		err = r.c.SetACL(ctx, to, client.ACLRemoveAll, nil, false)
+		if entries := slices.Concat(like.ACL, like.DefaultACL); err == nil && len(entries) > 0 {
+			err = r.c.SetACL(ctx, to, client.ACLModify, entries, false)
+		}
+	}
+	if err == nil && (is.Mode != like.Mode || !sameACLs(&is, like)) {
 		err = r.c.SetAttributes(ctx, to, client.Attributes{Mode: &like.Mode})
 	}
 	return err

@@ -19,7 +19,7 @@ import (
 )
 
 func (m *Master) newSnapshots() *snapshots.Service {
-	return &snapshots.Service{Store: m.core.Store, Leader: snapshotLeader{m.core}, BlockSize: m.options.BlockSize}
+	return &snapshots.Service{Store: m.core.Store, Leader: snapshotLeader{m.core}, Access: m.core.Rights, BlockSize: m.options.BlockSize}
 }
 
 // snapshotLeader is a [snapshots.Leader].

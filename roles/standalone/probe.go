@@ -70,7 +70,7 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 		return Identity{}, fmt.Errorf("cannot mount %s: no answer within %s: %w", r.Shown(), probeLimit, err)
 	case err != nil:
 		return Identity{}, fmt.Errorf("cannot mount %s: %w", r.Shown(), err)
-	case empty && !r.Writable:
+	case empty && !r.Writable && r.named() == r.Source:
 		say("warning: %s is empty", r.Shown())
 	case r.Writable:
 		if err := ufs.CheckWritable(ctx, u, ".goosefs-write-check"); err != nil {

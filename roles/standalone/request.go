@@ -12,6 +12,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/fuse"
+	"goosefs/internal/instant"
 	"goosefs/secrets"
 	"goosefs/ufs/frozen"
 )
@@ -32,6 +33,7 @@ type Request struct {
 	Size          int64             // of the cache; 0: see [Folder.Size]
 	Refresh       time.Duration     // see [DefaultRefresh]
 	Snapshot      string            // its name; empty: the source as it is
+	At            time.Time         // in the past of a bucket; zero: the source as it is
 	Writable      bool              // what Fuse comes to
 	Fuse          []string          // options of the mount, one each
 	Options       map[string]string // of the source
@@ -57,8 +59,11 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 		}
 	}
 	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
-	if r.Writable = o.Writable; err == nil && r.Writable && r.Snapshot != "" {
+	if r.Writable = o.Writable; err == nil && r.Writable && (r.Snapshot != "" || !r.At.IsZero()) {
 		err = errors.New("a snapshot cannot be written; leave out rw")
+	}
+	if r.Snapshot != "" && !r.At.IsZero() {
+		err = errors.New("a snapshot has its own time; leave out either snapshot or at")
 	}
 	return r, err
 }
@@ -82,6 +87,10 @@ func (r *Request) set(name, value string, cluster bool) (err error) {
 	case name == "snapshot":
 		r.Snapshot = value
 		_, err = frozen.SnapshotPath(value)
+	case name == "at" && cluster:
+		return errors.New("in a cluster, run goosefs snapshot create --at, and mount that with --snapshot")
+	case name == "at":
+		r.At, err = instant.Parse(value, time.Now())
 	case name == "cache":
 		r.Cache = value
 	case name == "size":
@@ -144,9 +153,9 @@ func Escape(option string) string { return strings.NewReplacer(`\`, `\\`, `,`, `
 // Shown is the source as everybody may see it.
 func (r Request) Shown() string { return secrets.MaskURI(r.Source) }
 
-// named is the source with its snapshot, which has a folder of its own.
+// named is the source with its snapshot, which has a folder of its own. So has its past.
 func (r Request) named() string {
-	if r.Snapshot == "" {
+	if r.Snapshot == "" && r.At.IsZero() {
 		return r.Source
 	}
 	return strings.TrimRight(r.Source, "/") + "\x00" + r.Snapshot

@@ -42,3 +42,21 @@ func TestOneLineSnapshot(t *testing.T) {
 	storeList("second", "new")
 	shows("new")
 }
+
+// A snapshot is made by a path in a read-only mount, which then shows nothing new but the list.
+func TestOneLineMakesASnapshot(t *testing.T) {
+	t.Parallel()
+	o := newOneLine(t)
+	o.expect(o.mounting("a"), 0, "is mounted at")
+	o.expect(o.command("snapshot", "create", "a", "v1"), 0, "--snapshot v1")
+	if _, err := os.Stat(o.path("a", ".snapshots")); err == nil {
+		t.Error("the mount shows the directory of snapshots")
+	}
+	o.expect(o.command("snapshot", "restore", "v1", "a"), 255, "is read-only")
+	o.expect(o.command("umount", "a"), 0, "")
+	o.expect(o.mounting("a", "--snapshot", "v1"), 0, "is mounted at")
+	if got, err := os.ReadFile(o.path("a", "file")); string(got) != "old" {
+		t.Errorf("the snapshot has %q, %v", got, err)
+	}
+	o.expect(o.command("umount", "a"), 0, "")
+}

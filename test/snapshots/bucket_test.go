@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -64,6 +65,10 @@ func TestVersionedBucket(t *testing.T) {
 	s.says(0, "snapshot create --sync /m/d v2")
 	s.says(0, "snapshot diff v1 v2", "M a\n", "- a.b/c\n", "M early\n", "- sub/b\n")
 	s.says(0, "snapshot verify v1", "has all 5 files")
+	denied.Store(true)
+	s.says(1, "snapshot verify v1", "refused      a: ", "s3:GetObjectVersion", "lacks 4 of")
+	s.says(0, "snapshot verify v2") // whose objects are the current ones
+	denied.Store(false)
 
 	reads.Store(0)
 	copies.Store(0)
@@ -89,4 +94,33 @@ func TestVersionedBucket(t *testing.T) {
 	if text, err := s.read("/.snapshots/v2/a"); err == nil {
 		t.Errorf("a version that has expired reads as %q", text)
 	}
+}
+
+// Each change that another program makes is in the next snapshot, and a stored list outlives its deletion.
+func TestAfterAJob(t *testing.T) {
+	t.Parallel()
+	b, ctx := newBucket(t), t.Context()
+	b.enableVersioning()
+	s, want := b.cluster(rolestest.Options{}), files{}
+	for n, change := range [][2]string{{"a", "one"}, {"z/b", "two"}, {"c", ""}, {"c", "three"}, {"a", "ONE"}, {"c", "removed"}} {
+		if name, text := change[0], change[1]; text == "removed" {
+			must(t, b.remove(ctx, "d/"+name))
+			delete(want, name)
+		} else {
+			b.put("d/"+name, text)
+			want[name] = text
+		}
+		s.says(0, fmt.Sprint("snapshot create /m/d v", n))
+		s.has(fmt.Sprint("/.snapshots/v", n), want)
+	}
+	s.says(255, "snapshot create --at now /m/d past", "its past cannot be told")
+	s.says(0, "snapshot store v5")
+	s.hasMode("/m/d/.goosefs-snapshot-v5.jsonl.gz", 0o644)
+	must(t, b.remove(ctx, "d/.goosefs-snapshot-v5.jsonl.gz"))
+	b.put("d/a", "ONE")
+	b.expire("d/a")
+	fresh := b.cluster(rolestest.Options{})
+	fresh.says(0, "snapshot import /m/d v5")
+	fresh.says(0, "snapshot verify v5")
+	fresh.has("/.snapshots/v5", want)
 }

@@ -86,7 +86,7 @@ func TestWithoutVersions(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	s, put, _ := overFolder(t, rolestest.Options{})
 	ctx := t.Context()
-	s.says(0, "snapshot create --store /m/d v", "/m/d/.goosefs-snapshots/v.jsonl.gz")
+	s.says(0, "snapshot create --store /m/d v", "/m/d/.goosefs-snapshot-v.jsonl.gz")
 	s.says(0, "snapshot store v")
 	s.says(0, "snapshot import /m/d v")
 	for what, err := range map[string]error{
@@ -115,6 +115,8 @@ func TestRefusals(t *testing.T) {
 	must(t, err)
 	s.says(255, "snapshot create /m/d flawed", "/m/d/volatile: left out", "/m/d/open: left out", "not one moment")
 	s.says(0, "snapshot ls", "inexact")
+	s.says(255, "snapshot restore --delete flawed /m/d", "is inexact")
+	s.says(255, "snapshot create --at now /m/d past", "keeps no past")
 	must(t, s.fs.Mount(ctx, "/m/d/inner", t.TempDir(), client.MountOptions{}))
 	s.says(255, "snapshot create /m/d nested", "Another source is mounted at /m/d/inner")
 }
@@ -168,8 +170,23 @@ func TestRights(t *testing.T) {
 	alice.says(255, "snapshot restore --to /m/home/barred v /m/d/barred")
 	alice.has("/m/home", files{"own": "own"})
 
+	s.hasMode("/m/d/.goosefs-snapshot-v.jsonl.gz", 0o600)
+	alice.says(0, "snapshot create --store /m/home mine", "1 files")
+	alice.says(0, "snapshot verify mine")
+	bob.says(1, "snapshot verify mine", "superuser")
+	bob.says(255, "snapshot store mine", "superuser")
+	bob.says(255, "snapshot rm mine", "superuser")
+	alice.says(0, "snapshot rm mine")
+	alice.says(255, "snapshot import /m/home mine", "superuser")
+	must(t, s.fs.Mkdir(ctx, "/m/home/closed", client.MkdirOptions{Mode: 0o700}))
+	alice.says(255, "snapshot create /m/home mine", "Permission denied")
+
 	s.says(0, "fs chmod 700 /m")
-	s.says(0, "snapshot create /m/d hidden", "Only you can enter it")
+	s.says(0, "fs setfacl -m user:alice:--x /m")
+	s.says(0, "snapshot create /m/d hidden")
+	alice.has("/.snapshots/hidden/sub", files{"b": "two"})
+	s.says(0, "snapshot restore hidden /m/d")
+	s.hasMode("/m/d", 0o755)
 	if _, err := bob.read("/.snapshots/hidden/a"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a file behind a closed directory: %v", err)
 	}

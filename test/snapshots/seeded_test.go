@@ -115,6 +115,14 @@ func clientWriter(s *site, dir string) *writer {
 	}
 }
 
+func outsideWriter(b bucket) *writer {
+	return &writer{
+		dir:    "outside",
+		put:    func(name, text string) error { return b.Put(b.t.Context(), b.name, "d/outside/"+name, []byte(text)) },
+		remove: func(name string) error { return b.remove(b.t.Context(), "d/outside/"+name) },
+	}
+}
+
 // Snapshots are taken while two clients and an outside writer change a versioned bucket, and leaders are cut off and stopped. Then every
 // object is overwritten, and a new, empty cluster reads each snapshot.
 func TestSeeded(t *testing.T) {
@@ -131,11 +139,7 @@ func runSeed(t *testing.T, seed uint64) {
 	b.enableVersioning()
 	s := b.cluster(rolestest.Options{Masters: 3})
 	must(t, s.fs.SetNamespacePolicy(ctx, "m", client.NamespacePolicy{Write: new(client.AsyncThrough)}))
-	writers := []*writer{clientWriter(s.as(""), "one"), clientWriter(s.as(""), "two"), {
-		dir:    "outside",
-		put:    func(name, text string) error { return b.Put(ctx, b.name, "d/outside/"+name, []byte(text)) },
-		remove: func(name string) error { return b.remove(ctx, "d/outside/"+name) },
-	}}
+	writers := []*writer{clientWriter(s.as(""), "one"), clientWriter(s.as(""), "two"), outsideWriter(b)}
 	writing, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()

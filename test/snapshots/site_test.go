@@ -5,6 +5,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path"
 	"strings"
 	"testing"
@@ -148,6 +152,18 @@ func (b bucket) options() map[string]string {
 }
 
 func (b bucket) cluster(o rolestest.Options) *site { return start(b.t, o, "s3://"+b.name, b.options()) }
+
+// behindProxy starts a cluster that gets each answer of the bucket after see has had it.
+func (b bucket) behindProxy(o rolestest.Options, see func(*http.Response) error) *site {
+	proxy := httptest.NewServer(&httputil.ReverseProxy{ModifyResponse: see, Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: b.Endpoint})
+		r.Out.Host = r.In.Host // it is signed
+	}})
+	b.t.Cleanup(proxy.Close)
+	options := b.options()
+	options["fs.s3a.endpoint"] = proxy.URL
+	return start(b.t, o, "s3://"+b.name, options)
+}
 
 func (b bucket) enableVersioning() {
 	must(b.t, b.Owner.SetBucketVersioning(b.t.Context(), b.name, minio.BucketVersioningConfiguration{Status: "Enabled"}))

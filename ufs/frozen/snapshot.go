@@ -18,9 +18,13 @@ const (
 	SnapshotScheme = "snapshot"
 	// SnapshotDir is where snapshots are mounted. It is a mount itself, so that no source is asked for it.
 	SnapshotDir = "/.snapshots"
-	// ListDir is the directory in a tree that has the stored lists of its snapshots. No snapshot includes it.
+	// ListDir is the directory in a tree in which earlier releases stored the lists of its snapshots.
 	ListDir = ".goosefs-snapshots"
+	// RightsXattr has the rights of a snapshot's directory, as a list has them, if the snapshot's root gives less.
+	RightsXattr = "goosefs.snapshot.rights"
 
+	listPrefix     = ".goosefs-snapshot-"
+	listSuffix     = ".jsonl.gz"
 	snapshotOption = "goosefs.underfs.snapshot."
 	longestName    = 128
 )
@@ -36,8 +40,11 @@ type Snapshot struct {
 	Unversioned int64 `json:"unversioned"` // files whose bytes the source keeps only until they are changed
 	Flaws       int64 `json:"flaws"`       // paths that are not as they were at one moment
 
-	Mount  string `json:"-"` // the path of the mount that has the files
-	Source string `json:"-"` // a checksum of that mount's URI
+	Instant time.Time `json:"instant,omitzero"` // in the bucket's past, which it shows; zero: it shows the time of its creation
+
+	Creator string `json:"-"` // the owner of the tree who made it; empty: a superuser did
+	Mount   string `json:"-"` // the path of the mount that has the files
+	Source  string `json:"-"` // a checksum of that mount's URI
 }
 
 // IsSnapshot reports whether uri is that of a snapshot, or of [SnapshotDir].
@@ -58,8 +65,29 @@ func SnapshotPath(name string) (string, error) {
 	return SnapshotDir + "/" + name, nil
 }
 
-// ListPath returns where the list of a snapshot is stored, below its tree.
-func ListPath(name string) string { return ListDir + "/" + name + ".jsonl.gz" }
+// ListName returns the name of a snapshot's stored list in its tree. It is no directory, which loaders would take for a class of the data.
+func ListName(name string) string { return listPrefix + name + listSuffix }
+
+// IsList reports whether a path below a tree is a stored list, or is in a [ListDir]. No snapshot includes those.
+func IsList(rel string) bool {
+	for name := range strings.SplitSeq(rel, "/") {
+		if name == ListDir || strings.HasPrefix(name, listPrefix) && strings.HasSuffix(name, listSuffix) {
+			return true
+		}
+	}
+	return false
+}
+
+// CreatorOf returns the [Snapshot.Creator] of a mount; it is empty for any mount that is no snapshot.
+func CreatorOf(uri string, options map[string]string) string {
+	if !IsSnapshot(uri) {
+		return ""
+	}
+	return options[snapshotOption+"creator"]
+}
+
+// ListPath returns where earlier releases stored the list of a snapshot, below its tree.
+func ListPath(name string) string { return ListDir + "/" + name + listSuffix }
 
 // StateName returns the name of the frozen state that is the image of a snapshot. It has the id, because a snapshot's name can be used again.
 func (s Snapshot) StateName(name string) string { return name + "@" + s.ID }
@@ -73,6 +101,12 @@ func (s Snapshot) Options() map[string]string {
 	for name, n := range map[string]int64{"created": s.Created.UnixMilli(), "files": s.Files, "bytes": s.Bytes, "unversioned": s.Unversioned, "flaws": s.Flaws} {
 		all[snapshotOption+name] = strconv.FormatInt(n, 10)
 	}
+	if s.Creator != "" {
+		all[snapshotOption+"creator"] = s.Creator
+	}
+	if !s.Instant.IsZero() {
+		all[snapshotOption+"instant"] = strconv.FormatInt(s.Instant.UnixMilli(), 10)
+	}
 	return all
 }
 
@@ -85,7 +119,10 @@ func SnapshotOf(uri string, options map[string]string) Snapshot {
 	}
 	s := Snapshot{
 		ID: options[snapshotOption+"id"], Tree: uri[len(SnapshotScheme+"://"):], Mount: options[snapshotOption+"mount"], Source: options[snapshotOption+"source"],
-		Files: number("files"), Bytes: number("bytes"), Unversioned: number("unversioned"), Flaws: number("flaws"),
+		Files: number("files"), Bytes: number("bytes"), Unversioned: number("unversioned"), Flaws: number("flaws"), Creator: CreatorOf(uri, options),
+	}
+	if ms := number("instant"); ms != 0 {
+		s.Instant = time.UnixMilli(ms).UTC()
 	}
 	if s.ID != "" {
 		s.Created = time.UnixMilli(number("created")).UTC()

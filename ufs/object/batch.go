@@ -81,6 +81,7 @@ func (b *batch) read(answer *http.Response) error {
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns
 // an error for each. A key that is gone is fine.
 func (u *UFS) removeBatch(ctx context.Context, op string, keys []minio.ObjectInfo) []error {
+	u.leaveTombstones(ctx, keys...)
 	if u.opt.SingleRemovals {
 		return u.removeEach(ctx, op, keys)
 	}

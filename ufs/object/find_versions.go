@@ -2,8 +2,11 @@ package object
 
 import (
 	"context"
+	"errors"
+	"io"
 	"slices"
 	"strings"
+	"syscall"
 
 	"goosefs/ufs"
 
@@ -23,37 +26,49 @@ const (
 
 // FindVersions implements [ufs.Versioner]. A file is found by its ETag and length, so the mount need not read by version ids.
 func (u *UFS) FindVersions(ctx context.Context, dir string, files []ufs.Sought) (unversioned string, err error) {
-	const op = "list"
-	if dir, err = u.enter(ctx, op, dir); err != nil {
+	return u.FindAndList(ctx, dir, files, nil)
+}
+
+// FindAndList is FindVersions that also passes the current objects and directory markers of its listing to current, with their whole
+// names. It calls current concurrently, in no order, and perhaps twice for an object.
+func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error) {
+	if dir, err = u.enter(ctx, "list", dir); err != nil {
 		return "", err
 	}
-	var versioning minio.BucketVersioningConfiguration
-	err = u.do(ctx, op, dir, func(ctx context.Context, _ *call) (err error) {
-		versioning, err = u.store.GetBucketVersioning(ctx, u.opt.Bucket)
-		return err
-	})
+	versioning, err := u.versioning(ctx, dir)
 	switch {
 	case ufs.Retryable(err) || ctx.Err() != nil:
 		return "", err
 	case err == nil && versioning.Status == "":
-		return "the bucket has no versioning", u.findCurrent(ctx, dir, files)
+		return "the bucket has no versioning", u.findCurrent(ctx, dir, files, current)
 	case err != nil: // the keys may still be allowed to list versions
 		unversioned = "the store does not say whether the bucket has versioning: " + err.Error()
 	case !versioning.Enabled():
 		unversioned = "the bucket's versioning is suspended"
 	}
-	if err = u.findAmongVersions(ctx, dir, files, versioning.Enabled()); err == nil {
+	if err = u.findAmongVersions(ctx, dir, files, versioning.Enabled(), current); err == nil {
 		err = u.tryReadByID(ctx, files)
 	}
 	if err == nil || ufs.Retryable(err) || ctx.Err() != nil {
 		return unversioned, err
 	}
-	return "old versions cannot be listed or read: " + err.Error(), u.findCurrent(ctx, dir, files)
+	return "old versions cannot be listed or read: " + err.Error(), u.findCurrent(ctx, dir, files, current)
+}
+
+func (u *UFS) versioning(ctx context.Context, dir string) (state minio.BucketVersioningConfiguration, err error) {
+	err = u.do(ctx, "list", dir, func(ctx context.Context, c *call) (err error) {
+		state, err = u.store.GetBucketVersioning(ctx, u.opt.Bucket)
+		if strings.EqualFold(c.header.Get("Server"), "versitygw") {
+			u.redates.Store(true)
+		}
+		return err
+	})
+	return state, err
 }
 
 // findCurrent looks for files among the current objects.
-func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought) error {
-	m := u.newMatcher(files, false)
+func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) error {
+	m := u.newMatcher(files, false, current)
 	for o, err := range u.keys(ctx, "list", dir, u.folder(dir)) {
 		if err != nil {
 			return err
@@ -65,14 +80,14 @@ func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought) e
 }
 
 // findAmongVersions looks for files among all versions. Where the store lists by key, it lists several ranges at once.
-func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool) error {
+func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
 	size := rangeKeys
 	if u.keeps(byKey) == 0 {
-		size = len(files)
+		size = max(1, len(files))
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(rangesAtOnce)
-	for from := 0; from < len(files); from += size {
+	for from := 0; from < max(1, len(files)); from += size {
 		to := min(from+size, len(files))
 		list, last := minio.ListObjectsOptions{Prefix: u.folder(dir), Recursive: true, MaxKeys: mostKeys, WithVersions: true}, ""
 		if from > 0 {
@@ -82,7 +97,7 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 			last = u.key(files[to-1].Name)
 		}
 		group.Go(func() error {
-			m := u.newMatcher(files[from:to], nullLasts)
+			m := u.newMatcher(files[from:to], nullLasts, current)
 			err := u.doLong(ctx, "list", dir, func(ctx context.Context, _ *call) error {
 				for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, list) {
 					if o.Err != nil {
@@ -111,14 +126,37 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 func (u *UFS) tryReadByID(ctx context.Context, files []ufs.Sought) error {
 	for _, f := range files {
 		if p, ok := parsePin(f.Lasting); ok && p.size > 0 {
-			_, err := u.pinNow(ctx, f.Name, f.Lasting)
-			if err != nil && strings.Contains(err.Error(), isArchived) { // so the id was understood
-				return nil
-			}
-			return err
+			return u.CheckReadByID(ctx, ufs.Object{Name: f.Name, Version: f.Lasting})
 		}
 	}
 	return nil
+}
+
+// CheckReadByID returns an error if a version has an id and bytes, and the store does not serve it by that id.
+func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
+	p, _ := parsePin(o.Version)
+	if p.id == "" || p.size == 0 {
+		return nil
+	}
+	r := &reader{u: u, ctx: ctx, name: o.Name, pin: p, left: 1}
+	err := r.open()
+	switch {
+	case err == nil:
+		defer r.Close()
+		_, err = io.Copy(io.Discard, r)
+	case strings.Contains(err.Error(), isArchived): // so the id was understood
+		return nil
+	}
+	return u.explainVersionDenied(o.Name, err)
+}
+
+// explainVersionDenied names the right that a read by id needs, if the store has denied it. Usual read-only policies lack that right.
+func (u *UFS) explainVersionDenied(name string, err error) error {
+	reason, ok := errors.AsType[*ufs.Reason](err)
+	if !ok || reason.Errno != syscall.EACCES || reason.Source || reason.Text == isArchived {
+		return err
+	}
+	return u.failed("open", name, syscall.EACCES, reason.Text+"; reading a version needs the right s3:GetObjectVersion")
 }
 
 // matcher compares a listing with files, which are sorted by name.
@@ -126,19 +164,25 @@ type matcher struct {
 	u         *UFS
 	files     []ufs.Sought
 	nullLasts bool
-	others    map[int]pin // by file: the current object, if it has the same length and another ETag
+	current   func(ufs.Info) // may be nil
+	others    map[int]pin    // by file: the current object, if it has the same length and another ETag
 }
 
-func (u *UFS) newMatcher(files []ufs.Sought, nullLasts bool) *matcher {
+func (u *UFS) newMatcher(files []ufs.Sought, nullLasts bool, current func(ufs.Info)) *matcher {
 	for i := range files {
 		files[i].Readable, files[i].Lasting = false, ""
 	}
-	return &matcher{u: u, files: files, nullLasts: nullLasts, others: map[int]pin{}}
+	return &matcher{u: u, files: files, nullLasts: nullLasts, current: current, others: map[int]pin{}}
 }
 
 // add takes one version of an object. Of several with a file's bytes, the one with its id counts, or else the current one.
 func (m *matcher) add(o minio.ObjectInfo) {
 	name, inside := strings.CutPrefix(o.Key, m.u.prefix)
+	if m.current != nil && inside && o.IsLatest && listable(name) {
+		info := m.u.info(name, o)
+		info.Name, info.Dir = strings.CutSuffix(name, "/")
+		m.current(info)
+	}
 	i, sought := slices.BinarySearchFunc(m.files, name, func(f ufs.Sought, name string) int { return strings.Compare(f.Name, name) })
 	if !inside || !sought {
 		return
@@ -152,7 +196,7 @@ func (m *matcher) add(o minio.ObjectInfo) {
 		if o.IsLatest {
 			m.others[i] = have
 		}
-	case want.id == have.id || o.IsLatest && (want.id == "" || have.id == ""):
+	case want.id == have.id || o.IsLatest:
 		f.Readable = true
 		m.keep(f, have)
 	case f.Lasting == "":

@@ -76,6 +76,8 @@ type Options struct {
 	PlainPartCopies bool    // the store takes no condition for a copy into a part
 	EqualParts      bool    // all parts of an upload but the last must have one size
 	SingleRemovals  bool    // the store removes one key in a request
+	VersionHeader   string  // of answers, with the id of a version, if the store has a name of its own for that
+	Generations     bool    // the store calls versions generations, as Google does
 
 	NoAttributes bool // neither store nor read links, modes, times and extended attributes
 
@@ -126,6 +128,7 @@ type UFS struct {
 	plainRemovals atomic.Bool // the store refused ETags in a removal
 	equalParts    atomic.Bool // the store refused parts of different sizes
 	unsummed      atomic.Bool // the store gave a copied part no CRC32C
+	redates       atomic.Bool // the store changes the time of a version that is replaced
 
 	markerMetadata trait // the store keeps the metadata of a directory's marker
 	copyRenewsTime trait // a copy of an object onto itself gives it a new time
@@ -141,6 +144,8 @@ type UFS struct {
 	clock    storeClock
 	markings markings
 	marking  nameLocks // of directories that are getting a mark
+
+	markerHistory markerHistory
 
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }

@@ -55,9 +55,17 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 	want, _ := parsePin(v)
 	r := &reader{u: u, ctx: ctx, name: name, pin: want, off: off, left: n}
 	err := r.open()
+	if want.id != "" && err != nil && !ufs.Retryable(err) {
+		// The version may have expired, or the keys may not read by id. The current object serves if it has the same ETag and length.
+		r.pin.id = ""
+		if current := r.open(); current == nil || ufs.Retryable(current) {
+			err = current
+		}
+		err = u.explainVersionDenied(name, err)
+	}
 	if errno := ufs.Errno(err); errno == syscall.ESTALE || want.id != "" && err != nil && !ufs.Retryable(err) {
 		// It may have been moved here, and have another version since.
-		if o, missing := u.head(ctx, op, name); missing == nil && was(o, v) {
+		if o, missing := u.head(ctx, op, name); missing == nil && (was(o, v) || want.id != "" && was(o, r.pin.version())) {
 			r.pin = u.pinOf(o)
 			err = r.open()
 		} else if errno == syscall.ESTALE && ufs.Errno(missing) == syscall.ENOENT { // SeaweedFS checks the condition first

@@ -90,6 +90,9 @@ func (u *UFS) onePage(ctx context.Context, op, name string, q query) (found []mi
 		if strings.HasPrefix(c.header.Get("Server"), "SeaweedFS") {
 			u.leftovers.Store(true)
 		}
+		if strings.HasPrefix(c.header.Get("Server"), "MinIO") {
+			u.markerHistory.lacking.Store(true)
+		}
 		u.clock.set(c.header)
 		found, token, more = at.objects, at.asked, c.pages > 1
 		return ctx.Err()

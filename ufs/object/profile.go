@@ -26,6 +26,8 @@ type Profile struct {
 	PlainPartCopies      bool
 	EqualParts           bool
 	SingleRemovals       bool
+	VersionHeader        string
+	Generations          bool
 }
 
 // Profiles is the table of stores. The last entry is for any other store with S3's protocol.
@@ -46,6 +48,7 @@ func Profiles() []Profile {
 				"COS documentation 436/7734 (GET Bucket), 436/7749 (PUT Object)",
 			},
 			Forbids: true, ForbidLapses: true, ListV1: true, Listings: LateListings, LongestKey: 850, MostCopy: 5 << 30,
+			VersionHeader: "X-Cos-Version-Id",
 		},
 		{
 			Name: "oss", Domains: []string{"aliyuncs.com"},
@@ -54,12 +57,13 @@ func Profiles() []Profile {
 				"https://help.aliyun.com/en/oss/developer-reference/prevent-objects-from-being-overwritten-by-objects-that-have-the-same-names-2",
 			},
 			Forbids: true, ForbidLapses: true, ListV1: true, LongestKey: 1023, MostCopy: 1 << 30,
+			VersionHeader: "X-Oss-Version-Id",
 		},
 		{
 			Name: "google", Domains: []string{"googleapis.com"},
 			Sources: []string{"https://cloud.google.com/storage/quotas"},
 			ListV1:  true, LongestKey: 1024, MostCopy: 5 << 40, WholeCopies: true, SingleRemovals: true,
-			WriteInterval: time.Second,
+			WriteInterval: time.Second, VersionHeader: "X-Goog-Generation", Generations: true,
 		},
 		{
 			Name: "r2", Domains: []string{"r2.cloudflarestorage.com"},
@@ -106,5 +110,6 @@ func (p Profile) Apply(o Options) Options {
 	o.LongestKey, o.MostCopy = p.LongestKey, p.MostCopy
 	o.WholeCopies, o.SingleRemovals = p.WholeCopies, p.SingleRemovals
 	o.PlainPartCopies, o.EqualParts = p.PlainPartCopies, p.EqualParts
+	o.VersionHeader, o.Generations = p.VersionHeader, p.Generations
 	return o
 }

@@ -77,6 +77,7 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 
 // remove removes one key; that it is not there is fine.
 func (u *UFS) remove(ctx context.Context, op, name string) error {
+	u.leaveTombstones(ctx, minio.ObjectInfo{Key: u.key(name)})
 	err := u.do(ctx, op, name, func(ctx context.Context, _ *call) error {
 		return u.store.RemoveObject(ctx, u.opt.Bucket, u.key(name), minio.RemoveObjectOptions{})
 	})

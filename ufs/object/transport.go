@@ -56,6 +56,7 @@ type transport struct {
 
 	acl, noKeys string // as in Options
 	dialect     Dialect
+	versions    versionNames
 }
 
 func newTransport(opt Options) *transport {
@@ -85,6 +86,7 @@ func newTransport(opt Options) *transport {
 	return &transport{
 		idle: opt.IdleTimeout, line: limit.NewLine(base, opt.Limits, opt.Retry.Base, isListing),
 		keys: opt.Credentials, pays: opt.RequesterPays, acl: opt.ACL, noKeys: opt.NoKeys, dialect: opt.Dialect,
+		versions: versionNames{header: opt.VersionHeader, generations: opt.Generations},
 	}
 }
 
@@ -141,6 +143,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.end()
 		return nil, err
 	}
+	t.versions.translateAnswer(answer.Header)
 	if t.dialect != nil {
 		t.dialect.Answer(answer)
 	}
@@ -187,7 +190,7 @@ func (t *transport) amend(r *http.Request, c *call) error {
 	conditional := len(c.conditions) > 0 && r.Method != http.MethodGet // the library may ask for the region first
 	batched := c.batch != nil && len(c.batch.etags) > 0 && r.Method == http.MethodPost
 	shared := t.acl != "" && creates(r)
-	if !conditional && !batched && !shared && !t.pays && t.dialect == nil {
+	if !conditional && !batched && !shared && !t.pays && t.dialect == nil && !t.versions.generations {
 		return nil
 	}
 	r.Header = r.Header.Clone()
@@ -202,6 +205,7 @@ func (t *transport) amend(r *http.Request, c *call) error {
 			return err
 		}
 	}
+	t.versions.translateRequest(r)
 	if t.dialect != nil {
 		if err := t.dialect.Request(r); err != nil {
 			return err

@@ -27,7 +27,8 @@ type CreateSnapshotRequest struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`          // random: a repeated call finds its own snapshot by it
 	Stored        bool                   `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"` // take the stored list, which has its own id
-	Sync          bool                   `protobuf:"varint,5,opt,name=sync,proto3" json:"sync,omitempty"`     // compare the tree with its source first
+	Sync          bool                   `protobuf:"varint,5,opt,name=sync,proto3" json:"sync,omitempty"`     // compare the tree with its source first, and not only if they are found to differ
+	Past          *PastInstant           `protobuf:"bytes,6,opt,name=past,proto3" json:"past,omitempty"`      // take the tree from the bucket's versions; id is empty then, so that masters without this field refuse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,18 +98,77 @@ func (x *CreateSnapshotRequest) GetSync() bool {
 	return false
 }
 
+func (x *CreateSnapshotRequest) GetPast() *PastInstant {
+	if x != nil {
+		return x.Past
+	}
+	return nil
+}
+
+type PastInstant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // in place of the request's
+	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastInstant) Reset() {
+	*x = PastInstant{}
+	mi := &file_cluster_snapshots_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastInstant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastInstant) ProtoMessage() {}
+
+func (x *PastInstant) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_snapshots_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastInstant.ProtoReflect.Descriptor instead.
+func (*PastInstant) Descriptor() ([]byte, []int) {
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PastInstant) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PastInstant) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
 type CreatedSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Flaws         []string               `protobuf:"bytes,1,rep,name=flaws,proto3" json:"flaws,omitempty"`             // the first of the paths that differ from the snapshot's moment, each with the reason
 	Unversioned   string                 `protobuf:"bytes,2,opt,name=unversioned,proto3" json:"unversioned,omitempty"` // why the source does not keep versions
-	Private       bool                   `protobuf:"varint,3,opt,name=private,proto3" json:"private,omitempty"`        // only the caller can enter it, because not all users can reach the directory
+	Private       bool                   `protobuf:"varint,3,opt,name=private,proto3" json:"private,omitempty"`        // only the caller can enter it, because the source does not say who could read what
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreatedSnapshot) Reset() {
 	*x = CreatedSnapshot{}
-	mi := &file_cluster_snapshots_proto_msgTypes[1]
+	mi := &file_cluster_snapshots_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -120,7 +180,7 @@ func (x *CreatedSnapshot) String() string {
 func (*CreatedSnapshot) ProtoMessage() {}
 
 func (x *CreatedSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[1]
+	mi := &file_cluster_snapshots_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -133,7 +193,7 @@ func (x *CreatedSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatedSnapshot.ProtoReflect.Descriptor instead.
 func (*CreatedSnapshot) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{1}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CreatedSnapshot) GetFlaws() []string {
@@ -166,7 +226,7 @@ type SnapshotName struct {
 
 func (x *SnapshotName) Reset() {
 	*x = SnapshotName{}
-	mi := &file_cluster_snapshots_proto_msgTypes[2]
+	mi := &file_cluster_snapshots_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +238,7 @@ func (x *SnapshotName) String() string {
 func (*SnapshotName) ProtoMessage() {}
 
 func (x *SnapshotName) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[2]
+	mi := &file_cluster_snapshots_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +251,7 @@ func (x *SnapshotName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotName.ProtoReflect.Descriptor instead.
 func (*SnapshotName) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{2}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SnapshotName) GetName() string {
@@ -210,7 +270,7 @@ type SnapshotListPart struct {
 
 func (x *SnapshotListPart) Reset() {
 	*x = SnapshotListPart{}
-	mi := &file_cluster_snapshots_proto_msgTypes[3]
+	mi := &file_cluster_snapshots_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -222,7 +282,7 @@ func (x *SnapshotListPart) String() string {
 func (*SnapshotListPart) ProtoMessage() {}
 
 func (x *SnapshotListPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[3]
+	mi := &file_cluster_snapshots_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -235,7 +295,7 @@ func (x *SnapshotListPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotListPart.ProtoReflect.Descriptor instead.
 func (*SnapshotListPart) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{3}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SnapshotListPart) GetData() []byte {
@@ -258,7 +318,7 @@ type VerifiedSnapshot struct {
 
 func (x *VerifiedSnapshot) Reset() {
 	*x = VerifiedSnapshot{}
-	mi := &file_cluster_snapshots_proto_msgTypes[4]
+	mi := &file_cluster_snapshots_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +330,7 @@ func (x *VerifiedSnapshot) String() string {
 func (*VerifiedSnapshot) ProtoMessage() {}
 
 func (x *VerifiedSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[4]
+	mi := &file_cluster_snapshots_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +343,7 @@ func (x *VerifiedSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedSnapshot.ProtoReflect.Descriptor instead.
 func (*VerifiedSnapshot) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{4}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VerifiedSnapshot) GetFiles() int64 {
@@ -325,13 +385,14 @@ type GoneFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // in the snapshot
 	Cached        bool                   `protobuf:"varint,2,opt,name=cached,proto3" json:"cached,omitempty"`
+	Refusal       string                 `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"` // why the source does not serve it; empty: it does not have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GoneFile) Reset() {
 	*x = GoneFile{}
-	mi := &file_cluster_snapshots_proto_msgTypes[5]
+	mi := &file_cluster_snapshots_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +404,7 @@ func (x *GoneFile) String() string {
 func (*GoneFile) ProtoMessage() {}
 
 func (x *GoneFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[5]
+	mi := &file_cluster_snapshots_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +417,7 @@ func (x *GoneFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneFile.ProtoReflect.Descriptor instead.
 func (*GoneFile) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{5}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GoneFile) GetPath() string {
@@ -373,6 +434,13 @@ func (x *GoneFile) GetCached() bool {
 	return false
 }
 
+func (x *GoneFile) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
 type RestoreFileRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // in a snapshot
@@ -384,7 +452,7 @@ type RestoreFileRequest struct {
 
 func (x *RestoreFileRequest) Reset() {
 	*x = RestoreFileRequest{}
-	mi := &file_cluster_snapshots_proto_msgTypes[6]
+	mi := &file_cluster_snapshots_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +464,7 @@ func (x *RestoreFileRequest) String() string {
 func (*RestoreFileRequest) ProtoMessage() {}
 
 func (x *RestoreFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[6]
+	mi := &file_cluster_snapshots_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +477,7 @@ func (x *RestoreFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreFileRequest.ProtoReflect.Descriptor instead.
 func (*RestoreFileRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{6}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RestoreFileRequest) GetPath() string {
@@ -441,7 +509,7 @@ type RestoredFile struct {
 
 func (x *RestoredFile) Reset() {
 	*x = RestoredFile{}
-	mi := &file_cluster_snapshots_proto_msgTypes[7]
+	mi := &file_cluster_snapshots_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +521,7 @@ func (x *RestoredFile) String() string {
 func (*RestoredFile) ProtoMessage() {}
 
 func (x *RestoredFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_snapshots_proto_msgTypes[7]
+	mi := &file_cluster_snapshots_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,20 +534,24 @@ func (x *RestoredFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredFile.ProtoReflect.Descriptor instead.
 func (*RestoredFile) Descriptor() ([]byte, []int) {
-	return file_cluster_snapshots_proto_rawDescGZIP(), []int{7}
+	return file_cluster_snapshots_proto_rawDescGZIP(), []int{8}
 }
 
 var File_cluster_snapshots_proto protoreflect.FileDescriptor
 
 const file_cluster_snapshots_proto_rawDesc = "" +
 	"\n" +
-	"\x17cluster/snapshots.proto\x12\x12goosefs.cluster.v1\"{\n" +
+	"\x17cluster/snapshots.proto\x12\x12goosefs.cluster.v1\"\xb0\x01\n" +
 	"\x15CreateSnapshotRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x16\n" +
 	"\x06stored\x18\x04 \x01(\bR\x06stored\x12\x12\n" +
-	"\x04sync\x18\x05 \x01(\bR\x04sync\"c\n" +
+	"\x04sync\x18\x05 \x01(\bR\x04sync\x123\n" +
+	"\x04past\x18\x06 \x01(\v2\x1f.goosefs.cluster.v1.PastInstantR\x04past\"6\n" +
+	"\vPastInstant\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\"c\n" +
 	"\x0fCreatedSnapshot\x12\x14\n" +
 	"\x05flaws\x18\x01 \x03(\tR\x05flaws\x12 \n" +
 	"\vunversioned\x18\x02 \x01(\tR\vunversioned\x12\x18\n" +
@@ -493,10 +565,11 @@ const file_cluster_snapshots_proto_rawDesc = "" +
 	"\x04gone\x18\x02 \x01(\x03R\x04gone\x12\x16\n" +
 	"\x06cached\x18\x03 \x01(\x03R\x06cached\x122\n" +
 	"\x05first\x18\x04 \x03(\v2\x1c.goosefs.cluster.v1.GoneFileR\x05first\x12 \n" +
-	"\vunversioned\x18\x05 \x01(\tR\vunversioned\"6\n" +
+	"\vunversioned\x18\x05 \x01(\tR\vunversioned\"P\n" +
 	"\bGoneFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
-	"\x06cached\x18\x02 \x01(\bR\x06cached\"\\\n" +
+	"\x06cached\x18\x02 \x01(\bR\x06cached\x12\x18\n" +
+	"\arefusal\x18\x03 \x01(\tR\arefusal\"\\\n" +
 	"\x12RestoreFileRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x1a\n" +
@@ -520,32 +593,34 @@ func file_cluster_snapshots_proto_rawDescGZIP() []byte {
 	return file_cluster_snapshots_proto_rawDescData
 }
 
-var file_cluster_snapshots_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_cluster_snapshots_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_cluster_snapshots_proto_goTypes = []any{
 	(*CreateSnapshotRequest)(nil), // 0: goosefs.cluster.v1.CreateSnapshotRequest
-	(*CreatedSnapshot)(nil),       // 1: goosefs.cluster.v1.CreatedSnapshot
-	(*SnapshotName)(nil),          // 2: goosefs.cluster.v1.SnapshotName
-	(*SnapshotListPart)(nil),      // 3: goosefs.cluster.v1.SnapshotListPart
-	(*VerifiedSnapshot)(nil),      // 4: goosefs.cluster.v1.VerifiedSnapshot
-	(*GoneFile)(nil),              // 5: goosefs.cluster.v1.GoneFile
-	(*RestoreFileRequest)(nil),    // 6: goosefs.cluster.v1.RestoreFileRequest
-	(*RestoredFile)(nil),          // 7: goosefs.cluster.v1.RestoredFile
+	(*PastInstant)(nil),           // 1: goosefs.cluster.v1.PastInstant
+	(*CreatedSnapshot)(nil),       // 2: goosefs.cluster.v1.CreatedSnapshot
+	(*SnapshotName)(nil),          // 3: goosefs.cluster.v1.SnapshotName
+	(*SnapshotListPart)(nil),      // 4: goosefs.cluster.v1.SnapshotListPart
+	(*VerifiedSnapshot)(nil),      // 5: goosefs.cluster.v1.VerifiedSnapshot
+	(*GoneFile)(nil),              // 6: goosefs.cluster.v1.GoneFile
+	(*RestoreFileRequest)(nil),    // 7: goosefs.cluster.v1.RestoreFileRequest
+	(*RestoredFile)(nil),          // 8: goosefs.cluster.v1.RestoredFile
 }
 var file_cluster_snapshots_proto_depIdxs = []int32{
-	5, // 0: goosefs.cluster.v1.VerifiedSnapshot.first:type_name -> goosefs.cluster.v1.GoneFile
-	0, // 1: goosefs.cluster.v1.Snapshots.CreateSnapshot:input_type -> goosefs.cluster.v1.CreateSnapshotRequest
-	2, // 2: goosefs.cluster.v1.Snapshots.ExportSnapshot:input_type -> goosefs.cluster.v1.SnapshotName
-	2, // 3: goosefs.cluster.v1.Snapshots.VerifySnapshot:input_type -> goosefs.cluster.v1.SnapshotName
-	6, // 4: goosefs.cluster.v1.Snapshots.RestoreFile:input_type -> goosefs.cluster.v1.RestoreFileRequest
-	1, // 5: goosefs.cluster.v1.Snapshots.CreateSnapshot:output_type -> goosefs.cluster.v1.CreatedSnapshot
-	3, // 6: goosefs.cluster.v1.Snapshots.ExportSnapshot:output_type -> goosefs.cluster.v1.SnapshotListPart
-	4, // 7: goosefs.cluster.v1.Snapshots.VerifySnapshot:output_type -> goosefs.cluster.v1.VerifiedSnapshot
-	7, // 8: goosefs.cluster.v1.Snapshots.RestoreFile:output_type -> goosefs.cluster.v1.RestoredFile
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	1, // 0: goosefs.cluster.v1.CreateSnapshotRequest.past:type_name -> goosefs.cluster.v1.PastInstant
+	6, // 1: goosefs.cluster.v1.VerifiedSnapshot.first:type_name -> goosefs.cluster.v1.GoneFile
+	0, // 2: goosefs.cluster.v1.Snapshots.CreateSnapshot:input_type -> goosefs.cluster.v1.CreateSnapshotRequest
+	3, // 3: goosefs.cluster.v1.Snapshots.ExportSnapshot:input_type -> goosefs.cluster.v1.SnapshotName
+	3, // 4: goosefs.cluster.v1.Snapshots.VerifySnapshot:input_type -> goosefs.cluster.v1.SnapshotName
+	7, // 5: goosefs.cluster.v1.Snapshots.RestoreFile:input_type -> goosefs.cluster.v1.RestoreFileRequest
+	2, // 6: goosefs.cluster.v1.Snapshots.CreateSnapshot:output_type -> goosefs.cluster.v1.CreatedSnapshot
+	4, // 7: goosefs.cluster.v1.Snapshots.ExportSnapshot:output_type -> goosefs.cluster.v1.SnapshotListPart
+	5, // 8: goosefs.cluster.v1.Snapshots.VerifySnapshot:output_type -> goosefs.cluster.v1.VerifiedSnapshot
+	8, // 9: goosefs.cluster.v1.Snapshots.RestoreFile:output_type -> goosefs.cluster.v1.RestoredFile
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_snapshots_proto_init() }
@@ -559,7 +634,7 @@ func file_cluster_snapshots_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_snapshots_proto_rawDesc), len(file_cluster_snapshots_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

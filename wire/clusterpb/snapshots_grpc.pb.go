@@ -29,14 +29,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Snapshots makes and checks named versions of trees. Leader only, for superusers. A snapshot is a mount below /.snapshots, so the calls
+// Snapshots makes and checks named versions of trees. Leader only, for superusers and owners. A snapshot is a mount below /.snapshots, so the calls
 // of mounts list and remove it.
 type SnapshotsClient interface {
 	// CreateSnapshot makes a snapshot of a directory, or of a list that is stored in it.
 	CreateSnapshot(ctx context.Context, in *CreateSnapshotRequest, opts ...grpc.CallOption) (*CreatedSnapshot, error)
 	// ExportSnapshot sends the list of a snapshot, as it is stored.
 	ExportSnapshot(ctx context.Context, in *SnapshotName, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotListPart], error)
-	// VerifySnapshot looks for the version of each file in the source.
+	// VerifySnapshot reads a byte of each file from the source.
 	VerifySnapshot(ctx context.Context, in *SnapshotName, opts ...grpc.CallOption) (*VerifiedSnapshot, error)
 	// RestoreFile has the store copy a file of a snapshot to a path. UNIMPLEMENTED says that the caller has to copy it.
 	RestoreFile(ctx context.Context, in *RestoreFileRequest, opts ...grpc.CallOption) (*RestoredFile, error)
@@ -103,14 +103,14 @@ func (c *snapshotsClient) RestoreFile(ctx context.Context, in *RestoreFileReques
 // All implementations must embed UnimplementedSnapshotsServer
 // for forward compatibility.
 //
-// Snapshots makes and checks named versions of trees. Leader only, for superusers. A snapshot is a mount below /.snapshots, so the calls
+// Snapshots makes and checks named versions of trees. Leader only, for superusers and owners. A snapshot is a mount below /.snapshots, so the calls
 // of mounts list and remove it.
 type SnapshotsServer interface {
 	// CreateSnapshot makes a snapshot of a directory, or of a list that is stored in it.
 	CreateSnapshot(context.Context, *CreateSnapshotRequest) (*CreatedSnapshot, error)
 	// ExportSnapshot sends the list of a snapshot, as it is stored.
 	ExportSnapshot(*SnapshotName, grpc.ServerStreamingServer[SnapshotListPart]) error
-	// VerifySnapshot looks for the version of each file in the source.
+	// VerifySnapshot reads a byte of each file from the source.
 	VerifySnapshot(context.Context, *SnapshotName) (*VerifiedSnapshot, error)
 	// RestoreFile has the store copy a file of a snapshot to a path. UNIMPLEMENTED says that the caller has to copy it.
 	RestoreFile(context.Context, *RestoreFileRequest) (*RestoredFile, error)

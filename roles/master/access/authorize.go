@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/ufs/frozen"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/clusterpb"
@@ -136,7 +137,7 @@ func (k *Checker) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo
 	}
 	reply, err := handler(ctx, req)
 	if !k.exempt(c) && !k.Disabled || c.id.Limited && !c.id.Verified() {
-		removeMountOptions(reply)
+		removeMountOptions(reply, c.user)
 	}
 	k.hideNames(c, req, reply)
 	return reply, k.Conceal(ctx, err)
@@ -204,7 +205,7 @@ func (k *Checker) checkChange(ctx context.Context, c caller, method string, req 
 	blocks, named := req.(*pb.RemoveBlocksPRequest)
 	switch {
 	case !ok && !named:
-		return k.checkRole(c, method)
+		return k.checkRoleOrOwner(ctx, c, method, req)
 	case k.exempt(c):
 		return nil
 	case named:
@@ -261,11 +262,13 @@ func (k *Checker) requiredForBlocks(blocks []int64) (required []requirement) {
 	return required
 }
 
-// removeMountOptions removes the options of mounts from an answer: they may hold secrets.
-func removeMountOptions(reply any) {
+// removeMountOptions removes the options of mounts from an answer: they may hold secrets. Those of the user's snapshots stay.
+func removeMountOptions(reply any, user string) {
 	if table, ok := reply.(*pb.GetMountTablePResponse); ok {
 		for _, mount := range table.GetMountPoints() {
-			mount.Properties = nil
+			if user == "" || frozen.CreatorOf(mount.GetUfsUri(), mount.GetProperties()) != user {
+				mount.Properties = nil
+			}
 		}
 	}
 }
@@ -275,6 +278,8 @@ func (k *Checker) stream(srv any, stream grpc.ServerStream, info *grpc.StreamSer
 	switch {
 	case open(info.FullMethod):
 		return handler(srv, stream)
+	case info.FullMethod == clusterpb.Snapshots_ExportSnapshot_FullMethodName:
+		return handler(srv, exportStream{stream, k, c})
 	case info.FullMethod != pb.FileSystemMasterClientService_ListStatus_FullMethodName:
 		if err := k.checkRole(c, info.FullMethod); err != nil {
 			return err

@@ -7,6 +7,7 @@
 //   - uses.go: the check of one file, for work that goes through a tree in a user's name.
 //   - hide_names.go: what is removed from answers and errors, because it names what the caller may not list.
 //   - roles.go: the calls that are for workers or for superusers.
+//   - snapshots.go: what the owners of directories may do with snapshots.
 //   - paths.go, host.go: what frozen states, and folders of this host, add to that.
 //   - capabilities.go: what workers are told.
 //   - acl.go: access control lists, as POSIX evaluates them and as the wire encodes them.

@@ -12,9 +12,10 @@ import (
 
 // Source is what matters to permissions of the under file system that a path is in.
 type Source struct {
-	At     string // where it is mounted
-	Folder string // its path, if it is a folder of this host
-	Frozen bool   // it is the state of a tree, whose files show those of all users
+	At      string // where it is mounted
+	Folder  string // its path, if it is a folder of this host
+	Frozen  bool   // it is the state of a tree, whose files show those of all users
+	Creator string // of a snapshot, unless that is a superuser
 
 	InodeOf func(version string) (inode uint64, ok bool) // of a file in Folder
 }

@@ -47,7 +47,7 @@ func (co *Core) newChecker() *access.Checker {
 				folder += "/" + dir
 			}
 			return access.Source{
-				At: mount.Path, Folder: folder, Frozen: frozen.Is(mount.UFS),
+				At: mount.Path, Folder: folder, Frozen: frozen.Is(mount.UFS), Creator: frozen.CreatorOf(mount.UFS, mount.Options),
 				InodeOf: func(version string) (uint64, bool) { return file.InodeOf(ufs.Version(version)) },
 			}
 		},

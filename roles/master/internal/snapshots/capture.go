@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/wire"
@@ -22,16 +23,29 @@ type capture struct {
 	flaws       []string // paths that are not as they were at that instant, each with the reason
 	unsettled   bool     // another try may have fewer
 	outdated    bool     // the source has changed behind the namespace
+	current     bool     // a listing of the bucket has shown the same tree
 	unversioned int64
 	whyNot      string // the source keeps no versions
 }
 
 func (c *capture) flaw(rel, why string) { c.flaws = append(c.flaws, rel+": "+why) }
 
-// captureSettled captures a tree, again if changes got in the way.
-func (s *Service) captureSettled(ctx context.Context, dir string, sync bool) (*capture, error) {
+// captureSettled captures a tree as its source has it now, again if changes got in the way. The namespace is compared with the source
+// first, except that for a bucket the first try shows whether that is needed.
+func (s *Service) captureSettled(ctx context.Context, dir metastore.Resolution, sync bool) (*capture, error) {
+	err := s.Leader.Read(ctx, dir.Mount, func(_ context.Context, u ufs.UFS) error {
+		_, is := u.(bucket)
+		sync = sync || !is
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
 	for try := 1; ; try++ {
-		c, err := s.capture(ctx, dir, sync)
+		c, err := s.capture(ctx, dir.Path, sync)
+		if err == nil && try == 1 && !sync && !c.current {
+			c, err = s.capture(ctx, dir.Path, true)
+		}
 		if err != nil || !c.unsettled || try == captureTries {
 			return c, err
 		}
@@ -53,7 +67,10 @@ func (s *Service) capture(ctx context.Context, dir string, sync bool) (*capture,
 	}
 	tree, err := s.Store.Subtree(r.Path)
 	if err == nil {
-		err = checkDirectory(tree.Resolution)
+		err = checkDirectory(tree.Resolution, false)
+	}
+	if err == nil { // the flaws and the list show the caller all names
+		err = s.Access.Check(ctx, access.ListTree, r.Path)
 	}
 	if err == nil {
 		err = s.Leader.Flush(ctx, dir)
@@ -61,17 +78,20 @@ func (s *Service) capture(ctx context.Context, dir string, sync bool) (*capture,
 	if err != nil {
 		return nil, err
 	}
-	c := &capture{mount: tree.Mount}
+	c, same := &capture{mount: tree.Mount}, &comparison{tree: r.Path, expected: map[string]expectation{}}
 	walk(tree, func(rel string, n *metastore.Inode) (enter bool) {
 		if err == nil {
 			enter, err = s.take(c, path.Join(r.Path, rel), rel, n)
+		}
+		if enter && !sync {
+			same.expect(rel, n)
 		}
 		return enter
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.whyNot, err = s.find(ctx, c.mount, below(r.Path, c.mount.Path), c.items, func(it *item, f ufs.Sought) {
+	c.whyNot, err = s.find(ctx, c.mount, below(r.Path, c.mount.Path), c.items, same.observe, func(it *item, f ufs.Sought) {
 		switch {
 		case f.Lasting != "":
 			it.Version = string(f.Lasting)
@@ -82,17 +102,27 @@ func (s *Service) capture(ctx context.Context, dir string, sync bool) (*capture,
 			c.unsettled, c.outdated, it.Version = true, true, ""
 		}
 	})
+	c.current = same.equal()
 	c.items = slices.DeleteFunc(c.items, func(it item) bool { return it.hasBytes() && it.Version == "" })
 	return c, err
+}
+
+// excluded reports whether no snapshot has a path, which is rel below the tree.
+func excluded(p, rel string) bool {
+	return rel != "" && (p == frozen.SnapshotDir || p == frozen.Dir || frozen.IsList(rel))
+}
+
+func errNestedMount(p string) error {
+	return errorf(p, syscall.EXDEV, "Another source is mounted at %s: a snapshot is of one source, so make one for each", p)
 }
 
 // take adds the entry at p to a capture, if it belongs there, and reports whether it has.
 func (s *Service) take(c *capture, p, rel string, n *metastore.Inode) (taken bool, err error) {
 	switch {
-	case rel != "" && (p == frozen.SnapshotDir || p == frozen.Dir || n.Dir && n.Name == frozen.ListDir), wire.IsSpecial(n.Symlink):
+	case excluded(p, rel), wire.IsSpecial(n.Symlink):
 		return false, nil
 	case rel != "" && n.MountID != 0:
-		return false, errorf(p, syscall.EXDEV, "Another source is mounted at %s: a snapshot is of one source, so make one for each", p)
+		return false, errNestedMount(p)
 	case n.Dir && n.Persistence == metastore.Persisted && !n.ChildrenLoaded:
 		c.flaw(rel, "may lack entries, because it appeared while the tree was read")
 		c.unsettled = true
@@ -150,14 +180,14 @@ func (s *Service) directory(ctx context.Context, p string) (metastore.Resolution
 	if err != nil {
 		return r, err
 	}
-	return r, checkDirectory(r)
+	return r, checkDirectory(r, false)
 }
 
-func checkDirectory(r metastore.Resolution) error {
+func checkDirectory(r metastore.Resolution, mayBeGone bool) error {
 	switch {
-	case r.Inode == nil:
+	case r.Inode == nil && !(mayBeGone && r.Deepest.Dir):
 		return r.Absent("snapshot")
-	case !r.Inode.Dir:
+	case r.Inode != nil && !r.Inode.Dir:
 		return errorf(r.Path, syscall.ENOTDIR, "%s is not a directory", r.Path)
 	case r.Mount.ID == 0:
 		return errorf(r.Path, syscall.EINVAL, "%s is in no source, and a snapshot copies no data: choose a directory of a mount", r.Path)

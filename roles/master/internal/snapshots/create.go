@@ -1,9 +1,10 @@
 package snapshots
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io"
+	"encoding/json"
+	"maps"
 	"path"
 	"slices"
 	"syscall"
@@ -36,15 +37,17 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 	if err != nil {
 		return nil, err
 	}
-	dir, err := s.directory(ctx, req.GetPath())
+	dir, err := s.Leader.Stat(ctx, req.GetPath())
+	if err == nil {
+		err = checkDirectory(dir, req.GetStored() || req.GetPast() != nil)
+	}
 	if err != nil {
 		return nil, err
 	}
-	reply, of := &clusterpb.CreatedSnapshot{}, frozen.Snapshot{ID: req.GetId()}
-	var items []item
+	of, c := frozen.Snapshot{ID: cmp.Or(req.GetPast().GetId(), req.GetId())}, &capture{mount: dir.Mount}
 	if req.GetStored() {
 		m := s.Store.MountAt(at)
-		of, items, err = s.readStored(ctx, dir, req.GetName(), m.Path != at || !m.ReadOnly)
+		of, c.items, err = s.readStored(ctx, dir, req.GetName(), m.Path != at || !m.ReadOnly)
 	} else if !validID(of.ID) {
 		err = errorf(at, syscall.EINVAL, "%q is no id of a snapshot", of.ID)
 	}
@@ -52,60 +55,76 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 		return nil, err
 	}
 	if done, err := s.makeRoom(ctx, at, of.ID); done || err != nil {
-		return reply, err
+		return &clusterpb.CreatedSnapshot{}, err
+	}
+	if of.Tree = dir.Path; !s.Access.IsSuperuser(ctx) {
+		of.Creator = s.Leader.Header(ctx).User
 	}
 	if !req.GetStored() {
-		c, err := s.captureSettled(ctx, dir.Path, req.GetSync())
-		if err != nil {
+		if c, err = s.captureNew(ctx, req, dir, &of); err != nil {
 			return nil, err
 		}
-		items, dir.Mount = c.items, c.mount
-		of.Created, of.Unversioned, of.Flaws = time.UnixMilli(s.Leader.Header(ctx).Time), c.unversioned, int64(len(c.flaws))
-		of.Files, of.Bytes = count(items)
-		reply.Flaws, reply.Unversioned = c.flaws[:min(len(c.flaws), mostNamed)], c.whyNot
 	}
-	if len(items) == 0 {
+	if len(c.items) == 0 {
 		return nil, errorf(at, syscall.EAGAIN, "Another snapshot %s was removed just now: try again", req.GetName())
 	}
-	chain, _, _, err := s.Store.Chain(dir.Path)
+	if req.GetStored() || req.GetPast() != nil {
+		c.whyNot = s.whyNotByID(ctx, dir, c.items)
+	}
+	reply := &clusterpb.CreatedSnapshot{
+		Flaws: c.flaws[:min(len(c.flaws), mostNamed)], Unversioned: c.whyNot, Private: !of.Instant.IsZero() && !s.Access.Disabled,
+	}
+	if err := s.guardRoot(ctx, &c.items[0], dir.Path, reply.Private); err != nil {
+		return nil, err
+	}
+	of.Mount, of.Source = c.mount.Path, checksumOf(c.mount)
+	return reply, s.mount(ctx, at, of, c.items)
+}
+
+// captureNew captures the present or the past of a directory, and completes the description of its snapshot.
+func (s *Service) captureNew(ctx context.Context, req *clusterpb.CreateSnapshotRequest, dir metastore.Resolution, of *frozen.Snapshot) (c *capture, err error) {
+	if err := checkLimits(s.Store.Mounts(), *of); err != nil {
+		return nil, err
+	}
+	if past := req.GetPast(); past != nil {
+		of.Instant = time.UnixMilli(past.GetTimeMs()).UTC()
+		c, err = s.capturePast(ctx, dir, of.Instant, s.Leader.Header(ctx))
+	} else {
+		c, err = s.captureSettled(ctx, dir, req.GetSync())
+	}
 	if err != nil {
 		return nil, err
 	}
-	if reply.Private = slices.ContainsFunc(chain[:len(chain)-1], barsSome); reply.Private {
-		items[0].Owner, items[0].Mode, items[0].ACL = s.Leader.Header(ctx).User, 0o700, nil
-	}
-	of.Tree, of.Mount, of.Source = dir.Path, dir.Mount.Path, checksumOf(dir.Mount)
-	return reply, s.mount(ctx, at, of, items)
+	of.Created, of.Unversioned, of.Flaws = time.UnixMilli(s.Leader.Header(ctx).Time), c.unversioned, int64(len(c.flaws))
+	of.Files, of.Bytes = count(c.items)
+	return c, nil
 }
 
-// barsSome reports whether some user may not pass through a directory. The path of a snapshot does not lead through it.
-func barsSome(dir metastore.Inode) bool {
-	return slices.ContainsFunc(dir.FullACL(), func(e metastore.ACLEntry) bool { return e.Rights&1 == 0 })
-}
-
-// readStored reads the list of a snapshot from the source of its tree. See [readList] for wanted.
-func (s *Service) readStored(ctx context.Context, dir metastore.Resolution, name string, wanted bool) (of frozen.Snapshot, items []item, err error) {
-	list, shown := path.Join(dir.Rel, frozen.ListPath(name)), path.Join(dir.Path, frozen.ListPath(name))
-	err = s.Leader.Read(ctx, dir.Mount, func(ctx context.Context, u ufs.UFS) error {
-		info, err := u.Stat(ctx, list)
-		if gone(err) || err == nil && info.Dir {
-			return errorf(shown, syscall.ENOENT, "The source has no list of a snapshot %s at %s: goosefs snapshot store writes it", name, shown)
-		}
-		var body io.ReadCloser
-		if err == nil {
-			body, err = u.Open(ctx, list, info.Version, 0, info.Size)
-		}
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		of, items, err = readList(body, wanted)
-		if _, ofSource := errors.AsType[syscall.Errno](err); err != nil && !ofSource {
-			return errorf(shown, syscall.EINVAL, "%s is no valid list of a snapshot: %v", shown, err)
-		}
+// guardRoot takes from the root of a snapshot what the directories above its tree deny, or all but the caller's rights if it is private.
+// Its own rights are then kept in [frozen.RightsXattr].
+func (s *Service) guardRoot(ctx context.Context, root *item, tree string, private bool) error {
+	chain, _, whole, err := s.Store.Chain(tree)
+	if err != nil {
 		return err
-	})
-	return of, items, err
+	}
+	var above []rights
+	for i, dir := range chain {
+		if (!whole || i < len(chain)-1) && barsSome(dir) {
+			above = append(above, rightsOf(&dir))
+		}
+	}
+	own, xattr := root.rights, map[string][]byte{}
+	maps.Copy(xattr, (&metastore.Inode{Xattr: root.Xattr}).UserXattr())
+	switch root.Xattr = xattr; {
+	case private:
+		root.rights = rights{Owner: s.Leader.Header(ctx).User, Group: own.Group, Mode: 0o700}
+	case len(above) > 0:
+		root.rights = narrow(own, above, s.Access.Superusers.Groups.Of)
+	default:
+		return nil
+	}
+	xattr[frozen.RightsXattr], err = json.Marshal(own)
+	return err
 }
 
 // makeRoom checks that a snapshot can be mounted at a path. done says that it is there already.
@@ -137,6 +156,7 @@ func (s *Service) mountDir(ctx context.Context) error {
 	}
 	if err == nil {
 		add := metastore.AddMount{Header: s.Leader.Header(ctx), Path: frozen.SnapshotDir, UFS: frozen.Snapshot{Tree: "/"}.URI(), ReadOnly: true, Shared: true}
+		add.User = cmp.Or(s.Access.Superusers.User, add.User) // its owner could set pins and policies for all snapshots
 		_, err = s.Leader.Propose(ctx, add, add.Path)
 	}
 	if mounted() { // perhaps by another call
@@ -150,7 +170,7 @@ func (s *Service) mount(ctx context.Context, at string, of frozen.Snapshot, item
 	if err := s.mountDir(ctx); err != nil {
 		return err
 	}
-	added, err := s.Leader.Propose(ctx, metastore.AddMount{Header: s.Leader.Header(ctx), Path: at, UFS: of.URI(), Shared: true, Options: of.Options()}, at)
+	added, err := s.addMount(ctx, at, of)
 	if err != nil {
 		return err
 	}
@@ -163,12 +183,21 @@ func (s *Service) mount(ctx context.Context, at string, of frozen.Snapshot, item
 	return err
 }
 
+func (s *Service) addMount(ctx context.Context, at string, of frozen.Snapshot) (*metastore.Result, error) {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	if err := checkLimits(s.Store.Mounts(), of); err != nil {
+		return nil, err
+	}
+	return s.Leader.Propose(ctx, metastore.AddMount{Header: s.Leader.Header(ctx), Path: at, UFS: of.URI(), Shared: true, Options: of.Options()}, at)
+}
+
 // fill enters the items below the root of a new mount. Only superusers can enter it until all have their rights.
 func (s *Service) fill(ctx context.Context, at string, root int64, items []item) error {
 	head, top := s.Leader.Header(ctx), &items[0]
 	err := s.proposeAll(ctx,
 		metastore.SetACL{Header: head, Path: at, IfID: root, Action: metastore.ACLRemoveAll},
-		metastore.SetAttribute{Header: head, Path: at, IfID: root, Mode: new(uint32(0o700)), FromSource: true})
+		metastore.SetAttribute{Header: head, Path: at, IfID: root, Mode: new(uint32(0)), FromSource: true})
 	if err != nil {
 		return err
 	}
@@ -191,7 +220,7 @@ func (s *Service) fill(ctx context.Context, at string, root int64, items []item)
 	}
 	var withACL []*item
 	for i := range items[1:] {
-		if it := &items[i+1]; len(it.ACL) > 0 {
+		if it := &items[i+1]; it.acl() != nil {
 			withACL = append(withACL, it)
 		}
 	}
@@ -202,9 +231,9 @@ func (s *Service) fill(ctx context.Context, at string, root int64, items []item)
 		return err
 	}
 	last := []writeback.Command{metastore.SetAttribute{
-		Header: head, Path: at, IfID: root, Owner: &top.Owner, Group: &top.Group, ModTime: new(top.Modified.UnixMilli()), SetXattr: (&metastore.Inode{Xattr: top.Xattr}).UserXattr(), FromSource: true,
+		Header: head, Path: at, IfID: root, Owner: &top.Owner, Group: &top.Group, ModTime: new(top.Modified.UnixMilli()), SetXattr: top.Xattr, FromSource: true,
 	}}
-	if len(top.ACL) > 0 {
+	if top.acl() != nil {
 		last = append(last, metastore.SetACL{Header: head, Path: at, IfID: root, Action: metastore.ACLReplace, Entries: top.acl()})
 	}
 	return s.proposeAll(ctx, append(last,
@@ -236,14 +265,14 @@ func (s *Service) enter(ctx context.Context, at string, root int64, dir string, 
 	return nil
 }
 
-// entry is an item as the namespace takes it. Only attributes can say that a mode is 0, and they give no file a set-id bit.
+// entry is an item as the namespace takes it. Only attributes can say that a mode is 0.
 func (it *item) entry() metastore.Entry {
 	e := metastore.Entry{
 		Name: ufs.Base(it.Path), Dir: it.Dir, Length: it.Size + int64(len(it.Link)), Owner: it.Owner, Group: it.Group, Version: it.Version,
-		Mode: it.Mode & 0o777, ModTime: it.Modified.UnixMilli(),
+		Mode: it.Mode, ModTime: it.Modified.UnixMilli(),
 	}
 	nanos := int64(it.Modified.Nanosecond()) % int64(time.Millisecond)
-	if e.Mode != it.Mode || e.Mode == 0 || e.ModTime == 0 || nanos != 0 || it.Link != "" || len(it.Xattr) > 0 {
+	if e.Mode == 0 || e.ModTime == 0 || nanos != 0 || it.Link != "" || len(it.Xattr) > 0 {
 		e.Described, e.Attributes = 1, &metastore.EntryAttributes{Mode: &it.Mode, ModTime: new(e.ModTime), ModNanos: nanos, Xattr: it.Xattr, Link: it.Link}
 	}
 	return e

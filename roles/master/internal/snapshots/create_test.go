@@ -3,11 +3,14 @@ package snapshots
 import (
 	"context"
 	"errors"
+	"io"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
@@ -67,10 +70,14 @@ func (l *failingLeader) Read(ctx context.Context, _ metastore.Mount, read func(c
 // keepsAll is a source that has every version but those called gone.
 type keepsAll struct {
 	ufs.UFS
-	ufs.Versioner
+	bucket
 }
 
-func (keepsAll) FindVersions(_ context.Context, _ string, files []ufs.Sought) (string, error) {
+func (keepsAll) Open(context.Context, string, ufs.Version, int64, int64) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader("x")), nil
+}
+
+func (keepsAll) FindAndList(_ context.Context, _ string, files []ufs.Sought, _ func(ufs.Info)) (string, error) {
 	for i, f := range files {
 		if f.Version != "gone" {
 			files[i].Readable, files[i].Lasting = true, f.Version
@@ -81,7 +88,7 @@ func (keepsAll) FindVersions(_ context.Context, _ string, files []ufs.Sought) (s
 
 // newService has a source at /, with the files a and sub/b.
 func newService(t *testing.T) (*Service, *failingLeader) {
-	store, err := metastore.Open(t.TempDir(), metastore.Options{})
+	store, err := metastore.Open(t.TempDir(), metastore.Options{ChangesKept: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +97,7 @@ func newService(t *testing.T) (*Service, *failingLeader) {
 	l.do(t, metastore.AddMount{Path: "/", UFS: "mem://root"})
 	l.load(t, "/", metastore.Entry{Name: "a", Length: 1, Version: "1"}, metastore.Entry{Name: "sub", Dir: true})
 	l.load(t, "/sub", metastore.Entry{Name: "b", Length: 1, Version: "2"})
-	return &Service{Store: store, Leader: l}, l
+	return &Service{Store: store, Leader: l, Access: &access.Checker{Disabled: true}}, l
 }
 
 func (l *failingLeader) do(t *testing.T, c writeback.Command) {
@@ -149,13 +156,29 @@ func TestLeaderIsLostAtEachCommand(t *testing.T) {
 	}
 }
 
+func TestFeedLeavesOutTheEntries(t *testing.T) {
+	t.Parallel()
+	s, _ := newService(t)
+	before := s.Store.FeedEnd()
+	_, err := s.CreateSnapshot(t.Context(), &clusterpb.CreateSnapshotRequest{Path: "/", Name: "v", Id: "id"})
+	changes, _, _, failed := s.Store.Changes(before, 100)
+	if err != nil || failed != nil || len(changes) == 0 {
+		t.Fatalf("%d changes: %v, %v", len(changes), err, failed)
+	}
+	for _, c := range changes {
+		if strings.HasPrefix(c.Entry.Path(), "/.snapshots/v/") {
+			t.Errorf("the feed has %s", c.Entry.Path())
+		}
+	}
+}
+
 func TestFlawsAreNamed(t *testing.T) {
 	t.Parallel()
 	s, l := newService(t)
 	l.load(t, "/", metastore.Entry{Name: "lost", Length: 1, Version: "gone"}, metastore.Entry{Name: "unread", Dir: true})
 	flushes := 0
 	l.flush = func() { flushes++ }
-	made, err := s.CreateSnapshot(t.Context(), &clusterpb.CreateSnapshotRequest{Path: "/", Name: "v", Id: "id"})
+	made, err := s.CreateSnapshot(t.Context(), &clusterpb.CreateSnapshotRequest{Path: "/", Name: "v", Id: "id", Sync: true})
 	if r, _ := s.Store.Resolve("/.snapshots/v/lost"); err != nil || len(made.GetFlaws()) != 2 || r.Inode != nil || flushes != 2*captureTries {
 		t.Errorf("%v, %v, after %d flushes", made, err, flushes)
 	}

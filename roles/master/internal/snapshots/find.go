@@ -2,17 +2,48 @@ package snapshots
 
 import (
 	"context"
+	"io"
 	"path"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/ufs"
 )
 
+// bucket is a source that may keep old versions: see package object.
+type bucket interface {
+	FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error)
+	ListAt(ctx context.Context, dir string, at time.Time) (entries []ufs.Info, undated []string, err error)
+	StatDeleted(ctx context.Context, name string) (ufs.Info, error)
+	CheckReadByID(ctx context.Context, o ufs.Object) error
+}
+
+// whyNotByID says why the source refuses to read the items by their versions' ids; it is empty if it does not.
+func (s *Service) whyNotByID(ctx context.Context, dir metastore.Resolution, items []item) string {
+	i := slices.IndexFunc(items, func(it item) bool { return it.hasBytes() })
+	err := s.Leader.Read(ctx, dir.Mount, func(ctx context.Context, u ufs.UFS) error {
+		if b, is := u.(bucket); is && i >= 0 {
+			return b.CheckReadByID(ctx, items[i].object(below(dir.Path, dir.Mount.Path)))
+		}
+		return nil
+	})
+	if ufs.Refused(err) {
+		return err.Error()
+	}
+	return ""
+}
+
+// object returns an item's object, if its tree is that directory of the source.
+func (it *item) object(dir string) ufs.Object {
+	return ufs.Object{Name: path.Join(dir, it.Path), Version: ufs.Version(it.Version)}
+}
+
 // find looks in a directory of a source for the items that have bytes, and calls found for each. See [ufs.Versioner] for unversioned.
-func (s *Service) find(ctx context.Context, source metastore.Mount, dir string, items []item, found func(*item, ufs.Sought)) (unversioned string, err error) {
+// listed gets the current objects of a bucket.
+func (s *Service) find(ctx context.Context, source metastore.Mount, dir string, items []item, listed func(rel string, is ufs.Info), found func(*item, ufs.Sought)) (unversioned string, err error) {
 	var sought []*item
 	for i := range items {
 		if items[i].hasBytes() {
@@ -22,11 +53,11 @@ func (s *Service) find(ctx context.Context, source metastore.Mount, dir string, 
 	slices.SortFunc(sought, func(a, b *item) int { return strings.Compare(a.Path, b.Path) })
 	files := make([]ufs.Sought, len(sought))
 	for i, it := range sought {
-		files[i].Object = ufs.Object{Name: path.Join(dir, it.Path), Version: ufs.Version(it.Version)}
+		files[i].Object = it.object(dir)
 	}
 	err = s.Leader.Read(ctx, source, func(ctx context.Context, u ufs.UFS) (err error) {
-		if versioner, able := u.(ufs.Versioner); able {
-			unversioned, err = versioner.FindVersions(ctx, dir, files)
+		if b, is := u.(bucket); is {
+			unversioned, err = b.FindAndList(ctx, dir, files, func(info ufs.Info) { listed(below(info.Name, dir), info) })
 			return err
 		}
 		unversioned = "the source keeps no old versions"
@@ -82,10 +113,8 @@ func readByte(ctx context.Context, u ufs.UFS, o ufs.Object) error {
 		return err
 	}
 	defer r.Close()
-	if n, err := r.Read(make([]byte, 1)); n == 0 {
-		return err
-	}
-	return nil
+	_, err = io.Copy(io.Discard, r) // to its end, so that the connection is used again
+	return err
 }
 
 func gone(err error) bool {

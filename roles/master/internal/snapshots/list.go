@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -27,40 +26,23 @@ type header struct {
 
 // item is one entry of a snapshot.
 type item struct {
-	Path     string            `json:"path"` // below the tree; "" is the tree itself, and comes first
-	Dir      bool              `json:"dir,omitempty"`
-	Link     string            `json:"link,omitempty"`
-	Size     int64             `json:"size,omitempty"`
-	Version  string            `json:"version,omitempty"`
-	Mode     uint32            `json:"mode"`
-	Owner    string            `json:"owner"`
-	Group    string            `json:"group"`
+	Path    string `json:"path"` // below the tree; "" is the tree itself, and comes first
+	Dir     bool   `json:"dir,omitempty"`
+	Link    string `json:"link,omitempty"`
+	Size    int64  `json:"size,omitempty"`
+	Version string `json:"version,omitempty"`
+	rights
 	Modified time.Time         `json:"modified"`
-	ACL      []aclEntry        `json:"acl,omitempty"` // whole, if the mode does not say all
 	Xattr    map[string][]byte `json:"xattr,omitempty"`
 }
 
-type aclEntry struct {
-	Kind   string `json:"kind"`
-	Name   string `json:"name,omitempty"`
-	Rights uint32 `json:"rights"`
-}
-
-// aclKinds are the names of the values of [metastore.ACLKind].
-func aclKinds() []string { return []string{"owner", "user", "owningGroup", "group", "mask", "other"} }
-
 func itemOf(rel string, n *metastore.Inode) item {
 	it := item{
-		Path: rel, Dir: n.Dir, Link: n.Symlink, Mode: n.Mode, Owner: n.Owner, Group: n.Group,
+		Path: rel, Dir: n.Dir, Link: n.Symlink, rights: rightsOf(n),
 		Modified: time.UnixMilli(n.ModTime).Add(time.Duration(n.ModNanos)).UTC(), Xattr: n.UserXattr(),
 	}
 	if it.isFile() {
 		it.Size, it.Version = n.Length, n.Version
-	}
-	if len(n.ACL) > 0 {
-		for _, e := range n.FullACL() {
-			it.ACL = append(it.ACL, aclEntry{aclKinds()[e.Kind], e.Name, e.Rights})
-		}
 	}
 	return it
 }
@@ -69,13 +51,6 @@ func (it *item) isFile() bool { return !it.Dir && it.Link == "" }
 
 // hasBytes reports whether a read of the item needs its source.
 func (it *item) hasBytes() bool { return it.isFile() && it.Size > 0 }
-
-func (it *item) acl() (list []metastore.ACLEntry) {
-	for _, e := range it.ACL {
-		list = append(list, metastore.ACLEntry{Kind: metastore.ACLKind(slices.Index(aclKinds(), e.Kind)), Name: e.Name, Rights: e.Rights})
-	}
-	return list
-}
 
 // writeList writes the list of a snapshot.
 func writeList(to io.Writer, tree *metastore.Subtree) error {
@@ -87,8 +62,13 @@ func writeList(to io.Writer, tree *metastore.Subtree) error {
 		if err == nil && !(utf8.ValidString(rel) && utf8.ValidString(n.Symlink)) {
 			err = fmt.Errorf("the name or the target of %q is not UTF-8", rel)
 		}
+		it := itemOf(rel, n)
+		if own := n.Xattr[frozen.RightsXattr]; err == nil && own != nil {
+			it.rights = rights{}
+			err = json.Unmarshal(own, &it.rights)
+		}
 		if err == nil {
-			err = lines.Encode(itemOf(rel, n))
+			err = lines.Encode(it)
 		}
 		return err == nil
 	})
@@ -125,6 +105,7 @@ func readList(from io.Reader, wanted bool) (frozen.Snapshot, []item, error) {
 		if fault := faultOf(&it, isDir); fault != "" {
 			return h.Snapshot, nil, fmt.Errorf("line %d, of %q, %s", len(items)+2, it.Path, fault)
 		}
+		it.Mode = untrustedMode(it.Mode, it.Dir)
 		isDir[it.Path], items = it.Dir, append(items, it)
 	}
 	if files, bytes := count(items); len(items) == 0 || files != h.Files || bytes != h.Bytes {

@@ -19,9 +19,11 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"sync"
 	"syscall"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/secrets"
 	"goosefs/ufs"
@@ -59,7 +61,10 @@ type Service struct {
 	clusterpb.UnimplementedSnapshotsServer
 	Store     *metastore.Store
 	Leader    Leader
+	Access    *access.Checker
 	BlockSize int64 // of the files
+
+	adding sync.Mutex // held from the check of the limits until the mount counts
 }
 
 func errorf(p string, errno syscall.Errno, format string, args ...any) error {

@@ -1,0 +1,217 @@
+package object
+
+import (
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3fs"
+
+	"github.com/minio/minio-go/v7"
+	"golang.org/x/sync/errgroup"
+)
+
+// past is the keys of a bucket at an instant, as its versions and delete markers show them. It takes them in any order, except that of
+// two with the same key and time the newer one comes first, or is the latest.
+type past struct {
+	at   time.Time
+	keys map[string]pastKey
+	next map[string]listed // the first version after the instant, of tombstones and of markers without versions
+}
+
+func newPast(at time.Time) past { return past{at, map[string]pastKey{}, map[string]listed{}} }
+
+func (p past) noteNext(key string, version listed) {
+	if other, known := p.next[key]; !known || version.modified.Before(other.modified) {
+		p.next[key] = version
+	}
+}
+
+type pastKey struct {
+	listed       // the last version or delete marker up to the instant; no key: there is none
+	deleted bool // it is a delete marker
+	current bool // it still is the latest
+	dated   bool // the listing shows until when it was current. Google removes objects without a delete marker
+}
+
+func (k pastKey) exists() bool { return k.key != "" && !k.deleted }
+
+func (p past) add(o minio.ObjectInfo) {
+	k := p.keys[o.Key]
+	later := o.LastModified.After(p.at)
+	if later && !o.IsDeleteMarker && (isTombstone(o.Key) || strings.HasSuffix(o.Key, "/") && o.VersionID == nullID) {
+		p.noteNext(o.Key, listedOf(o))
+	}
+	if isTombstone(o.Key) {
+		return
+	}
+	if !later && (k.key == "" || o.IsLatest || o.LastModified.After(k.modified)) {
+		k.listed, k.deleted, k.current = listedOf(o), o.IsDeleteMarker, o.IsLatest
+	}
+	k.dated = k.dated || later || o.IsLatest
+	p.keys[o.Key] = k
+}
+
+// eachVersion lists the versions and delete markers with a prefix. After a failure it may begin again.
+func (u *UFS) eachVersion(ctx context.Context, name, prefix string, do func(minio.ObjectInfo)) error {
+	return u.doLong(ctx, "list", name, func(ctx context.Context, _ *call) error {
+		for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, MaxKeys: mostKeys, WithVersions: true}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			if strings.HasPrefix(o.Key, prefix) {
+				do(o)
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// versionWithID names a version by its id, whether or not the mount reads by ids.
+func (u *UFS) versionWithID(l listed) ufs.Version {
+	p := u.pinOf(l.object())
+	p.id = l.id
+	return p.version()
+}
+
+// StatDeleted describes the newest version that the store keeps of an object that has been deleted.
+func (u *UFS) StatDeleted(ctx context.Context, name string) (ufs.Info, error) {
+	name, err := u.enterTarget(ctx, "stat", name)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	var newest listed
+	err = u.eachVersion(ctx, name, u.key(name), func(o minio.ObjectInfo) {
+		if o.Key == u.key(name) && !o.IsDeleteMarker && (newest.key == "" || o.LastModified.After(newest.modified)) {
+			newest = listedOf(o)
+		}
+	})
+	if err == nil && newest.key == "" {
+		err = u.failed("stat", name, syscall.ENOENT, "")
+	}
+	return ufs.Info{Name: ufs.Base(name), Size: newest.size, Version: u.versionWithID(newest)}, err
+}
+
+// ListAt returns a directory and all that was below it at an instant of the store's clock, with attributes and lasting versions. Names
+// are paths below the directory, and each comes after its parent. There are none if the directory did not exist.
+// undated are the files that were deleted at a time that the store does not tell, so perhaps before the instant.
+func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []ufs.Info, undated []string, err error) {
+	if dir, err = u.enter(ctx, "list", dir); err != nil {
+		return nil, nil, err
+	}
+	switch versioning, err := u.versioning(ctx, dir); {
+	case err != nil:
+		return nil, nil, err
+	case versioning.Status == "":
+		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket has no versioning, so it keeps no past")
+	case u.redates.Load():
+		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "versitygw gives a version a new time when it is replaced, so its past cannot be told")
+	case !versioning.Enabled():
+		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket's versioning is suspended, so the next write may destroy a version: enable it")
+	}
+	then, prefix := newPast(at), u.folder(dir)
+	if err := u.eachVersion(ctx, dir, prefix, then.add); err != nil {
+		return nil, nil, err
+	}
+	if err := u.addTombstones(ctx, dir, then); err != nil {
+		return nil, nil, err
+	}
+	if maps.DeleteFunc(then.keys, func(_ string, k pastKey) bool { return !k.exists() }); len(then.keys) == 0 {
+		return nil, nil, nil
+	}
+	entries = []ufs.Info{{Dir: true}}
+	names := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) bool {
+		if info.Omitted != nil {
+			return true
+		}
+		if k := then.keys[prefix+info.Name]; !info.Dir {
+			if info.Version = u.versionWithID(k.listed); !k.dated {
+				undated = append(undated, info.Name)
+			}
+		}
+		entries = append(entries, info)
+		return true
+	}}
+	for _, key := range slices.Sorted(maps.Keys(then.keys)) {
+		o := then.keys[key].object()
+		o.Key = key // and not that of a tombstone
+		names.add(o)
+	}
+	if names.release(""); u.KeepsAttributes() {
+		err = u.describePast(ctx, dir, then, entries)
+	}
+	return entries, undated, err
+}
+
+// describePast reads the attributes of the directories that had markers, and of the files that may have had some by the rules of marks.go.
+// The marks of a file that is not current may be gone. Where the marker of the time is lost, the next one tells the mode.
+func (u *UFS) describePast(ctx context.Context, dir string, then past, entries []ufs.Info) error {
+	since := map[string]int64{} // by a directory's prefix
+	for key := range then.keys {
+		if folder, mark, ok := markOf(key); ok {
+			if earlier, marked := since[folder]; !marked || mark < earlier {
+				since[folder] = mark
+			}
+		}
+	}
+	own := make([]bool, len(entries))
+	for _, dirs := range []bool{true, false} {
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(readsAtOnce)
+		for i := range entries {
+			e, name := &entries[i], path.Join(dir, entries[i].Name)
+			key := u.key(name)
+			if e.Dir {
+				key = u.folder(name)
+			}
+			mark, marked := since[u.folder(ufs.Parent(name))]
+			k := then.keys[key]
+			if !k.exists() {
+				k.listed = then.next[key]
+			}
+			if e.Dir == dirs && k.exists() && (e.Dir || !k.current || marked && k.modified.Unix() >= mark) {
+				group.Go(func() (err error) {
+					own[i], err = u.describeVersion(ctx, name, k.listed, e)
+					return err
+				})
+			}
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+		for i, e := range entries {
+			if e.Dir && own[i] {
+				since[u.folder(path.Join(dir, e.Name))] = 0
+			}
+		}
+	}
+	return nil
+}
+
+// describeVersion adds the attributes of one version to its entry. own reports whether it is the marker of a directory that goosefs or s3fs made.
+func (u *UFS) describeVersion(ctx context.Context, name string, version listed, e *ufs.Info) (own bool, err error) {
+	o, err := u.headVersion(ctx, name, version)
+	if ufs.Errno(err) == syscall.ENOENT && e.Dir && version.id == nullID { // some stores keep no versions of markers
+		o, _, err = u.readMarker(ctx, name)
+	}
+	if err != nil {
+		return false, u.explainVersionDenied(name, err)
+	}
+	if e.Attributes = s3fs.Decode(o.UserMetadata); !e.Dir && s3fs.IsLink(o.UserMetadata) {
+		e.Attributes, err = u.readLink(ctx, name, *e)
+	}
+	return o.UserMetadata[madeKey] != "" || s3fs.MadeDirectory(o.UserMetadata), err
+}
+
+func (u *UFS) headVersion(ctx context.Context, name string, version listed) (o minio.ObjectInfo, err error) {
+	err = u.do(ctx, "stat", name, func(ctx context.Context, _ *call) (err error) {
+		o, err = u.store.StatObject(ctx, u.opt.Bucket, version.key, minio.StatObjectOptions{VersionID: version.id, ServerSideEncryption: u.ownKey()})
+		return err
+	})
+	return o, err
+}

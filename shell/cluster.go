@@ -71,6 +71,7 @@ type cluster interface {
 	AddMaster(ctx context.Context, addr string) error
 	RemoveMaster(ctx context.Context, addr string) error
 	Elect(ctx context.Context, addr string) (string, error)
+	Rejoin(ctx context.Context, master, cluster string) error
 	PlanRecovery(ctx context.Context) (client.Recovery, error)
 	Recover(ctx context.Context, survivor string, force bool) (client.Recovery, error)
 	Checkpoint(ctx context.Context) (host string, err error)

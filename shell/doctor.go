@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -115,6 +116,10 @@ func checkMasters(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		if _, refused := c.PlanRecovery(ctx); refused == nil {
 			s.finding("masters", "", "Fewer than a majority of the masters run with their journals.", "Start the others. If their journals are lost for good, run goosefs fsadmin journal recover.", false)
+		} else if standby, failed := c.Cluster(ctx); failed == nil {
+			for _, line := range standby.Problems {
+				s.findingLine("masters", line)
+			}
 		}
 		return false, err
 	}
@@ -142,6 +147,10 @@ func checkWorkers(ctx context.Context, s *session, c cluster) (healthy bool, err
 	}
 	live, lost := byLife(workers)
 	healthy = s.printUnreachable(ctx, c, live) && healthy
+	for _, addr := range onLoopbackAmongOthers(live) {
+		healthy = false
+		s.findingLine("workers", "Worker "+addr+" has a loopback address, which the other hosts cannot reach. Set goosefs.worker.hostname to its host's name or address, and restart it.")
+	}
 	for _, w := range lost {
 		s.findingLine("workers", fmt.Sprintf("Worker %s is lost: its last report came %s ago. Start it on its host (goosefs worker), or check the network between it and the masters. "+
 			"goosefs fsadmin report lost lists the files that only lost workers have. If it is gone for good: goosefs fsadmin decommission %[1]s", addressOf(w), w.LastContact.Round(time.Second)))
@@ -154,6 +163,19 @@ func checkWorkers(ctx context.Context, s *session, c cluster) (healthy bool, err
 		return false, nil
 	}
 	return true, s.allWell("All workers are in working state.")
+}
+
+// onLoopbackAmongOthers returns the workers with loopback addresses, if any worker has an address of a network.
+func onLoopbackAmongOthers(workers []client.Worker) (addrs []string) {
+	if !slices.ContainsFunc(workers, func(w client.Worker) bool { return net.ParseIP(w.Host).IsGlobalUnicast() }) {
+		return nil
+	}
+	for _, w := range workers {
+		if w.Host == "localhost" || net.ParseIP(w.Host).IsLoopback() {
+			addrs = append(addrs, addressOf(w))
+		}
+	}
+	return addrs
 }
 
 const lostStorageRemedy = "Look at the disk: dmesg, and the worker's log. Mount or replace it, and start the worker again; it does without the folder until then."

@@ -24,3 +24,9 @@ func (f *fakeCluster) Recover(_ context.Context, survivor string, _ bool) (clien
 	f.mu.state.Recovered = time.UnixMilli(1)
 	return client.Recovery{Survivor: survivor, Began: f.mu.state.Recovered}, f.mu.fails["recover /"]
 }
+
+func (f *fakeCluster) Rejoin(_ context.Context, master, _ string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.fails["rejoin "+master]
+}

@@ -174,6 +174,7 @@ func TestCommandsInRemedies(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"Start it (goosefs worker). goosefs fsadmin report lost lists the files.":            "goosefs worker|goosefs fsadmin report lost",
+		"Run goosefs fsadmin journal rejoin -address m:1 -cluster 1f (so).":                  "goosefs fsadmin journal rejoin -address m:1 -cluster 1f",
 		"Stop it, run goosefs fsadmin journal rejoin there, and start it.":                   "goosefs fsadmin journal rejoin",
 		"goosefs fsadmin ufs --mode readWrite URI, or goosefs fs updateMount /a.b/c.":        "goosefs fsadmin ufs --mode readWrite URI|goosefs fs updateMount /a.b/c",
 		"The user that runs goosefs, or set goosefs.security.tls.mode=REQUIRED. Then start.": "goosefs.security.tls.mode=REQUIRED",

@@ -133,7 +133,7 @@ type piece struct {
 // codePattern finds the commands and properties in the texts of the doctor and of explain. An argument is a flag, a number, a
 // placeholder, or a path as [shellWord] writes it.
 const codePattern = `\bgoosefs (?:worker|master|console|(?:fsadmin|fs|ns|job|tls) \w+` +
-	`(?: (?:(?:rejoin|recover|lost|ufs|readWrite|configuration|hosts|masters|security|storage|workers|writes|\d+|[A-Z]{3,})\b|--?[\w-]+|` +
+	`(?: (?:-address \S+ -cluster \w+|(?:rejoin|recover|lost|ufs|readWrite|configuration|hosts|masters|security|storage|workers|writes|\d+|[A-Z]{3,})\b|--?[\w-]+|` +
 	`\$'[^']*'|(?:'[^']*'|\\')+|/(?:[\w/.=+@%-]*[\w/=+@%-])?))*)` +
 	`|\bgoosefs(?:\.\w+){2,}(?:=\w+)?`
 

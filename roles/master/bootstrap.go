@@ -1,10 +1,13 @@
 package master
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/aside"
 	"goosefs/roles/master/internal/jobs"
 	"goosefs/roles/master/internal/membership"
 	"goosefs/roles/master/internal/sleep"
@@ -20,6 +23,10 @@ func (m *Master) newQuorum() *membership.Quorum {
 			return wantReader(m.core, p.GetJournalAddress(), p.GetFormat(), p.GetRelease())
 		},
 		Diverged: func(how string) { m.fail(m.takeOutOfService(how)) },
+		Unused:   func() bool { return aside.Unused(m.core.Store, o.User, o.RootUFS) },
+		Leave: func() {
+			m.fail(cmp.Or(aside.Order(o.JournalDir, membership.ClusterName(m.core.Identity.ClusterID), time.Now()), ErrRestart))
+		},
 		Lead: func(work func(context.Context)) bool {
 			t := m.core.CurrentTerm()
 			if t != nil {
@@ -50,6 +57,14 @@ func (m *Master) describe(p *clusterpb.Peer, open bool) {
 
 // loadIdentity finds out whether this master's folder belongs to a cluster.
 func (m *Master) loadIdentity() (bool, error) {
+	kept, err := aside.Finish(m.options.JournalDir, m.options.MetaDir)
+	if err != nil {
+		return false, err
+	}
+	if kept != nil {
+		m.options.Log.Warn("set the journal and the metastore aside; remove them when you no longer need them", "folders", kept)
+		m.core.Quorum.ExpectJournals()
+	}
 	if err := m.checkInService(); err != nil {
 		return false, err
 	}

@@ -20,13 +20,13 @@ type clusterService struct {
 }
 
 // Status is what this master knows of all.
-func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
+func (s *clusterService) Status(ctx context.Context, _ *clusterpb.StatusRequest) (*clusterpb.ClusterStatus, error) {
 	st, stats := s.core.Raft.Status(), s.core.Store.Stats()
 	leader := s.core.LeaderAddress()
 	_, notReady := s.core.Leads()
 	reply := &clusterpb.ClusterStatus{
-		Leader: leader, Version: s.options.Version, StartTimeMs: s.core.Started.UnixMilli(), NowMs: s.core.Now().UnixMilli(),
-		AnsweredBy: s.self.Address, Term: st.Term, Applied: stats.Applied,
+		Leader: membership.ReachableBy(ctx, leader), Version: s.options.Version, StartTimeMs: s.core.Started.UnixMilli(), NowMs: s.core.Now().UnixMilli(),
+		AnsweredBy: membership.ReachableBy(ctx, s.self.Address), Term: st.Term, Applied: stats.Applied,
 		Files: stats.Files, Directories: stats.Dirs, WebPort: int32(s.options.WebPort), SafeMode: leader == "" || leader == s.self.Address && notReady != nil,
 	}
 	reply.ClusterId, reply.Problems, reply.JournalFull = membership.ClusterName(s.core.Identity.ClusterID), append(s.core.Quorum.Problems(), secretProblems(s.core)...), st.Full || s.core.Store.Full()
@@ -35,7 +35,7 @@ func (s *clusterService) Status(context.Context, *clusterpb.StatusRequest) (*clu
 	for _, member := range s.inConfigOrder(st.Members) {
 		addr := s.core.Quorum.ClientAddress(member.Member)
 		reply.Masters = append(reply.Masters, &clusterpb.Master{
-			Id: member.ID, Address: addr, JournalAddress: member.Address, Learner: member.Learner,
+			Id: member.ID, Address: membership.ReachableBy(ctx, addr), JournalAddress: member.Address, Learner: member.Learner,
 			Leader: addr == leader && leader != "", Available: member.Active,
 		})
 	}

@@ -111,9 +111,13 @@ func TestForeignMember(t *testing.T) {
 		t.Errorf("the new cluster is %q, the old one was %q", id, old)
 	}
 	q.start(2, nil, 0, 1, 2) // the forgotten one
-	foreign := "Master q2:9202 belongs to another cluster (" + old + "). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again." +
-		" That erases its journal: if it is the last one with your files, stop and empty the other masters instead, and run goosefs fsadmin journal recover."
-	q.awaitProblem(f, foreign)
+	named := func() {
+		t.Helper()
+		if got := q.awaitAdvice(f, 0, 2); got != old {
+			t.Errorf("it is to leave cluster %s, and belongs to %s", got, old)
+		}
+	}
+	named()
 	must(t, f.Mkdir(t.Context(), "/new", client.MkdirOptions{CacheOnly: true}))
 	_, err := f.Stat(t.Context(), "/old", client.StatOptions{})
 	want(t, err, syscall.ENOENT, "")
@@ -131,7 +135,7 @@ func TestForeignMember(t *testing.T) {
 	must(t, os.RemoveAll(q.folder(2)))
 	must(t, os.Rename(relic, q.folder(2)))
 	q.start(2, nil, 0, 1, 2)
-	q.awaitProblem(f, foreign)
+	named()
 	must(t, f.Mkdir(t.Context(), "/on", client.MkdirOptions{CacheOnly: true}))
 }
 

@@ -177,6 +177,7 @@ func (m *Master) serveClients() error {
 	clusterpb.RegisterDescriptionsServer(services, objects)
 	clusterpb.RegisterSnapshotsServer(services, m.newSnapshots())
 	clusterpb.RegisterFeedServer(services, m.newFeed())
+	clusterpb.RegisterMembershipServer(services, m.core.Quorum.Service())
 	clusterpb.RegisterHealthServer(services, m.health)
 	pb.RegisterBlockWorkerServer(services, m.readThrough)
 	clusterpb.RegisterLocksServer(services, &locksService{core: m.core})

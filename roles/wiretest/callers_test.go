@@ -98,6 +98,7 @@ func admitted() map[string]string {
 		{"Jobs", owners, "StartLoad StartCopy StartPersist"},
 		{"Locks", users, "KeepLocks"},
 		{"Locks", owners, "SetLock"},
+		{"Membership", superusers, "Rejoin"},
 		{"Objects", owners, `CheckObject PutObject MarkDirectory DeleteObject ListObjects StartMultipart PlacePart AddPart ListParts AbortMultipart
 			ListMultiparts`},
 		{"Descriptions", owners, "DescribeObject TagObject"},

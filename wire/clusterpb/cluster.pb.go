@@ -23,6 +23,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Standing says whether a master serves when it leads.
+type Peer_Standing int32
+
+const (
+	Peer_SETTLED  Peer_Standing = 0 // it does
+	Peer_STARTING Peer_Standing = 1 // not before it has asked the listed masters
+	Peer_YIELDED  Peer_Standing = 2 // not while a listed master of another cluster does
+)
+
+// Enum value maps for Peer_Standing.
+var (
+	Peer_Standing_name = map[int32]string{
+		0: "SETTLED",
+		1: "STARTING",
+		2: "YIELDED",
+	}
+	Peer_Standing_value = map[string]int32{
+		"SETTLED":  0,
+		"STARTING": 1,
+		"YIELDED":  2,
+	}
+)
+
+func (x Peer_Standing) Enum() *Peer_Standing {
+	p := new(Peer_Standing)
+	*p = x
+	return p
+}
+
+func (x Peer_Standing) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Peer_Standing) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_cluster_proto_enumTypes[0].Descriptor()
+}
+
+func (Peer_Standing) Type() protoreflect.EnumType {
+	return &file_cluster_cluster_proto_enumTypes[0]
+}
+
+func (x Peer_Standing) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Peer_Standing.Descriptor instead.
+func (Peer_Standing) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{1, 0}
+}
+
 type PackRequest_Part int32
 
 const (
@@ -56,11 +106,11 @@ func (x PackRequest_Part) String() string {
 }
 
 func (PackRequest_Part) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[0].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[1].Descriptor()
 }
 
 func (PackRequest_Part) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[0]
+	return &file_cluster_cluster_proto_enumTypes[1]
 }
 
 func (x PackRequest_Part) Number() protoreflect.EnumNumber {
@@ -105,11 +155,11 @@ func (x RecoverRequest_Mode) String() string {
 }
 
 func (RecoverRequest_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[1].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[2].Descriptor()
 }
 
 func (RecoverRequest_Mode) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[1]
+	return &file_cluster_cluster_proto_enumTypes[2]
 }
 
 func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
@@ -154,11 +204,11 @@ func (x RecoveryPlan_Member_Journal) String() string {
 }
 
 func (RecoveryPlan_Member_Journal) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[2].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[3].Descriptor()
 }
 
 func (RecoveryPlan_Member_Journal) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[2]
+	return &file_cluster_cluster_proto_enumTypes[3]
 }
 
 func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
@@ -206,11 +256,11 @@ func (x QuorumChange_Action) String() string {
 }
 
 func (QuorumChange_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_cluster_proto_enumTypes[3].Descriptor()
+	return file_cluster_cluster_proto_enumTypes[4].Descriptor()
 }
 
 func (QuorumChange_Action) Type() protoreflect.EnumType {
-	return &file_cluster_cluster_proto_enumTypes[3]
+	return &file_cluster_cluster_proto_enumTypes[4]
 }
 
 func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
@@ -322,6 +372,8 @@ type Peer struct {
 	KeyIds         []string               `protobuf:"bytes,18,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`                        // of the keys for secrets in its key file
 	KeyProblem     string                 `protobuf:"bytes,19,opt,name=key_problem,json=keyProblem,proto3" json:"key_problem,omitempty"`            // why it cannot read that file
 	Problems       []string               `protobuf:"bytes,20,rep,name=problems,proto3" json:"problems,omitempty"`                                  // that only it can see, in words for goosefs fsadmin doctor
+	Listed         []string               `protobuf:"bytes,30,rep,name=listed,proto3" json:"listed,omitempty"`                                      // the journal addresses in its configuration; empty: its program does not tell
+	Standing       Peer_Standing          `protobuf:"varint,31,opt,name=standing,proto3,enum=goosefs.cluster.v1.Peer_Standing" json:"standing,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -494,6 +546,20 @@ func (x *Peer) GetProblems() []string {
 		return x.Problems
 	}
 	return nil
+}
+
+func (x *Peer) GetListed() []string {
+	if x != nil {
+		return x.Listed
+	}
+	return nil
+}
+
+func (x *Peer) GetStanding() Peer_Standing {
+	if x != nil {
+		return x.Standing
+	}
+	return Peer_SETTLED
 }
 
 // Recovery is a new start of a cluster from one surviving master. It fences all members of earlier epochs.
@@ -6746,7 +6812,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\x06R\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\x06R\x02to\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04life\x18\x05 \x01(\x06R\x04life\"\xa5\x05\n" +
+	"\x04life\x18\x05 \x01(\x06R\x04life\"\xb0\x06\n" +
 	"\x04Peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x06R\tclusterId\x12\x1b\n" +
@@ -6770,7 +6836,13 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\akey_ids\x18\x12 \x03(\tR\x06keyIds\x12\x1f\n" +
 	"\vkey_problem\x18\x13 \x01(\tR\n" +
 	"keyProblem\x12\x1a\n" +
-	"\bproblems\x18\x14 \x03(\tR\bproblems\"j\n" +
+	"\bproblems\x18\x14 \x03(\tR\bproblems\x12\x16\n" +
+	"\x06listed\x18\x1e \x03(\tR\x06listed\x12=\n" +
+	"\bstanding\x18\x1f \x01(\x0e2!.goosefs.cluster.v1.Peer.StandingR\bstanding\"2\n" +
+	"\bStanding\x12\v\n" +
+	"\aSETTLED\x10\x00\x12\f\n" +
+	"\bSTARTING\x10\x01\x12\v\n" +
+	"\aYIELDED\x10\x02\"j\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x120\n" +
@@ -7362,220 +7434,222 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_cluster_proto_rawDescData
 }
 
-var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_cluster_cluster_proto_goTypes = []any{
-	(PackRequest_Part)(0),            // 0: goosefs.cluster.v1.PackRequest.Part
-	(RecoverRequest_Mode)(0),         // 1: goosefs.cluster.v1.RecoverRequest.Mode
-	(RecoveryPlan_Member_Journal)(0), // 2: goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	(QuorumChange_Action)(0),         // 3: goosefs.cluster.v1.QuorumChange.Action
-	(*Route)(nil),                    // 4: goosefs.cluster.v1.Route
-	(*Peer)(nil),                     // 5: goosefs.cluster.v1.Peer
-	(*Recovery)(nil),                 // 6: goosefs.cluster.v1.Recovery
-	(*Position)(nil),                 // 7: goosefs.cluster.v1.Position
-	(*Member)(nil),                   // 8: goosefs.cluster.v1.Member
-	(*StateHash)(nil),                // 9: goosefs.cluster.v1.StateHash
-	(*RaftBatch)(nil),                // 10: goosefs.cluster.v1.RaftBatch
-	(*RaftAck)(nil),                  // 11: goosefs.cluster.v1.RaftAck
-	(*SnapshotChunk)(nil),            // 12: goosefs.cluster.v1.SnapshotChunk
-	(*WorkerReport)(nil),             // 13: goosefs.cluster.v1.WorkerReport
-	(*BlockList)(nil),                // 14: goosefs.cluster.v1.BlockList
-	(*WorkerHealth)(nil),             // 15: goosefs.cluster.v1.WorkerHealth
-	(*Departure)(nil),                // 16: goosefs.cluster.v1.Departure
-	(*TierUsage)(nil),                // 17: goosefs.cluster.v1.TierUsage
-	(*BlockChange)(nil),              // 18: goosefs.cluster.v1.BlockChange
-	(*Counters)(nil),                 // 19: goosefs.cluster.v1.Counters
-	(*CacheShare)(nil),               // 20: goosefs.cluster.v1.CacheShare
-	(*CacheShares)(nil),              // 21: goosefs.cluster.v1.CacheShares
-	(*ShareUsage)(nil),               // 22: goosefs.cluster.v1.ShareUsage
-	(*SourceRequests)(nil),           // 23: goosefs.cluster.v1.SourceRequests
-	(*WorkerOrders)(nil),             // 24: goosefs.cluster.v1.WorkerOrders
-	(*CapabilityKey)(nil),            // 25: goosefs.cluster.v1.CapabilityKey
-	(*RetainOrder)(nil),              // 26: goosefs.cluster.v1.RetainOrder
-	(*RetainedBlocks)(nil),           // 27: goosefs.cluster.v1.RetainedBlocks
-	(*TakeOrder)(nil),                // 28: goosefs.cluster.v1.TakeOrder
-	(*UploadOrder)(nil),              // 29: goosefs.cluster.v1.UploadOrder
-	(*LoadOrder)(nil),                // 30: goosefs.cluster.v1.LoadOrder
-	(*LoadPiece)(nil),                // 31: goosefs.cluster.v1.LoadPiece
-	(*CopyTarget)(nil),               // 32: goosefs.cluster.v1.CopyTarget
-	(*LoadedRequest)(nil),            // 33: goosefs.cluster.v1.LoadedRequest
-	(*LoadedPiece)(nil),              // 34: goosefs.cluster.v1.LoadedPiece
-	(*LoadedReply)(nil),              // 35: goosefs.cluster.v1.LoadedReply
-	(*SourceRequest)(nil),            // 36: goosefs.cluster.v1.SourceRequest
-	(*FileSource)(nil),               // 37: goosefs.cluster.v1.FileSource
-	(*BlockOwner)(nil),               // 38: goosefs.cluster.v1.BlockOwner
-	(*DestinationRequest)(nil),       // 39: goosefs.cluster.v1.DestinationRequest
-	(*PersistedRequest)(nil),         // 40: goosefs.cluster.v1.PersistedRequest
-	(*PersistedReply)(nil),           // 41: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 42: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 43: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 44: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 45: goosefs.cluster.v1.HandoutRequest
-	(*PackRequest)(nil),              // 46: goosefs.cluster.v1.PackRequest
-	(*StoreBlock)(nil),               // 47: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 48: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 49: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 50: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 51: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 52: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 53: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 54: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 55: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 56: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 57: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 58: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 59: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 60: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 61: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 62: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 63: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 64: goosefs.cluster.v1.StartLoadRequest
-	(*LoadSelection)(nil),            // 65: goosefs.cluster.v1.LoadSelection
-	(*StartCopyRequest)(nil),         // 66: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 67: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 68: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 69: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 70: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 71: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 72: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 73: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 74: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 75: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 76: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 77: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 78: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 79: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 80: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 81: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 82: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 83: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 84: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 85: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 86: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 87: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 88: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 89: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 90: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 91: goosefs.cluster.v1.RecoveryPlan.Member
+	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
+	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
+	(RecoverRequest_Mode)(0),         // 2: goosefs.cluster.v1.RecoverRequest.Mode
+	(RecoveryPlan_Member_Journal)(0), // 3: goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	(QuorumChange_Action)(0),         // 4: goosefs.cluster.v1.QuorumChange.Action
+	(*Route)(nil),                    // 5: goosefs.cluster.v1.Route
+	(*Peer)(nil),                     // 6: goosefs.cluster.v1.Peer
+	(*Recovery)(nil),                 // 7: goosefs.cluster.v1.Recovery
+	(*Position)(nil),                 // 8: goosefs.cluster.v1.Position
+	(*Member)(nil),                   // 9: goosefs.cluster.v1.Member
+	(*StateHash)(nil),                // 10: goosefs.cluster.v1.StateHash
+	(*RaftBatch)(nil),                // 11: goosefs.cluster.v1.RaftBatch
+	(*RaftAck)(nil),                  // 12: goosefs.cluster.v1.RaftAck
+	(*SnapshotChunk)(nil),            // 13: goosefs.cluster.v1.SnapshotChunk
+	(*WorkerReport)(nil),             // 14: goosefs.cluster.v1.WorkerReport
+	(*BlockList)(nil),                // 15: goosefs.cluster.v1.BlockList
+	(*WorkerHealth)(nil),             // 16: goosefs.cluster.v1.WorkerHealth
+	(*Departure)(nil),                // 17: goosefs.cluster.v1.Departure
+	(*TierUsage)(nil),                // 18: goosefs.cluster.v1.TierUsage
+	(*BlockChange)(nil),              // 19: goosefs.cluster.v1.BlockChange
+	(*Counters)(nil),                 // 20: goosefs.cluster.v1.Counters
+	(*CacheShare)(nil),               // 21: goosefs.cluster.v1.CacheShare
+	(*CacheShares)(nil),              // 22: goosefs.cluster.v1.CacheShares
+	(*ShareUsage)(nil),               // 23: goosefs.cluster.v1.ShareUsage
+	(*SourceRequests)(nil),           // 24: goosefs.cluster.v1.SourceRequests
+	(*WorkerOrders)(nil),             // 25: goosefs.cluster.v1.WorkerOrders
+	(*CapabilityKey)(nil),            // 26: goosefs.cluster.v1.CapabilityKey
+	(*RetainOrder)(nil),              // 27: goosefs.cluster.v1.RetainOrder
+	(*RetainedBlocks)(nil),           // 28: goosefs.cluster.v1.RetainedBlocks
+	(*TakeOrder)(nil),                // 29: goosefs.cluster.v1.TakeOrder
+	(*UploadOrder)(nil),              // 30: goosefs.cluster.v1.UploadOrder
+	(*LoadOrder)(nil),                // 31: goosefs.cluster.v1.LoadOrder
+	(*LoadPiece)(nil),                // 32: goosefs.cluster.v1.LoadPiece
+	(*CopyTarget)(nil),               // 33: goosefs.cluster.v1.CopyTarget
+	(*LoadedRequest)(nil),            // 34: goosefs.cluster.v1.LoadedRequest
+	(*LoadedPiece)(nil),              // 35: goosefs.cluster.v1.LoadedPiece
+	(*LoadedReply)(nil),              // 36: goosefs.cluster.v1.LoadedReply
+	(*SourceRequest)(nil),            // 37: goosefs.cluster.v1.SourceRequest
+	(*FileSource)(nil),               // 38: goosefs.cluster.v1.FileSource
+	(*BlockOwner)(nil),               // 39: goosefs.cluster.v1.BlockOwner
+	(*DestinationRequest)(nil),       // 40: goosefs.cluster.v1.DestinationRequest
+	(*PersistedRequest)(nil),         // 41: goosefs.cluster.v1.PersistedRequest
+	(*PersistedReply)(nil),           // 42: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 43: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 44: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 45: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 46: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 47: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 48: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 49: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 50: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 51: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 52: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 53: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 54: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 55: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 56: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 57: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 58: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 59: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 60: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 61: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 62: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 63: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 64: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 65: goosefs.cluster.v1.StartLoadRequest
+	(*LoadSelection)(nil),            // 66: goosefs.cluster.v1.LoadSelection
+	(*StartCopyRequest)(nil),         // 67: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 68: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 69: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 70: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 71: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 72: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 73: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 74: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 75: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 76: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 77: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 78: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 79: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 80: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 81: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 82: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 83: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 84: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 85: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),         // 86: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 87: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 88: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 89: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 90: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 91: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 92: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
-	8,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
-	9,  // 1: goosefs.cluster.v1.Peer.hashes:type_name -> goosefs.cluster.v1.StateHash
-	9,  // 2: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
-	6,  // 3: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
-	7,  // 4: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
-	7,  // 5: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
-	4,  // 6: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
-	4,  // 7: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
-	17, // 8: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	18, // 9: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
-	19, // 10: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
-	16, // 11: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	27, // 12: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
-	15, // 13: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	14, // 14: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	88, // 15: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	89, // 16: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
-	23, // 17: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	22, // 18: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
-	20, // 19: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
-	20, // 20: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
-	30, // 21: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	29, // 22: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	28, // 23: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	26, // 24: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	25, // 25: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
-	21, // 26: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
-	37, // 27: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	37, // 28: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	31, // 29: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	37, // 30: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	32, // 31: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	34, // 32: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	90, // 33: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	38, // 34: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	44, // 35: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	47, // 36: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	46, // 37: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	0,  // 38: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	23, // 39: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	53, // 40: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	58, // 41: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	61, // 42: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	17, // 43: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	19, // 44: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	16, // 45: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	15, // 46: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	65, // 47: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
-	72, // 48: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	73, // 49: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	74, // 50: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	1,  // 51: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	91, // 52: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	3,  // 53: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	87, // 54: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	44, // 55: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	2,  // 56: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	7,  // 57: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	10, // 58: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	12, // 59: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	5,  // 60: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	13, // 61: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	36, // 62: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	39, // 63: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	40, // 64: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	33, // 65: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	42, // 66: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	56, // 67: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	59, // 68: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	62, // 69: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	51, // 70: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	54, // 71: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	49, // 72: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	64, // 73: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	66, // 74: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	67, // 75: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	68, // 76: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	69, // 77: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	71, // 78: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	79, // 79: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	81, // 80: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	83, // 81: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	85, // 82: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	77, // 83: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	75, // 84: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	11, // 85: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	11, // 86: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	5,  // 87: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	24, // 88: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	37, // 89: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	37, // 90: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	41, // 91: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	35, // 92: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	43, // 93: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	57, // 94: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	60, // 95: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	63, // 96: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	52, // 97: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	55, // 98: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	50, // 99: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	72, // 100: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	72, // 101: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	72, // 102: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	72, // 103: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	70, // 104: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	72, // 105: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	80, // 106: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	82, // 107: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	84, // 108: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	86, // 109: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	78, // 110: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	76, // 111: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	85, // [85:112] is the sub-list for method output_type
-	58, // [58:85] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
+	10, // 1: goosefs.cluster.v1.Peer.hashes:type_name -> goosefs.cluster.v1.StateHash
+	10, // 2: goosefs.cluster.v1.Peer.states:type_name -> goosefs.cluster.v1.StateHash
+	7,  // 3: goosefs.cluster.v1.Peer.recovery:type_name -> goosefs.cluster.v1.Recovery
+	8,  // 4: goosefs.cluster.v1.Peer.last:type_name -> goosefs.cluster.v1.Position
+	0,  // 5: goosefs.cluster.v1.Peer.standing:type_name -> goosefs.cluster.v1.Peer.Standing
+	8,  // 6: goosefs.cluster.v1.Recovery.last:type_name -> goosefs.cluster.v1.Position
+	5,  // 7: goosefs.cluster.v1.RaftBatch.route:type_name -> goosefs.cluster.v1.Route
+	5,  // 8: goosefs.cluster.v1.SnapshotChunk.route:type_name -> goosefs.cluster.v1.Route
+	18, // 9: goosefs.cluster.v1.WorkerReport.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	19, // 10: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
+	20, // 11: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 12: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
+	28, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
+	89, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	90, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
+	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
+	21, // 21: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
+	31, // 22: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	30, // 23: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	29, // 24: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	27, // 25: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	26, // 26: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
+	22, // 27: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
+	38, // 28: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	38, // 29: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	32, // 30: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	38, // 31: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	33, // 32: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	35, // 33: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	91, // 34: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	39, // 35: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	45, // 36: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	48, // 37: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	47, // 38: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	1,  // 39: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	24, // 40: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	54, // 41: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	59, // 42: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	62, // 43: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	18, // 44: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	20, // 45: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 46: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	16, // 47: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	66, // 48: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
+	73, // 49: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	74, // 50: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	75, // 51: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	2,  // 52: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	92, // 53: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	4,  // 54: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	88, // 55: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	45, // 56: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	3,  // 57: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	8,  // 58: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	11, // 59: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	13, // 60: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	6,  // 61: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	14, // 62: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	37, // 63: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	40, // 64: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	41, // 65: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	34, // 66: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	43, // 67: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	57, // 68: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	60, // 69: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	63, // 70: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	52, // 71: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	55, // 72: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	50, // 73: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	65, // 74: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	67, // 75: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	68, // 76: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	69, // 77: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	70, // 78: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	72, // 79: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	80, // 80: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	82, // 81: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	84, // 82: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	86, // 83: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	78, // 84: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	76, // 85: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 86: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 87: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 88: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	25, // 89: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	38, // 90: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	38, // 91: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	42, // 92: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	36, // 93: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	44, // 94: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	58, // 95: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	61, // 96: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	64, // 97: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	53, // 98: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	56, // 99: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	51, // 100: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	73, // 101: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	73, // 102: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	73, // 103: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	73, // 104: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	71, // 105: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	73, // 106: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	81, // 107: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	83, // 108: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	85, // 109: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	87, // 110: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	79, // 111: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	77, // 112: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	86, // [86:113] is the sub-list for method output_type
+	59, // [59:86] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -7592,7 +7666,7 @@ func file_cluster_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   5,

@@ -36,13 +36,6 @@ func KeptAll(r raftlog.Recovery, epoch uint64, last raftlog.Position) bool {
 	return r.Before == epoch && last.Compare(r.Last) <= 0
 }
 
-// Introduce meets all masters once, so that one of a later epoch can fence this one.
-func (q *Quorum) Introduce(ctx context.Context) {
-	for _, p := range q.peerConns.exchangeAll(ctx, q.otherMasters(), q.peer()) {
-		q.heed(p)
-	}
-}
-
 // PlanRecovery asks all other masters, and decides whether this one may go on alone. Their answers may fence it.
 func (q *Quorum) PlanRecovery(ctx context.Context, mode clusterpb.RecoverRequest_Mode, fenced func() bool) (*clusterpb.RecoveryPlan, error) {
 	others := q.otherMasters()

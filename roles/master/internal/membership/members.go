@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"syscall"
 	"time"
@@ -58,6 +57,7 @@ func (q *Quorum) addMember(ctx context.Context, addr string) error {
 			return err
 		}
 	}
+	q.updateAddresses(ctx) // a master that ran alone may still be recorded as localhost
 	err = q.raft.AddLearner(ctx, raftlog.Member{ID: p.GetMemberId(), Address: addr, Clients: p.GetAddress()})
 	q.transport.setMembers(q.raft.Members()) // the new one waits for the journal
 	return err
@@ -142,6 +142,9 @@ func (q *Quorum) JournalAddress(id uint64) string {
 // ClientAddress is where clients reach a member: as the log says, or, of one that an older program wrote down, as the
 // configuration does.
 func (q *Quorum) ClientAddress(p raftlog.Member) string {
+	if p.ID == q.identity.ID {
+		return q.cfg.Self.Address
+	}
 	if p.Clients != "" {
 		return p.Clients
 	}
@@ -183,7 +186,7 @@ func (q *Quorum) Problems() (lines []string) {
 		}
 		lines = append(lines, met[member.ID].GetProblems()...)
 		switch p := met[member.ID]; {
-		case p == nil && strangers[member.Address] != 0: // said below
+		case p == nil && strangers[member.Address] != nil: // said below
 		case p == nil:
 			say("Master %s does not answer. Start it, or check the network between it and the other masters.", member.Address)
 		case p.GetFull():
@@ -197,10 +200,7 @@ func (q *Quorum) Problems() (lines []string) {
 	for _, id := range q.incarnations.duplicated(time.Now()) {
 		say("Two processes run as master %s: its folder was copied. Stop the copy.", q.JournalAddress(id))
 	}
-	for _, addr := range slices.Sorted(maps.Keys(strangers)) {
-		say("Master %s belongs to another cluster (%s). To move it to this cluster, stop it, run goosefs fsadmin journal rejoin there, and start it again."+
-			" That erases its journal: if it is the last one with your files, stop and empty the other masters instead, and run goosefs fsadmin journal recover.", addr, ClusterName(strangers[addr]))
-	}
+	lines = append(lines, q.conflicts()...)
 	if status.Removed || q.removed.Load() {
 		say("Master %s was removed from the cluster. To bring it back, stop it, run goosefs fsadmin journal rejoin there, and start it again.", q.cfg.Self.Journal)
 	}
@@ -209,7 +209,7 @@ func (q *Quorum) Problems() (lines []string) {
 
 // handleJoinRequest hears a master without a cluster that wants to come. It is taken in, on the leader, in the background.
 func (q *Quorum) handleJoinRequest(other *clusterpb.Peer) error {
-	if role, _ := q.raft.Watch(); !role.Leading {
+	if role, _ := q.raft.Watch(); !role.Leading || !q.settled() {
 		return nil // the leader hears it too, and answers
 	}
 	addr := other.GetJournalAddress()

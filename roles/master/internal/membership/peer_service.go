@@ -34,14 +34,13 @@ func (s *journalService) Meet(ctx context.Context, other *clusterpb.Peer) (*clus
 	switch {
 	case q.heed(other):
 	case other.GetClusterId() == 0:
+		q.peers.noteForeign(other, time.Now())
 		if err := q.handleJoinRequest(other); err != nil {
 			me.Refused = err.Error()
 		}
 	case other.GetClusterId() != me.GetClusterId():
 		me.Refused = fmt.Sprintf("%s is a member of cluster %s, and %s of cluster %s", q.cfg.Self.Journal, ClusterName(me.GetClusterId()), other.GetJournalAddress(), ClusterName(other.GetClusterId()))
-		if q.mayJoin(other.GetJournalAddress()) {
-			q.peers.noteForeign(other.GetJournalAddress(), other.GetClusterId(), time.Now())
-		}
+		q.peers.noteForeign(other, time.Now())
 	case other.GetRecovery().GetEpoch() < me.GetRecovery().GetEpoch():
 		me.Removed = true // all that a program without recoveries understands
 	default:
@@ -76,7 +75,10 @@ func (s *journalService) Snapshot(stream grpc.ClientStreamingServer[clusterpb.Sn
 func (q *Quorum) peer() *clusterpb.Peer {
 	p := &clusterpb.Peer{
 		MemberId: q.memberID, JournalAddress: q.cfg.Self.Journal, Address: q.cfg.Self.Address, Life: q.incarnation,
-		Release: q.cfg.Release, Recovery: &clusterpb.Recovery{},
+		Release: q.cfg.Release, Recovery: &clusterpb.Recovery{}, Standing: clusterpb.Peer_Standing(q.standing.Load()),
+	}
+	for _, member := range q.cfg.Configured {
+		p.Listed = append(p.Listed, member.Journal)
 	}
 	if !q.open.Load() {
 		q.cfg.Describe(p, false)

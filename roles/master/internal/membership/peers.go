@@ -22,8 +22,8 @@ type peers struct {
 	mu struct {
 		sync.Mutex
 		members  map[uint64]peerReport
-		diverged map[uint64]string // members whose state is another one, and how that was seen
-		foreign  map[string]foreignMaster
+		diverged map[uint64]string     // members whose state is another one, and how that was seen
+		foreign  map[string]peerReport // masters of other clusters, by journal address
 	}
 }
 
@@ -32,17 +32,11 @@ type peerReport struct {
 	at   time.Time
 }
 
-// foreignMaster is a master of another cluster at an address where one of this cluster is expected.
-type foreignMaster struct {
-	cluster uint64
-	at      time.Time
-}
-
 func newPeers() *peers {
 	a := &peers{}
 	a.mu.members = make(map[uint64]peerReport)
 	a.mu.diverged = make(map[uint64]string)
-	a.mu.foreign = make(map[string]foreignMaster)
+	a.mu.foreign = make(map[string]peerReport)
 	return a
 }
 
@@ -53,20 +47,27 @@ func (a *peers) note(p *clusterpb.Peer, now time.Time) {
 	delete(a.mu.foreign, p.GetJournalAddress())
 }
 
-func (a *peers) noteForeign(addr string, cluster uint64, now time.Time) {
+// noteForeign notes a master that is not in this cluster. One without any cluster is about to join, and is no conflict.
+func (a *peers) noteForeign(p *clusterpb.Peer, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.mu.foreign[addr] = foreignMaster{cluster, now}
+	if p.GetClusterId() == 0 {
+		delete(a.mu.foreign, p.GetJournalAddress())
+	} else {
+		a.mu.foreign[p.GetJournalAddress()] = peerReport{p, now}
+	}
 }
 
-// foreign are those that were met lately: their clusters by address.
-func (a *peers) foreign(now time.Time) map[string]uint64 {
+// foreign returns those that were met lately, and forgets the others.
+func (a *peers) foreign(now time.Time) map[string]*clusterpb.Peer {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	found := make(map[string]uint64)
+	found := make(map[string]*clusterpb.Peer)
 	for addr, s := range a.mu.foreign {
 		if now.Sub(s.at) < 5*peerInterval {
-			found[addr] = s.cluster
+			found[addr] = s.peer
+		} else {
+			delete(a.mu.foreign, addr)
 		}
 	}
 	return found
@@ -132,28 +133,34 @@ func (a *peers) divergedMembers() map[uint64]string {
 	return copied
 }
 
-// Watch meets the other members, until ctx ends.
+// Watch meets the other members and the listed masters, until ctx ends.
 func (q *Quorum) Watch(ctx context.Context) {
+	var logged []string
 	for pause(ctx, peerInterval) {
+		if q.leaving.Load() {
+			pause(ctx, q.cfg.Heartbeat) // for the answer to the administrator
+			q.leave()
+			return
+		}
 		members := q.raft.Members()
 		q.transport.setMembers(members)
 		q.peers.removeExcept(members)
 		me := q.peer()
-		for _, p := range q.peerConns.exchangeAll(ctx, q.otherMembers(), me) {
+		for _, p := range q.peerConns.exchangeAll(ctx, q.otherMasters(), me) {
 			if q.heed(p) || fences(me, p.GetClusterId(), p.GetRecovery().GetEpoch()) {
 				continue
 			}
 			if p.GetRemoved() && !q.removed.Swap(true) {
 				q.log.Error("this master was removed from its cluster and serves no requests. To add it again, stop it, run goosefs fsadmin journal rejoin here, and start it")
 			}
-			switch p.GetClusterId() {
-			case me.GetClusterId():
+			switch {
+			case p.GetClusterId() != me.GetClusterId():
+				q.peers.noteForeign(p, time.Now())
+			case !q.raft.Removed(p.GetMemberId()):
 				q.peers.note(p, time.Now())
-			case 0: // it is about to join
-			default:
-				q.peers.noteForeign(p.GetJournalAddress(), p.GetClusterId(), time.Now())
 			}
 		}
+		logged = q.logConflicts(logged)
 		q.compareStates(ctx, q.peer())
 	}
 }

@@ -1,6 +1,7 @@
 // Package membership is a master's part in the set of masters: who belongs to it, how a new one comes, and how they reach each other.
 //
 //	search.go            how a master with an empty folder finds its cluster, or founds one
+//	conflict.go          masters that list each other, but have journals of different clusters
 //	members.go           what a leader does about members: add, promote, readdress
 //	peers.go             masters meet every second, and compare their states
 //	peer_service.go      the calls of other masters
@@ -56,6 +57,10 @@ type Config struct {
 	Fence func(witness string)
 	// Diverged stops the master, because its state differs from the others'.
 	Diverged func(how string)
+	// Unused reports whether the namespace holds nothing of a user's.
+	Unused func() bool
+	// Leave restarts the master with its journal set aside.
+	Leave func()
 }
 
 // Quorum is one master's view of the set of masters.
@@ -80,9 +85,12 @@ type Quorum struct {
 	peers        *peers
 	incarnations *incarnations
 	service      journalService
-	adding       sync.Mutex  // held while a master is taken in
-	disksFull    atomic.Bool // too many masters have full disks
-	removed      atomic.Bool // from its cluster, as another master said
+	adding       sync.Mutex   // held while a master is taken in
+	disksFull    atomic.Bool  // too many masters have full disks
+	removed      atomic.Bool  // from its cluster, as another master said
+	standing     atomic.Int32 // a [clusterpb.Peer_Standing]
+	leaving      atomic.Bool  // [Quorum.Watch] is to leave the cluster
+	leave        func()       // calls [Config.Leave] once
 }
 
 // New makes the quorum of a master that belongs to no cluster yet.
@@ -91,7 +99,7 @@ func New(cfg Config) *Quorum {
 		cfg: cfg, log: cfg.Log, memberID: RandomID(), incarnation: RandomID(),
 		peerConns: newPeerConns(cfg.Network), peers: newPeers(), incarnations: newIncarnations(cfg.Election),
 	}
-	q.service.quorum = q
+	q.service.quorum, q.leave = q, sync.OnceFunc(cfg.Leave)
 	return q
 }
 
@@ -99,7 +107,14 @@ func New(cfg Config) *Quorum {
 func (q *Quorum) Register(server *grpc.Server) { clusterpb.RegisterRaftServer(server, &q.service) }
 
 // SetFolder says whose journal the master's folder has; nil if it is empty.
-func (q *Quorum) SetFolder(id *raftlog.Identity) { q.folder.Store(id) }
+func (q *Quorum) SetFolder(id *raftlog.Identity) {
+	q.folder.Store(id)
+	if id != nil && len(q.cfg.Configured) > 1 {
+		q.setStanding(clusterpb.Peer_STARTING)
+	} else {
+		q.setStanding(clusterpb.Peer_SETTLED)
+	}
+}
 
 // Transport returns the transport for the log of a member. It sends nothing before [Quorum.Start].
 func (q *Quorum) Transport(id raftlog.Identity) raftlog.Transport {
@@ -158,7 +173,7 @@ func (q *Quorum) Member() raftlog.Member {
 // LeaderAddress is where clients find the leader, as far as this master knows.
 func (q *Quorum) LeaderAddress() string {
 	role, _ := q.raft.Watch()
-	if role.Leader == q.identity.ID && !role.Leading {
+	if role.Leader == q.identity.ID && (!role.Leading || !q.settled()) {
 		return "" // not yet
 	}
 	for _, member := range q.raft.Members() {

@@ -38,7 +38,7 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 	others, said := q.otherConfigured(), ""
 	for {
 		answered := q.peerConns.exchangeAll(ctx, others, q.peer())
-		b := q.search.restrain(decideBootstrap(q.peer(), q.cfg.Configured, answered), others, answered, time.Now(), silentElections*q.cfg.Election)
+		b := q.search.restrain(decideBootstrap(q.peer(), q.cfg.Configured, answered), others, answered, time.Now(), cmp.Or(q.search.grace, silentElections*q.cfg.Election))
 		switch {
 		case ctx.Err() != nil:
 			return Resume, raftlog.Identity{}
@@ -88,7 +88,7 @@ func decideBootstrap(me *clusterpb.Peer, configured []Member, answered []*cluste
 		}
 	}
 	if len(clusters) > 1 {
-		return bootstrapStep{waitingFor: "the configured masters to be in one cluster: they are in several; empty the folders of those that do not belong"}
+		return bootstrapStep{waitingFor: "the configured masters to be in one cluster: they are in several; goosefs fsadmin doctor says how to mend that"}
 	}
 	for id := range clusters {
 		return bootstrapStep{waitingFor: fmt.Sprintf("the leader of cluster %s to add it. %s", ClusterName(id), refused)}
@@ -112,7 +112,12 @@ const silentElections = 5
 type search struct {
 	holders map[string]bool // by journal address: the master had a journal when it last answered
 	able    time.Time       // since when a cluster could be founded; zero: it cannot
+	grace   time.Duration   // how long a silent master is waited for, if not the default
 }
+
+// ExpectJournals makes [Quorum.Find] wait longer for silent masters. Where this master ran alone the others probably did too, and one that
+// has not been restarted yet may have the user's namespace.
+func (q *Quorum) ExpectJournals() { q.search.grace = 6 * silentElections * q.cfg.Election }
 
 func (s *search) note(p *clusterpb.Peer) {
 	if s.holders == nil {

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -42,13 +43,26 @@ func (c *Conf) MastersSource() string {
 }
 
 // JournalAddresses lists the host:port of the masters among themselves:
-// goosefs.master.embedded.journal.addresses, else the one master.
+// goosefs.master.embedded.journal.addresses, else the several hosts of
+// goosefs.master.rpc.addresses, else the one master. If the master has another
+// name, or only an address to bind to, those hosts are aliases of it.
 func (c *Conf) JournalAddresses() []string {
 	if a := c.List("goosefs.master.embedded.journal.addresses"); len(a) > 0 {
 		return a
 	}
 	port := strconv.Itoa(c.Int("goosefs.master.embedded.journal.port"))
-	return []string{net.JoinHostPort(c.String("goosefs.master.hostname"), port)}
+	var listed []string
+	for _, a := range c.List("goosefs.master.rpc.addresses") {
+		host, _, _ := net.SplitHostPort(a)
+		if a = net.JoinHostPort(host, port); !slices.Contains(listed, a) {
+			listed = append(listed, a)
+		}
+	}
+	own := net.JoinHostPort(c.String("goosefs.master.hostname"), port)
+	if len(listed) > 1 && (slices.Contains(listed, own) || !c.Set("goosefs.master.hostname") && !c.Set("goosefs.master.bind.host")) {
+		return listed
+	}
+	return []string{own}
 }
 
 // HostTable returns goosefs.network.hosts as a map from name to address, nil when

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"goosefs/client"
 )
 
 // exitProblems is the exit code of a doctor that found something. That it could not look is a failure like others.

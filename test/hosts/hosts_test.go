@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"flag"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,10 +54,9 @@ repeat change change &
 wait
 `
 
-// TestHosts installs the package and what goosefs systemd render writes on four hosts. The dataset is there for programs; a
-// second installation disturbs nothing; what is killed or stuck comes back; what docs/operations.md says works;
-// programs read and write while each host goes away, comes back and is upgraded; and purging the package leaves the data.
-func TestHosts(t *testing.T) {
+// bootWithPackage boots the hosts, with the package and more files at /in.
+func bootWithPackage(t *testing.T, more map[string]string) *site {
+	t.Helper()
 	if *packages == "" {
 		t.Skip("it boots four hosts: make systemd")
 	}
@@ -69,15 +69,23 @@ func TestHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"goosefs.deb": string(deb), "dataset.yaml": dataset, "runtime.yaml": runtime, "load": load} {
+	all := map[string]string{"goosefs.deb": string(deb)}
+	maps.Copy(all, more)
+	for name, text := range all {
 		if err := os.WriteFile(filepath.Join(files, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	_, err = os.Stat("/lib/systemd/systemd")
 	program.Need(t, err)
-	s := newSite(t, files)
+	return newSite(t, files)
+}
 
+// TestHosts installs the package and what goosefs systemd render writes on four hosts. The dataset is there for programs; a
+// second installation disturbs nothing; what is killed or stuck comes back; what docs/operations.md says works;
+// programs read and write while each host goes away, comes back and is upgraded; and purging the package leaves the data.
+func TestHosts(t *testing.T) {
+	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtime, "load": load})
 	s.run("h1", "mkdir /srv/web; head -c 20000000 /dev/urandom > /srv/web/file; systemd-run --working-directory=/srv/web python3 -m http.server 8000")
 	for host := range addresses {
 		s.run(host, "rm -f /var/lib/man-db/auto-update; dpkg -i /in/goosefs.deb") // or each host indexes all manual pages

@@ -46,6 +46,7 @@ const (
 	users      = "uvbawsm"
 	certified  = "bawsm"
 	owners     = "vawsm" // without permissions: users
+	creators   = "vasm"  // without permissions: superusers
 	trusted    = "wsm"
 	superusers = "sm"
 	workers    = "wm"
@@ -112,7 +113,7 @@ func admitted() map[string]string {
 		{"Process", users, "Describe HotFiles"},
 		{"Process", superusers, "SetLogLevel"},
 		{"Raft", masters, "Messages Snapshot Meet"},
-		{"Snapshots", owners, "CreateSnapshot"},
+		{"Snapshots", creators, "CreateSnapshot"},
 		{"Snapshots", superusers, "ExportSnapshot VerifySnapshot RestoreFile"},
 		{"Standby", masters, "Vouch ForwardEvents"},
 		{"Workers", workers, "Report Source Destination Persisted Loaded Whereabouts"},
@@ -334,6 +335,8 @@ func TestEveryCallAsEveryCaller(t *testing.T) {
 				}
 				if want == owners && !permissions {
 					want = users
+				} else if want == creators && !permissions {
+					want = superusers
 				}
 				for _, server := range serversOf(m.Parent().Name()) {
 					for _, caller := range everyCaller {

@@ -50,6 +50,8 @@ type Log struct {
 		changed    chan struct{} // closed when role changes
 		status     Status        // the last one, for after the end
 	}
+
+	neededFrom atomic.Uint64 // see [replica.holdEntries]; 0: no entry
 }
 
 // Open brings the folder into order, replays nothing by itself (the apply goroutine does, from the state

@@ -39,11 +39,13 @@ type replica struct {
 	install    *install // being handed to raft
 	checking   bool     // the journal goroutine has been asked to look at its disk
 	untilCheck time.Duration
-	sending    map[uint64]bool // members to which an image is on its way
+	sending    map[uint64]bool   // members to which an image is on its way
+	catchingUp map[uint64]uint64 // members that were sent an image and lag since: the last entry that each has or will have
 }
 
 func newReplica(l *Log, rec *recovered, node *raft.RawNode, storage *raft.MemoryStorage) *replica {
 	r := &replica{log: l, node: node, storage: storage, applied: rec.applied, membership: rec.membership, heard: make(map[uint64]uint64), sending: make(map[uint64]bool)}
+	r.catchingUp = make(map[uint64]uint64)
 	r.reads = newReads(l.cfg, r.readable)
 	return r
 }
@@ -131,6 +133,7 @@ func (r *replica) tick() {
 		r.untilCheck, r.checking = spaceCheck, true
 		r.log.writes.put(write{check: true})
 	}
+	r.holdEntries()
 	r.reads.tick(r.node)
 	r.transfer.tick(r.node.BasicStatus())
 }

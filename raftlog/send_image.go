@@ -18,6 +18,8 @@ func (r *replica) sendImage(m *raftpb.Message) {
 		return // the one under way will be reported, and raft goes on from there
 	}
 	r.sending[to] = true
+	r.catchingUp[to] = m.GetSnapshot().GetMetadata().GetIndex()
+	r.holdEntries()
 	l := r.log
 	l.transfers.Go(func() {
 		index, err := l.transferImage(m)
@@ -30,9 +32,37 @@ func (r *replica) sendImage(m *raftpb.Message) {
 		}
 		l.post(func(r *replica) {
 			delete(r.sending, to)
+			if err != nil {
+				delete(r.catchingUp, to)
+			}
 			r.node.ReportSnapshot(to, status)
 		})
 	})
+}
+
+// heldLogs is how many times Config.SnapshotBytes a leader keeps in memory for members that catch up.
+const heldLogs = 32
+
+// holdEntries tells the writer which entries the members need that were sent an image. Without those a member would need the next image
+// as soon as it has the first, for as long as writes go on.
+func (r *replica) holdEntries() {
+	var from uint64
+	if len(r.catchingUp) > 0 {
+		progress := r.node.Status().Progress // empty unless this member leads
+		mark, _ := r.storage.Snapshot()      // memory does not fail
+		first, _ := r.storage.FirstIndex()
+		for id, has := range r.catchingUp {
+			p, member := progress[id]
+			if !member || max(has, p.Match)+1 < first || p.Match >= mark.GetMetadata().GetIndex() {
+				delete(r.catchingUp, id)
+				continue
+			}
+			if next := max(has, p.Match) + 1; from == 0 || next < from {
+				from = next
+			}
+		}
+	}
+	r.log.neededFrom.Store(from)
 }
 
 // transferImage takes an image and sends it in the place of the one that m names.

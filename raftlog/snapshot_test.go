@@ -420,3 +420,27 @@ func TestUnreachable(t *testing.T) {
 		}
 	})
 }
+
+func TestOneImageIsEnoughUnderWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { often(cfg); cfg.ImageBytesPerSecond = 20 })
+		defer c.close()
+		leader, id := c.leader(), c.follower().cfg.ID
+		c.kill(id)
+		for _, cmd := range numbered("a", 60) {
+			c.propose(leader, cmd)
+		}
+		c.open(id)
+		for _, cmd := range numbered("b", 200) {
+			c.propose(leader, cmd)
+			time.Sleep(100 * time.Millisecond)
+		}
+		found, err := journals(filepath.Join(c.dir, fmt.Sprint(id), "journal"))
+		if behind := leader.Status().Commit - c.logs[id].Status().Commit; err != nil || behind > 5 || found[0] > 100 {
+			t.Errorf("%d entries behind, with an image of entry %v; %v", behind, found, err)
+		}
+		if from := leader.neededFrom.Load(); from != 0 {
+			t.Errorf("entries from %d on are still held", from)
+		}
+	})
+}

@@ -196,6 +196,11 @@ func (w *writer) compact(index uint64) error {
 		return fault("truncate journal", w.journal.path, err)
 	}
 	keep := catchUp(entries, w.log.cfg.CatchUpEntries, w.log.cfg.SnapshotBytes/4)
+	if from := w.log.neededFrom.Load(); from >= first && from <= index {
+		if needed := index + 1 - from; uint64(catchUp(entries, needed, heldLogs*w.log.cfg.SnapshotBytes)) == needed {
+			keep = max(keep, int(needed))
+		}
+	}
 	if keep == len(entries) {
 		return nil
 	}

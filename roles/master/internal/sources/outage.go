@@ -88,3 +88,6 @@ func (s *Pool) Await(ctx context.Context, m metastore.Mount, optional bool, look
 	}
 	return err
 }
+
+// Failing reports whether the last call to the source of a mount has failed, not long ago.
+func (s *Pool) Failing(m metastore.Mount) bool { return s.Entry(m).outage.failing() }

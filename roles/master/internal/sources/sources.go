@@ -56,17 +56,18 @@ type Pool struct {
 
 // Source is one mount's under file system.
 type Source struct {
-	mount   metastore.Mount // with its secrets in clear
-	stored  metastore.Mount // as the namespace has it; guarded by the lock of sources
-	Locked  error           // not nil: a secret does not open
-	limit   time.Duration
-	slots   chan struct{}
-	Connect func() error // opens it, once
-	Kind    string       // web, local; once connected
-	Shared  pool.Source
-	breaker limit.Breaker
-	outage  outageClock
-	next    atomic.Pointer[Source] // took its place with other options; nil while it is in use, or if its mount has gone
+	mount    metastore.Mount // with its secrets in clear
+	stored   metastore.Mount // as the namespace has it; guarded by the lock of sources
+	Locked   error           // not nil: a secret does not open
+	limit    time.Duration
+	slots    chan struct{} // for calls about one object
+	listings listingSlots
+	Connect  func() error // opens it, once
+	Kind     string       // web, local; once connected
+	Shared   pool.Source
+	breaker  limit.Breaker
+	outage   outageClock
+	next     atomic.Pointer[Source] // took its place with other options; nil while it is in use, or if its mount has gone
 }
 
 func NewPool(o Options) *Pool {
@@ -121,6 +122,7 @@ func (s *Pool) Unpooled(stored metastore.Mount) *Source {
 	m, locked := s.keys.Open(stored)
 	src := &Source{mount: m, stored: stored, Locked: locked, limit: s.limit, slots: make(chan struct{}, s.calls), breaker: limit.Breaker{Failures: tripAfter, Pause: tripFor}}
 	src.outage.limit = s.wait
+	src.listings = newListingSlots(s.calls)
 	src.Connect = sync.OnceValue(func() error {
 		if err := cmp.Or(locked, limit.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
 			return err
@@ -187,12 +189,17 @@ func (src *Source) Close() { src.Shared.Retire() }
 
 // Call runs one call on the under file system, about one object.
 func (src *Source) Call(ctx context.Context, call func(context.Context, ufs.UFS) error) error {
-	return src.CallFor(ctx, src.limit, call)
+	return src.run(ctx, src.limit, (*Source).takeSlot, call)
 }
 
-// CallFor runs one call of at most limit on the under file system. When that fails for reasons of the under file
-// system itself, the error is EIO: it must not look like a busy or slow master.
+// CallFor runs a listing, or another call with a time limit of its own. Such calls never hold up a [Source.Call].
 func (src *Source) CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error {
+	return src.run(ctx, limit, (*Source).takeListingSlot, call)
+}
+
+// run runs one call of at most limit on the under file system. When that fails for reasons of the under file
+// system itself, the error is EIO: it must not look like a busy or slow master.
+func (src *Source) run(ctx context.Context, limit time.Duration, take func(*Source, context.Context) func(), call func(context.Context, ufs.UFS) error) error {
 	src, err := src.acquire()
 	if err != nil {
 		return err
@@ -202,15 +209,14 @@ func (src *Source) CallFor(ctx context.Context, limit time.Duration, call func(c
 	defer func() { src.breaker.Note(said) }()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	select {
-	case src.slots <- struct{}{}:
-	case <-limited.Done():
+	release := take(src, limited)
+	if release == nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		return src.Failure(fmt.Errorf("%d calls to %s are running and none finished within %s", cap(src.slots), secrets.MaskURI(src.mount.UFS), limit))
 	}
-	defer func() { <-src.slots }()
+	defer release()
 	began := time.Now()
 	err = call(limited, src.Shared.UFS())
 	if refused := (*metastore.Error)(nil); ctx.Err() != nil || errors.As(err, &refused) {

@@ -65,6 +65,8 @@ type Options struct {
 	// Simulated is for a cluster in a bubble of testing/synctest. Its workers have no sockets. Its processes say little while nothing
 	// happens, because that is what simulated time costs.
 	Simulated bool
+	// WrapNetwork changes the network of each host, for example to delay it.
+	WrapNetwork func(wire.Network) wire.Network
 
 	Auth        auth.Options // of masters and workers, which log in as who this process runs as
 	Permissions bool
@@ -172,7 +174,7 @@ func (c *Cluster) StartMaster(i int) {
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
 		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
-		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.Net.Host(name), Log: c.options.Log,
+		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.network(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Election, o.Heartbeat, o.JournalBallast, o.FlushInterval = 2*time.Second, 500*time.Millisecond, 4096, 10*time.Second
@@ -214,7 +216,7 @@ func (c *Cluster) StartWorker(i int) {
 		Auth: c.options.Auth, Login: c.Login(""), Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Host: name, Port: 9203, Masters: c.Addresses(), Socket: filepath.Join(c.dir, name+".socket"), Report: 50 * time.Millisecond,
 		Cache: c.cacheOf(name), UFSWait: cmp.Or(c.options.UFSWait, c.timeout()),
-		OpenUFS: worker.OpenUFS(c.options.OpenUFS), Network: c.Net.Host(name), Log: c.options.Log,
+		OpenUFS: worker.OpenUFS(c.options.OpenUFS), Network: c.network(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Socket, o.Report = "", 2*time.Second
@@ -269,7 +271,7 @@ func (c *Cluster) ClientOf(user string) *client.FS {
 
 // ClientConfig completes the configuration of a client of this cluster.
 func (c *Cluster) ClientConfig(o client.Config) client.Config {
-	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.Net.Host("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
+	o.Masters, o.Network, o.RetryFor, o.Log = c.Addresses(), cmp.Or(o.Network, c.network("client")), cmp.Or(o.RetryFor, Patience), c.options.Log
 	o.StreamTimeout, o.HedgeAfter = cmp.Or(o.StreamTimeout, c.timeout()), cmp.Or(o.HedgeAfter, c.timeout())
 	return o
 }
@@ -416,4 +418,11 @@ func (c *Cluster) pause() {
 		time.Sleep(500 * time.Millisecond)
 	}
 	time.Sleep(10 * time.Millisecond)
+}
+
+func (c *Cluster) network(host string) wire.Network {
+	if c.options.WrapNetwork == nil {
+		return c.Net.Host(host)
+	}
+	return c.options.WrapNetwork(c.Net.Host(host))
 }

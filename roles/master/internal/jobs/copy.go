@@ -151,6 +151,10 @@ func (t copyTask) create(ctx context.Context, src *clusterpb.FileSource) (*clust
 	if t.job.Kind == metastore.MoveJob && (t.Rights.Disabled || t.Rights.Superusers.Has(t.job.User)) {
 		head.User, head.Group = n.Owner, n.Group
 	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	ctx = t.asUser(t.term) // a command that is not waited for may still be applied, and a canceled job could not remove that file
 	info, err := t.CreateFile(ctx, metastore.CreateFile{
 		Header: head, Path: to, Mode: n.Mode, BlockSize: n.BlockSize, Recursive: true, Persisted: core.WritesThrough(kind), CopyOf: n.ID,
 	}, o)

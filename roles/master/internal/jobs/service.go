@@ -90,8 +90,8 @@ func (s *Service) CancelJob(ctx context.Context, req *clusterpb.CancelJobRequest
 func (s *Service) endCanceled(ctx context.Context, id int64) error {
 	l := s.underway(id)
 	if l != nil {
-		l.logging.Lock()
-		defer l.logging.Unlock()
+		l.logging <- struct{}{}
+		defer func() { <-l.logging }()
 		l.noteProgress(ctx)
 	}
 	_, err := s.record(ctx, metastore.EndJob{Header: s.HeaderOf(ctx, nil), ID: id, Status: metastore.JobCanceled})

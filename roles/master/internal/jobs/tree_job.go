@@ -42,7 +42,7 @@ type treeJob struct {
 	counted      atomic.Bool
 
 	sending sync.WaitGroup // orders that are being prepared
-	logging sync.Mutex     // held while progress is logged, and from a cancellation's final count to its end; taken before mu
+	logging chan struct{}  // a lock: held while progress is logged, and from a cancellation's final count to its end; taken before mu
 
 	mu struct {
 		sync.Mutex
@@ -85,7 +85,7 @@ type sentOrder struct {
 }
 
 func newTreeJob(ctx context.Context, s *Service, job metastore.Job) *treeJob {
-	l := &treeJob{Service: s, job: job, term: ctx, news: make(chan struct{}, 1)}
+	l := &treeJob{Service: s, job: job, term: ctx, news: make(chan struct{}, 1), logging: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	o := job.Options
 	limits := loading.Limits{Files: int(o.Files), Batch: int(o.Batch), Bandwidth: o.Bandwidth}
@@ -356,7 +356,7 @@ func (l *treeJob) told(req *clusterpb.LoadedRequest) bool {
 	if !wanted || len(done) == 0 {
 		return wanted
 	}
-	l.task.complete(l.ctx, done)
+	l.task.complete(l.term, done) // also if the job is canceled meanwhile: giveUp no longer knows these
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, index := range indexes {
@@ -411,8 +411,8 @@ func (l *treeJob) rehouse() bool {
 
 // advance says in the log how far the job is.
 func (l *treeJob) advance() {
-	l.logging.Lock()
-	defer l.logging.Unlock()
+	l.logging <- struct{}{}
+	defer func() { <-l.logging }()
 	l.mu.Lock()
 	p := l.mu.load.Done()
 	l.mu.Unlock()

@@ -24,7 +24,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback", "roles/master/access", "roles/master/internal/core", "roles/master/internal/metasync"},
 	"roles/master/internal/jobs":      {"metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots", "roles/master/internal/core", "roles/master/internal/metasync", "roles/master/internal/writeback"},
 	"roles/master/internal/snapshots": {"metastore", "ufs", "wire", "secrets", "roles/master/internal/writeback", "roles/master/access"},
-	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback", "roles/master/internal/sources"},
+	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback", "roles/master/internal/sources", "roles/master/internal/forget"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/events":    {"metastore", "ufs"},
 	"roles/master/internal/feed":      {"metastore", "wire", "roles/master/access", "roles/master/internal/refresh"},

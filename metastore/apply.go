@@ -113,7 +113,9 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	t.begin(c.head())
 	defer s.keepHashLocked(c.head().Time)
 	s.mu.state.commands++
-	s.mu.feed.begin(s.mu.state.commands, c)
+	if _, forgets := c.(Forget); !forgets {
+		s.mu.feed.begin(s.mu.state.commands, c)
+	}
 	defer s.mu.feed.end()
 	if result, err, known := t.recall(c); known {
 		return result, err

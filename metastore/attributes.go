@@ -2,6 +2,7 @@ package metastore
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"strings"
 
@@ -108,6 +109,7 @@ func (l *loading) refresh(old *Inode, e Entry) {
 	if !e.Dir {
 		n.SyncTime = l.header.Time
 		e.markArchived(&n)
+		n.Origin = cmp.Or(n.Origin, l.originOf(&n, e))
 	}
 	if old.Described == NamespaceOnly || e.Described <= old.Described || !e.describe(&n) {
 		l.update(&n)

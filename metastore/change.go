@@ -30,6 +30,7 @@ func (t *tree) newID() int64 {
 
 // insert adds a new inode. The parent's record is the caller's to update.
 func (t *tree) insert(n *Inode) {
+	t.dropVanished(n.ParentID, n.Name)
 	t.recordChange(nil, n)
 	t.account(n, 1)
 	t.add(entryKey(n.ParentID, n.Name), encodeInode(n))
@@ -68,6 +69,10 @@ func (t *tree) remove(n *Inode) {
 		t.ended = append(t.ended, patchedVersion{n.Number, n.ID})
 	}
 	t.touchUpload(n.ID)
+	if n.Dir {
+		t.dropVanishedIn(n.ID)
+		t.s.usage.drop(n.ID)
+	}
 	t.s.cache.drop(n.ParentID, n.Name)
 }
 
@@ -77,6 +82,7 @@ func (t *tree) move(n *Inode, parent int64, name string) *Inode {
 	t.account(n, -1)
 	t.put(entryKey(n.ParentID, n.Name), nil)
 	t.s.cache.drop(n.ParentID, n.Name)
+	t.dropVanished(parent, name)
 	moved := *n
 	moved.ParentID, moved.Name = parent, name
 	t.recordChange(n, &moved)
@@ -97,6 +103,7 @@ func (t *tree) writeEntry(n *Inode) {
 func (t *tree) account(n *Inode, sign int64) {
 	t.s.mu.state.account(n, sign)
 	t.s.mu.unfinished.account(n, sign)
+	t.s.usage.account(n, sign)
 	switch {
 	case n.Number == 0:
 	case sign > 0:

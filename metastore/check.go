@@ -39,6 +39,7 @@ func (s *Store) Check() error {
 	c.each(reserved, func(_ string, raw []byte) { unmarshal(raw, new(metapb.ReservedRecord)) })
 	c.log(log, f)
 	c.numbers()
+	c.each(vanished, func(_ string, raw []byte) { unmarshal(raw, new(metapb.InodeRecord)) })
 	c.each(recent, func(string, []byte) {})
 	c.each(accessKeys, func(_ string, raw []byte) { unmarshal(raw, new(metapb.AccessKeyRecord)) })
 	c.lists()

@@ -101,10 +101,14 @@ func (h Header) head() Header { return h }
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
 //	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
-const Format = 12
+//	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain
+const Format = 13
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsMirror(c) {
+		return MirrorFormat
+	}
 	if c, ok := c.(Advance); ok && slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Overtake }) {
 		return OvertakeFormat
 	}
@@ -330,6 +334,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.PatchFile
 	case *metapb.Command_Link:
 		return b.Link
+	case *metapb.Command_Forget:
+		return b.Forget
 	case *metapb.Command_Release:
 		return b.Release
 	case *metapb.Command_SetSessions:
@@ -410,6 +416,8 @@ func commandOf(h Header, body proto.Message) command {
 		return patchFileOf(h, b)
 	case *metapb.Link:
 		return linkOf(h, b)
+	case *metapb.Forget:
+		return Forget{Header: h, Dir: b.Dir, IDs: b.Ids}
 	case *metapb.Release:
 		return Release{Header: h, Files: b.Files}
 	case *metapb.SetSessions:

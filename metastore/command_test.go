@@ -24,7 +24,7 @@ func everyCommand() []command {
 		RemoveMount{h, "/m", true},
 		UpdateMount{h, "/m", true, true, map[string]string{"k": "v"}, []string{"k"}},
 		LoadEntries{h, "/d", 9, []Entry{{"n\xff", true, 3, 4, 5, "o", "g", "v", true, true, 6,
-			&EntryAttributes{new(uint32(0)), new(int64(0)), 2, map[string][]byte{"a": {0xff}}, "../f\xff"}}}, []Gone{{"x", 8}}, true, 7},
+			&EntryAttributes{new(uint32(0)), new(int64(0)), 2, map[string][]byte{"a": {0xff}}, "../f\xff"}}}, []Gone{{"x", 8}}, true, 7, []int64{5}, true},
 		Reap{h},
 		SetNamespace{h, "m", new(false), new(true), map[string]string{"k": "v"}, []string{"l"}, []string{"k"}, new(NoWritePolicy), new(ReadNoCache),
 			new(int64(0)), new(ActionFree), new(""), new("g"), new(uint32(0)), new(int64(7))},
@@ -44,6 +44,7 @@ func everyCommand() []command {
 		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
+		Forget{h, 7, []int64{9, 8}},
 		SetSessions{h, []uint64{1 << 63, 2}},
 		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, []AccessKey{{"id", "u", "s", 4}}, true},
 		PutObject{h, "/b/f\xff", 9, 8, 7, []byte("content"), 6, []int64{5, 4}, 0o600, []byte("d"), true, true, 3, Retention{true, 4}, true, true},
@@ -75,7 +76,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 37 {
+	if len(seen) != 38 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

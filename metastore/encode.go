@@ -14,7 +14,7 @@ const (
 	copyOfField     = 23
 	changeTimeField = 25
 	numberField     = 26
-	lastField       = 35
+	lastField       = 36
 )
 
 // encodeInode is metapb.InodeRecord.
@@ -58,7 +58,8 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendBool(b, 32, n.Linked)
 	b = appendInt(b, 33, n.ModNanos)
 	b = appendInt(b, 34, n.AccessNanos)
-	return appendInt(b, lastField, n.Described)
+	b = appendInt(b, 35, n.Described)
+	return appendInt(b, lastField, int64(n.Origin))
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -214,8 +215,10 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.ModNanos = int64(v)
 	case 34:
 		n.AccessNanos = int64(v)
-	case lastField:
+	case 35:
 		n.Described = int64(v)
+	case lastField:
+		n.Origin = Origin(v)
 	default:
 		return false
 	}

@@ -49,6 +49,7 @@ type Inode struct {
 	History
 	Patched bool // the bytes are those of a list of extents, see patch_file.go
 	Linked  bool // it has had a second name
+	Origin  Origin
 
 	Completed   bool // always true for directories
 	Persistence Persistence

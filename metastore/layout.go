@@ -28,13 +28,14 @@ const (
 	uploaded   space = 'q' // id of a multipart upload (8) + number (4) → PartRecord
 	accessKeys space = 'k' // id → AccessKeyRecord
 	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see recent_keys.go
+	vanished   space = 'g' // parent id (8) + name → InodeRecord: see vanished.go
 )
 
 func spaces() []space {
-	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent}
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished}
 }
 
-const spaceCount = 15
+const spaceCount = 16
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -69,6 +70,8 @@ func (s space) index() int {
 		return 13
 	case recent:
 		return 14
+	case vanished:
+		return 15
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -106,6 +109,8 @@ func (s space) bucket() []byte {
 		return []byte("access keys")
 	case recent:
 		return []byte("recent keys")
+	case vanished:
+		return []byte("vanished")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }

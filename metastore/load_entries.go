@@ -3,6 +3,7 @@ package metastore
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"syscall"
 
 	"goosefs/metastore/metapb"
@@ -32,6 +33,10 @@ type LoadEntries struct {
 	Gone      []Gone
 	Final     bool  // with this all of the directory has been read
 	BlockSize int64 // of new files; 0: the store's
+	// Retain has the ids of files that programs may be reading, in rising order. Those that are replaced or gone are kept until [Release].
+	Retain []int64
+	// SourceRights says that the modes and owners of the entries are the UFS's own, so it would report them again.
+	SourceRights bool
 }
 
 // Entry is one entry of a UFS directory. Mode 0 and no Owner or Group mean that
@@ -69,7 +74,7 @@ func (c LoadEntries) Encode() []byte { return encode(c) }
 func (c LoadEntries) name() string { return "load" }
 
 func (c LoadEntries) fill(m *metapb.Command) {
-	body := &metapb.LoadEntries{Dir: c.Dir, DirId: c.DirID, Final: c.Final, BlockSize: c.BlockSize}
+	body := &metapb.LoadEntries{Dir: c.Dir, DirId: c.DirID, Final: c.Final, BlockSize: c.BlockSize, Retain: c.Retain, SourceRights: c.SourceRights}
 	for _, e := range c.Entries {
 		body.Entries = append(body.Entries, &metapb.Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
@@ -84,7 +89,7 @@ func (c LoadEntries) fill(m *metapb.Command) {
 }
 
 func loadEntriesOf(h Header, m *metapb.LoadEntries) LoadEntries {
-	c := LoadEntries{Header: h, Dir: m.Dir, DirID: m.DirId, Final: m.Final, BlockSize: m.BlockSize}
+	c := LoadEntries{Header: h, Dir: m.Dir, DirID: m.DirId, Final: m.Final, BlockSize: m.BlockSize, Retain: m.Retain, SourceRights: m.SourceRights}
 	for _, e := range m.Entries {
 		c.Entries = append(c.Entries, Entry{
 			Name: e.Name, Dir: e.Dir, Length: e.Length, ModTime: e.ModTime, Mode: e.Mode,
@@ -124,6 +129,7 @@ func (c LoadEntries) apply(t *tree) (*Result, error) {
 		t.persistUp(f.inode.ID) // the UFS has the directory
 	}
 	l := loading{tree: t, path: f.path, dir: t.inode(f.inode.ID), blockSize: cmp.Or(c.BlockSize, t.s.options.BlockSize)}
+	l.maybeOpen, l.sourceRights = c.Retain, c.SourceRights
 	for _, g := range c.Gone {
 		if n := t.child(l.dir.ID, g.Name); n != nil && n.ID == g.ID && settled(g.Name, true) {
 			l.drop(n)
@@ -173,6 +179,9 @@ type loading struct {
 	blockSize int64
 	children  int64 // by how many their number changed
 	changed   int64
+
+	maybeOpen    []int64 // see [LoadEntries.Retain]
+	sourceRights bool
 }
 
 // enter makes an entry known.
@@ -224,7 +233,9 @@ func (l *loading) add(e Entry) {
 	n := l.inodeOf(e, &Inode{Owner: l.dir.Owner, Group: l.dir.Group})
 	n.inheritWriteType(l.dir)
 	e.markArchived(n)
+	l.restoreRights(n, e)
 	e.describe(n)
+	n.Origin = l.originOf(n, e)
 	l.insert(n)
 	l.children++
 	l.changed++
@@ -243,8 +254,13 @@ func (l *loading) replace(old *Inode, e Entry) {
 		n.keepACL(old, e.Mode&modeBits != 0)
 	}
 	e.describe(n)
-	l.update(n)
-	l.reaped = append(l.reaped, old.ID)
+	n.Origin = l.originOf(n, e)
+	if l.supersede(old, join(l.path, old.Name)) {
+		l.insert(n)
+	} else {
+		l.update(n)
+		l.reaped = append(l.reaped, old.ID)
+	}
 	l.changed++
 }
 
@@ -279,13 +295,48 @@ func (l *loading) drop(n *Inode) bool {
 	}
 	l.changed++
 	path := join(l.path, n.Name)
+	if n.Dir {
+		n = l.supersedeBelow(n, path)
+	}
 	if n.Dir && l.holdsOwn(n, path) {
 		l.prune(n)
 		return false
 	}
-	l.discard(n)
+	l.saveRights(n, l.dir, l.dir.ID)
+	if !l.supersede(n, path) {
+		l.discard(n)
+	}
 	l.children--
 	return true
+}
+
+// supersede retains a file that its UFS has replaced or removed, and reports whether it did.
+func (l *loading) supersede(n *Inode, path string) bool {
+	if _, listed := slices.BinarySearch(l.maybeOpen, n.ID); !listed || n.Dir || n.Linked || n.Symlink != "" || n.Persistence != Persisted {
+		return false
+	}
+	old := *n
+	old.Origin = Superseded
+	l.retain(&old, path)
+	return true
+}
+
+// supersedeBelow does that for the files below a directory, and returns the directory as it is then.
+func (l *loading) supersedeBelow(dir *Inode, path string) *Inode {
+	for _, id := range l.maybeOpen {
+		n := l.inode(id)
+		if n == nil || n.ParentID == l.dir.ID {
+			continue
+		}
+		at, named := l.pathOf(n)
+		if named && inside(at, path) && l.s.mu.mounts.nearest(at).ID == l.s.mu.mounts.nearest(path).ID && l.supersede(n, at) {
+			parent := *l.inode(n.ParentID)
+			parent.Children--
+			l.update(&parent)
+			l.saveRights(n, &parent, parent.ID)
+		}
+	}
+	return l.inode(dir.ID)
 }
 
 const loadPage = 1000 // inodes looked at in one go
@@ -332,6 +383,7 @@ func (l *loading) prune(dir *Inode) {
 				n = l.inode(n.ID)
 			}
 			if n.Children == 0 {
+				l.saveRights(n, dir, dir.ID)
 				l.forget(n)
 				rest.Children--
 			}

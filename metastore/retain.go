@@ -28,10 +28,15 @@ func (t *tree) unlink(f found, r Retention) {
 		t.discard(n)
 		return
 	}
+	t.retain(n, f.path)
+}
+
+// retain takes the last name of a file, which is at a path, and keeps the file.
+func (t *tree) retain(n *Inode, path string) {
 	open := *n
 	open.Xattr = map[string][]byte{}
 	maps.Copy(open.Xattr, n.Xattr)
-	open.Xattr[lastPathXattr] = []byte(f.path)
+	open.Xattr[lastPathXattr] = []byte(path)
 	t.move(t.stamp(&open), openID, strconv.FormatInt(n.ID, 16))
 }
 

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"slices"
 	"syscall"
 
@@ -72,7 +73,13 @@ func (c SetACL) apply(t *tree) (*Result, error) {
 	t.update(t.stamp(n))
 	t.mirror(n, nil)
 	if c.Recursive {
+		ifRoom := func(old *Inode) *Inode {
+			changed, _ := c.changed(old, f.path)
+			return cmp.Or(changed, old)
+		}
+		t.changeVanished(n, ifRoom)
 		err = t.eachBelow(n, func(below *Inode) error {
+			t.changeVanished(below, ifRoom)
 			changed, err := c.changed(below, f.path)
 			if err == nil {
 				t.update(t.stamp(changed))

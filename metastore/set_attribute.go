@@ -103,7 +103,9 @@ func (c SetAttribute) apply(t *tree) (*Result, error) {
 	c.log(t, f.inode, n)
 	c.mirror(t, n)
 	if c.Recursive {
+		t.changeVanished(n, c.changed)
 		err = t.eachBelow(n, func(below *Inode) error {
+			t.changeVanished(below, c.changed)
 			now := t.stamp(c.changed(below))
 			t.update(now)
 			c.log(t, below, now)

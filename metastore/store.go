@@ -95,6 +95,7 @@ type Store struct {
 	path    string // of the database
 	options Options
 	cache   inodeCache
+	usage   usage
 
 	// Locks are taken in this order.
 	//
@@ -288,6 +289,7 @@ func (s *Store) load(db *bbolt.DB) error {
 	s.mu.ops, s.mu.inherited = known, known.newest()
 	s.mu.unfinished, s.mu.log = unfinished{}, log
 	s.mu.hashes = nil
+	s.usage.dirs, s.usage.unread = nil, nil
 	s.mu.watches.replace()
 	s.cache.clear()
 	return nil

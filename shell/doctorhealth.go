@@ -36,15 +36,16 @@ func (s *session) printFaults(ctx context.Context, c cluster, category string, k
 	healthy = true
 	for _, f := range s.checkup.health.Faults {
 		if slices.Contains(kinds, f.Kind) {
-			s.finding(category, "", f.Problem, f.Remedy, false)
-			healthy = false
+			hint := f.Kind == "costly_refresh"
+			s.finding(category, "", f.Problem, f.Remedy, hint)
+			healthy = healthy && hint
 		}
 	}
 	return healthy, nil
 }
 
 func checkSources(ctx context.Context, s *session, c cluster) (healthy bool, err error) {
-	if healthy, err = s.printFaults(ctx, c, "sources", "source"); !healthy {
+	if healthy, err = s.printFaults(ctx, c, "sources", "source", "costly_refresh"); !healthy {
 		return false, err
 	}
 	return true, s.allWell("No source is known to fail.")

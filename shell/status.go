@@ -171,6 +171,12 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	}
 	st.Usage = usageOfMount(workers, metrics["Client.BytesReadLocal"])
 	st.addBacklog(m, pending)
+	health, _ := c.Health(ctx, false) // only for a hint
+	for _, f := range health.Faults {
+		if f.Kind == "costly_refresh" && st.Note == "" {
+			st.Note = strings.Replace(f.Problem, " of "+f.Subject, "", 1) + " If changes may show later, mount with --refresh 1h, or --refresh never."
+		}
+	}
 	return nil
 }
 

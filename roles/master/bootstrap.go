@@ -104,7 +104,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	cfg := raftlog.Config{
 		ClusterID: m.core.Identity.ClusterID, ID: m.core.Identity.ID, Address: m.self.Journal, Dir: o.JournalDir,
 		Join: mode == membership.Join, Restored: mode == membership.Create && o.Restore != "", Recovery: m.core.Identity.Recovery,
-		StateMachine: o.stateMachine(m.core.Store), Transport: m.core.Quorum.Transport(m.core.Identity),
+		StateMachine: notingRemovals{o.stateMachine(m.core.Store), store, &m.orphans}, Transport: m.core.Quorum.Transport(m.core.Identity),
 		Tick: o.Heartbeat, HeartbeatTicks: 1, ElectionTicks: max(2, int(o.Election/o.Heartbeat)),
 		SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes, CatchUpEntries: o.CatchUpEntries,
 		ImageBytesPerSecond: o.SnapshotRate, ReserveBytes: o.JournalReserve, BallastBytes: o.JournalBallast, Log: o.Log,
@@ -127,6 +127,7 @@ func (m *Master) openAndServe(mode membership.Mode) error {
 	m.wg.Go(func() { m.introduce(mode) })
 	m.wg.Go(m.watchLeadership)
 	m.wg.Go(m.watchWorkers)
+	m.wg.Go(func() { keepIndexes(m.ctx, m.core, &m.orphans) })
 	m.wg.Go(m.watchDisks)
 	m.wg.Go(func() { m.core.Quorum.Watch(m.ctx) })
 	m.wg.Go(m.keepSecrets)

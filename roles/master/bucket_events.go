@@ -15,7 +15,7 @@ import (
 
 func eventQueues(co *core.Core, t *core.Term) events.Queues {
 	return events.Queues{
-		Mounts: co.Store.Mounts, Take: t.Hints.Add, Log: co.Log,
+		Mounts: co.Store.Mounts, Apply: t.Hints.Apply, Failures: &t.QueueFailures, Log: co.Log,
 		Source: func(mount metastore.Mount) (string, map[string]string) {
 			uri, options, _ := co.Sources.ForWorkers(mount)
 			if limit.Allowed(uri, options) != nil {

@@ -26,7 +26,7 @@ type copyKeeper struct {
 func (p copyKeeper) keepCopies(t *core.Term) {
 	for took := time.Duration(0); sleep.For(t.Ctx, max(p.core.Options.CopiesEvery, 9*took)); {
 		began := p.core.Now()
-		p.trimCopies()
+		p.trimCopies(t.Ctx)
 		for _, one := range p.core.Settings.Current().List() {
 			if one.GetCopiesMin() == 0 {
 				continue
@@ -40,28 +40,17 @@ func (p copyKeeper) keepCopies(t *core.Term) {
 }
 
 // trimCopies has workers drop blocks of which others have as many copies as are wanted.
-func (p copyKeeper) trimCopies() {
+func (p copyKeeper) trimCopies(ctx context.Context) {
 	settings := p.core.Settings.Current()
-	limited := false
 	for _, one := range settings.List() {
-		limited = limited || one.GetCopiesMax() > 0
-	}
-	if !limited {
-		return
-	}
-	seen := make(map[int64]bool)
-	for _, files := range p.core.Workers.FilesByWorker() {
-		for _, id := range files {
-			if seen[id] {
-				continue
-			}
-			seen[id] = true
-			if _, at, err := p.core.Store.Get(id); err == nil {
-				if most := settings.Of(at).CopiesMax; most > 0 {
-					p.core.Workers.TrimCopies(id, int(most))
-				}
-			}
+		if one.GetCopiesMax() <= 0 {
+			continue
 		}
+		p.core.WalkCached(ctx, one.GetPath(), func(at string, n *metastore.Inode) {
+			if most := settings.Of(at).CopiesMax; most > 0 {
+				p.core.Workers.TrimCopies(n.ID, int(most))
+			}
+		})
 	}
 }
 

@@ -27,3 +27,6 @@ func newCore(t *testing.T, o Options) *core.Core {
 	})
 	return co
 }
+
+// Stats are those of the namespace.
+func (m *Master) Stats() metastore.Stats { return m.core.Store.Stats() }

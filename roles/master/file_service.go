@@ -116,11 +116,15 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 		}
 		return err
 	}
+	abandoned := s.core.Metadata.BeginListing(req.GetPath(), max)
 	l, err := s.core.Metadata.Listing(ctx, req.GetPath(), max)
 	if err != nil {
 		return err
 	}
-	return s.sendList(&l, stream.Send)
+	if err = s.sendList(&l, stream.Send); err != nil {
+		abandoned()
+	}
+	return err
 }
 
 // sendList sends the children of a directory, or a file.

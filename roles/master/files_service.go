@@ -72,6 +72,9 @@ func (s *filesService) named(ctx context.Context, op string, number int64) (meta
 		}
 		f, err = s.core.Store.File(number)
 	}
+	if f.Gone && f.Origin == metastore.Superseded {
+		return f, fserr.New(op, "", syscall.ENOENT, "The file has been replaced or removed in its source")
+	}
 	if f.Gone {
 		err = &metastore.Error{Text: "The file has been removed", Err: fserr.Path(op, "", syscall.EIDRM)} // the caller's rights are not checked yet
 	}

@@ -29,5 +29,6 @@ func followsNew(ctx context.Context, co *core.Core, path, kind string) bool {
 	if step.Refusal != "" {
 		co.Log.Warn("a new source gets no sync interval by default; set one with goosefs fs startSync", "mount", path, "reason", step.Refusal)
 	}
+	co.TryFormat(ctx, metastore.MirrorFormat) // so that its names can be forgotten
 	return step.Refusal == ""
 }

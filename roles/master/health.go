@@ -38,6 +38,12 @@ func (m *Master) newHealth() *health.Service {
 			}
 			return nil
 		},
+		Following: func() (f health.Following) {
+			if t := m.core.CurrentTerm(); t != nil {
+				f.QueueFailures, f.RequestsAnHour = t.QueueFailures.ByMount(), t.Refresher.RequestsAnHour()
+			}
+			return f
+		},
 		Changes: func() int64 { return int64(m.core.Raft.CommitLatency().Count) },
 		Go:      func(work func(context.Context)) { m.wg.Go(func() { work(m.ctx) }) },
 	})

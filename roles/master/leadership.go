@@ -1,6 +1,7 @@
 package master
 
 import (
+	"context"
 	"time"
 
 	"goosefs/raftlog"
@@ -62,11 +63,8 @@ func (m *Master) runLeader(t *core.Term) {
 		}
 	}
 	m.core.MarkReady(t)
-	// What was removed by a leader before may still be cached: perhaps it had no time to give the order.
-	for session, files := range m.core.Workers.FilesByWorker() {
-		freeOrphans(t.Ctx, m.core, session, files)
-	}
-	m.core.Settings.PinAll()
+	m.wg.Go(func() { repeatOrders(t.Ctx, m.core, &m.orphans) })
+	m.wg.Go(func() { forgetNames(m.core, t) })
 	m.wg.Go(func() { copyKeeper{m.core, m.jobs}.keepCopies(t) })
 	m.wg.Go(func() {
 		durableCopies{store: m.core.Store, registry: m.core.Workers, log: m.log, want: m.options.DurableCopies, every: m.options.CopiesEvery}.run(t.Ctx)
@@ -106,5 +104,37 @@ func (m *Master) watchWorkers() {
 		case <-m.ctx.Done():
 			return
 		}
+	}
+}
+
+// repeatOrders gives workers the orders for which the previous leader may have had no time.
+func repeatOrders(ctx context.Context, co *core.Core, o *orphans) {
+	for session, files := range co.Workers.ByHolder(o.prune(co)) {
+		freeOrphans(ctx, co, session, files)
+	}
+	for _, set := range co.Settings.Reread().List() {
+		if set.GetPinned() {
+			co.Settings.Repin(set.GetPath())
+		}
+	}
+}
+
+const indexesEvery = 10 * time.Second
+
+// keepIndexes keeps in every master's memory what it needs once it leads, so that no election is followed by a walk. It takes a tenth
+// of the time at most. The store's errors end the master elsewhere.
+func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
+	for took, first := time.Duration(0), true; sleep.For(ctx, max(indexesEvery, 9*took)); first = false {
+		if first {
+			_, _ = co.Store.Unfinished(ctx)
+		}
+		for _, set := range co.Settings.Current().List() {
+			if set.GetQuota() > 0 {
+				_, _, _ = co.QuotaUsed(ctx, set)
+			}
+		}
+		began := time.Now()
+		o.prune(co)
+		took = time.Since(began)
 	}
 }

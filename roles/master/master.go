@@ -50,6 +50,7 @@ type Master struct {
 	recovering sync.Mutex    // held while a recovery is decided
 
 	purges        purgeState
+	orphans       orphans
 	jobs          *jobs.Service
 	calls         metrics.Calls
 	audit         *audit.Log // nil: there is none

@@ -52,6 +52,10 @@ type Options struct {
 	EventsToken    string // that senders of bucket events have to give; empty: none are taken over HTTP
 	ChangesKept    int    // of the namespace, for watchers; its property's default
 
+	// Names that only mirror a source are forgotten beyond this number, and when unused for so long; their properties' defaults, negative: never.
+	NamesMax    int64
+	NamesUnused time.Duration
+
 	ReadThroughRate int64 // bytes a second that clients without a worker may read by way of this master; 0: none
 
 	BlockSize     int64         // of files that are found or made; its property's default
@@ -132,6 +136,8 @@ func (o Options) WithDefaults() Options {
 	o.Limits = cmp.Or(o.Limits, d.Limits)
 	o.UFSTimeout = cmp.Or(o.UFSTimeout, d.UFSTimeout)
 	o.UFSCalls = cmp.Or(o.UFSCalls, d.UFSCalls)
+	o.NamesMax = cmp.Or(o.NamesMax, d.NamesMax)
+	o.NamesUnused = cmp.Or(o.NamesUnused, d.NamesUnused)
 	o.BlockSize = cmp.Or(o.BlockSize, d.BlockSize)
 	o.ContentBytes = cmp.Or(o.ContentBytes, d.ContentBytes)
 	o.ChangesKept = cmp.Or(o.ChangesKept, d.ChangesKept)
@@ -249,6 +255,8 @@ func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 		StripeSize:      c.Bytes("goosefs.user.file.stripe.size"),
 		SyncInterval:    c.Duration("goosefs.user.file.metadata.sync.interval"),
 		FollowInterval:  followInterval(c),
+		NamesMax:        50_000_000,
+		NamesUnused:     30 * 24 * time.Hour,
 		EventsToken:     c.String("goosefs.master.events.token"),
 		ChangesKept:     c.Int("goosefs.master.watch.changes.max"),
 		VirtualNodes:    c.Int("goosefs.master.consistent.hash.virtual.node.num.per.worker"),
@@ -364,7 +372,7 @@ type OpenUFS func(uri string, options map[string]string) (u ufs.UFS, kind string
 // coreOptions are those that the core and the services read.
 func (o Options) coreOptions(self Member) core.Options {
 	return core.Options{
-		Address: self.Address, Log: o.Log,
+		Address: self.Address, Log: o.Log, NamesMax: o.NamesMax, NamesUnused: o.NamesUnused,
 		Sources: sources.Options{
 			OpenUFS: o.OpenUFS, UFSOptions: o.UFSOptions, UFSCalls: o.UFSCalls, UFSTimeout: o.UFSTimeout, OutageWait: o.OutageWait, KeyFile: o.KeyFile,
 		},

@@ -63,7 +63,7 @@ func (s *pathsService) ChangeSettings(ctx context.Context, req *clusterpb.Change
 		return changed, true, err
 	})
 	if err == nil && req.GetSet() != nil && req.GetSet().Pinned != nil {
-		s.core.Settings.PinAll()
+		s.core.Settings.Repin(r.Path)
 	}
 	if err == nil && req.GetSet() != nil && req.GetSet().TtlMs != nil {
 		err = s.core.AwaitExpiries(ctx)

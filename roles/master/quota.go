@@ -14,7 +14,7 @@ func (s *pathsService) GetQuota(ctx context.Context, req *clusterpb.GetQuotaRequ
 	}
 	least := &clusterpb.QuotaUsage{}
 	for _, set := range s.core.Settings.Current().Quotas(path.Clean(req.GetPath())) {
-		used, there, err := s.core.UseQuota(ctx, set, req.GetMore(), false)
+		used, there, err := s.core.QuotaUsed(ctx, set)
 		if err != nil {
 			return nil, err
 		}

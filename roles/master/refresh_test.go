@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -290,5 +291,61 @@ func TestChangedPathsAreInUse(t *testing.T) {
 		if info, err := f.Stat(t.Context(), "/set/d0/renamed", known); err != nil || info.Length != 6 {
 			t.Errorf("%d bytes, %v", info.Length, err)
 		}
+	})
+}
+
+// More than a few names do not make the refresh list a large directory.
+func TestRefreshOfAFewFilesAmongMany(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, 1, 22_000, nil)
+		f.watch()
+		for _, p := range f.files[:20] {
+			stat(t, f.FS, p)
+		}
+		time.Sleep(refreshInterval) // in which a listing is given up
+		f.bucket.requests()
+		time.Sleep(refreshInterval * 3 / 4)
+		if lists, stats := f.bucket.requests(); lists != 0 || stats != 20 {
+			t.Errorf("20 files: %d listings, %d lookups", lists, stats)
+		}
+		h, err := f.Health(t.Context(), false)
+		if err != nil || len(h.Faults) != 1 || !strings.Contains(h.Faults[0].Problem, "4800 requests an hour") {
+			t.Errorf("%+v, %v", h, err)
+		}
+	})
+}
+
+func TestPrivateDirectoryOutlivesAnOverwrite(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, 2, 1, nil)
+		must(t, f.SetAttributes(t.Context(), "/set/d0", client.Attributes{Owner: new("ann"), Mode: new(uint32(0o700))}))
+		f.bucket.Delete("set/d0/f0")
+		f.bucket.Delete("set/d0")
+		time.Sleep(time.Second)
+		wantNames(t, f.FS, "/set", true, "d1")
+		f.bucket.Put("set/d0/f1", nil)
+		wantNames(t, f.FS, "/set", true, "d0", "d1")
+		if info := stat(t, f.FS, "/set/d0"); info.Owner != "ann" || info.Mode != 0o700 {
+			t.Errorf("owner %s, mode %o", info.Owner, info.Mode)
+		}
+	})
+}
+
+func TestRecursiveChangesReachUnlistedNames(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, 3, 1, nil)
+		must(t, f.SetAttributes(t.Context(), "/set/d0", client.Attributes{Mode: new(uint32(0o770)), Recursive: true}))
+		must(t, f.SetACL(t.Context(), "/set/d1", client.ACLModify, []client.ACLEntry{{Kind: client.ACLNamedUser, Name: "ann", Rights: 7}}, true))
+		for _, p := range f.files[:2] {
+			if mode := stat(t, f.FS, p).Mode; mode&0o070 != 0o070 {
+				t.Errorf("%s has mode %o", p, mode)
+			}
+		}
+		stat(t, f.FS, "/set/d2")
+		f.bucket.down.Store(true)
+		want(t, f.SetAttributes(t.Context(), "/set/d2", client.Attributes{Owner: new("ann"), Recursive: true}), syscall.EIO, "down")
 	})
 }

@@ -30,7 +30,11 @@ func (s *fileService) SetAcl(ctx context.Context, req *pb.SetAclPRequest) (*pb.S
 		Header: s.core.HeaderWith(o.GetCommonOptions()), Path: req.GetPath(), Action: metastore.ACLAction(action), Entries: entries, Recursive: o.GetRecursive(),
 	}
 	if !s.core.Applied(set.OpID) {
-		if _, err := s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions())); err != nil {
+		r, err := s.core.Metadata.Stat(ctx, set.Path, s.core.MaxAgeFor(set.Path, o.GetCommonOptions()))
+		if err == nil && set.Recursive {
+			err = s.loadTreeToChange(ctx, r, req)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
+	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/wire/pb"
 )
@@ -50,6 +51,9 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 	if err == nil {
 		err = setWriteType(&set, o, r)
 	}
+	if err == nil && set.Recursive {
+		err = s.loadTreeToChange(ctx, r, req)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -59,4 +63,31 @@ func (s *fileService) SetAttribute(ctx context.Context, req *pb.SetAttributePReq
 		Command:   func(h metastore.Header) writeback.Command { set.Header = h; return set },
 	})
 	return &pb.SetAttributePResponse{}, err
+}
+
+// loadTreeToChange loads all names that a recursive change of a path is to reach, and checks the caller's rights to them.
+func (s *fileService) loadTreeToChange(ctx context.Context, top metastore.Resolution, req any) error {
+	if top.Inode == nil || !top.Inode.Dir || top.Mount.ReadOnly {
+		return nil
+	}
+	trees := []string{top.Path}
+	for _, mount := range s.core.Store.Mounts() {
+		if nspath.Below(mount.Path, top.Path) {
+			if mount.ReadOnly {
+				return nil // the command is refused
+			}
+			trees = append(trees, mount.Path)
+		}
+	}
+	for _, p := range trees {
+		age := s.core.MaxAgeFor(p, nil)
+		loaded, err := s.core.Metadata.LoadTree(ctx, p, age)
+		if r, _ := s.core.Store.Resolve(p); err == nil && !loaded {
+			err = s.core.Metadata.WalkTree(ctx, r, age)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.core.Rights.Allow(ctx, req)
 }

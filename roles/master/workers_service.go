@@ -82,7 +82,7 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)
 		}
 		files, kept := s.core.Workers.Report(session, report, s.core.Now())
-		freeOrphans(stream.Context(), s.core, session, files)
+		freeOrphans(stream.Context(), s.core, session, s.orphans.addNameless(s.core.Store, files))
 		s.core.Workers.MarkPersistedOn(session, persistedOf(s.core, kept))
 		s.core.Settings.PinOn(session, files)
 		s.tellShares(session, report)

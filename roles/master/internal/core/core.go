@@ -32,6 +32,9 @@ type Options struct {
 	Sources sources.Options
 	Log     *slog.Logger
 
+	NamesMax    int64
+	NamesUnused time.Duration
+
 	ReadOnly        bool
 	SyncInterval    time.Duration
 	SyncAtStart     bool
@@ -95,7 +98,6 @@ type Core struct {
 	leadership   leadership
 	retryCache   retryCache
 	mounting     sync.RWMutex // of a read-only master: a change holds it for reading from its check on, a new mount for writing
-	quotas       quotas
 	reservations reservations
 }
 

@@ -126,3 +126,8 @@ func (co *Core) raiseFormat(ctx context.Context, format int) error {
 func (co *Core) AwaitFormat(ctx context.Context, format int) bool {
 	return co.MeetFormat(ctx, format).Refusal == ""
 }
+
+// TryFormat raises the journal to a format that all masters know, and reports whether it has that format.
+func (co *Core) TryFormat(ctx context.Context, format int) bool {
+	return co.Store.Format() >= format || co.CheckDiskSpace() == nil && co.KnowsFormat(format) && co.WantFormat(ctx, format) == nil
+}

@@ -15,6 +15,7 @@ import (
 
 func (co *Core) newSyncer() *metasync.Syncer {
 	o := metasync.Options{Store: co.Store, Leader: co, Sources: co.Sources, BlockSize: co.Options.BlockSize, Now: co.Now, Log: co.Log}
+	o.FlatMost = co.Options.NamesMax / 4
 	if co.Options.SyncAtStart {
 		o.Since = co.Started
 	}

@@ -3,7 +3,9 @@ package core
 import (
 	"context"
 	"path"
+	"slices"
 	"syscall"
+	"time"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/fserr"
@@ -105,7 +107,54 @@ func (r retainedBytes) Retained(p metastore.Part) (bool, string) { return r.work
 
 func (r retainedBytes) Unretain(file int64) {
 	r.workers.Unretain(file)
-	if _, _, err := r.store.Get(file); err == nil { // its removal was refused, and a user may have pinned it
-		r.settings.PinAll()
+	if _, at, err := r.store.Get(file); err == nil { // its removal was refused, and a user may have pinned it
+		r.settings.Repin(at)
 	}
 }
+
+// MayBeRead returns the ids of the files that a command replaces or removes, and that a mount may be reading. Mounts report open files
+// lazily, so every cached file counts, and the keeper releases those that are not open. The writer of a file has to learn that it is gone.
+func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []int64) {
+	t := co.CurrentTerm()
+	if t == nil || t.Keeper.Table.Len() == 0 || !co.KnowsFiles() {
+		return nil
+	}
+	table := t.Keeper.Table
+	add := func(n *metastore.Inode) {
+		if Persisted(*n) && !n.Weak && !table.HasWriter(n.FileNumber()) && (table.UseOf(n.FileNumber()) == sessions.Open || co.Workers.Holds(n.ID)) {
+			ids = append(ids, n.ID)
+		}
+	}
+	var dirs []metastore.File
+	check := func(name string, goes func(*metastore.Inode) bool) {
+		switch r, _ := co.Store.Resolve(nspath.Child(c.Dir, name)); { // the command refuses an invalid name
+		case r.Inode == nil || !goes(r.Inode):
+		case r.Inode.Dir:
+			dirs = append(dirs, metastore.File{Inode: *r.Inode, Path: r.Path})
+		default:
+			add(r.Inode)
+		}
+	}
+	for _, e := range c.Entries {
+		check(e.Name, func(n *metastore.Inode) bool { return !e.Same(n) })
+	}
+	for _, g := range c.Gone {
+		check(g.Name, func(n *metastore.Inode) bool { return n.ID == g.ID })
+	}
+	if len(dirs) > 0 {
+		brief, cancel := context.WithTimeout(ctx, pollWait)
+		defer cancel()
+		table.Poll(brief, "", dirs...)
+		for _, number := range table.OpenFiles() {
+			f, err := co.Store.File(number)
+			if err == nil && slices.ContainsFunc(dirs, func(dir metastore.File) bool { return nspath.Below(f.Path, dir.Path) }) {
+				add(&f.Inode)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// pollWait bounds how long a silent mount holds up a lookup.
+const pollWait = time.Second

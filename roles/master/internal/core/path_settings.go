@@ -37,6 +37,7 @@ const (
 type Settings struct {
 	core     *Core
 	changing sync.Mutex // held during a change, which begins with what there is
+	pinning  sync.Mutex // held from reading the pins to giving the orders, so that the last order is the newest
 	known    atomic.Pointer[knownSettings]
 }
 
@@ -120,6 +121,9 @@ func (p *Settings) Follow(ctx context.Context, src, dst string) {
 	src = path.Clean(src)
 	if dst != "" {
 		dst = path.Clean(dst)
+		if s := p.Current(); s.AnyPinned() && s.Of(src).Pinned != s.Of(dst).Pinned {
+			defer p.core.Go(func() { p.Repin(dst) })
+		}
 	}
 	if _, changed := p.Current().Moved(src, dst); !changed {
 		return
@@ -181,14 +185,32 @@ func (p *Settings) PinOn(session *workers.Session, files []int64) {
 	}
 }
 
-// PinAll tells all workers which of their files are pinned, and which are not.
-func (p *Settings) PinAll() {
-	settings := p.Reread()
-	for session, files := range p.core.Workers.FilesByWorker() {
-		pinned, others := p.pinnedOf(settings, files)
-		p.core.Workers.PinOn(session, pinned, others)
+// Repin tells the workers that hold files at or below a path which of them are pinned. It ends with the leadership.
+func (p *Settings) Repin(at string) {
+	t := p.core.CurrentTerm()
+	if t == nil {
+		return
 	}
+	var files []int64
+	tell := func() {
+		p.pinning.Lock()
+		defer p.pinning.Unlock()
+		settings := p.Reread()
+		for session, held := range p.core.Workers.ByHolder(files) {
+			pinned, others := p.pinnedOf(settings, held)
+			p.core.Workers.PinOn(session, pinned, others)
+		}
+		files = files[:0]
+	}
+	p.core.WalkCached(t.Ctx, at, func(_ string, n *metastore.Inode) {
+		if files = append(files, n.ID); len(files) == pinBatch {
+			tell()
+		}
+	})
+	tell()
 }
+
+const pinBatch = 10_000
 
 func (p *Settings) pinnedOf(settings pathsettings.Settings, files []int64) (pinned, others []int64) {
 	for _, id := range files {

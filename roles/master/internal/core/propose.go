@@ -64,7 +64,7 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 		co.useChanged(change.Paths)
 		t.awaitMounts(ctx, pending)
 	}
-	co.Workers.FreeFiles(result.Removed) // only now: mounts have moved on to the new versions
+	co.Workers.FreeOnHolders(result.Removed) // only now: mounts have moved on to the new versions
 	if result.Unreaped {
 		if t, err := co.Leads(); err == nil {
 			t.wakeReaper()

@@ -40,10 +40,11 @@ type Term struct {
 
 	Claims func() *claims.Table // only when it is ready
 
-	Writeback *writeback.Log
-	Keeper    *sessions.Keeper
-	Refresher *refresh.Refresher
-	Hints     *events.Hints
+	Writeback     *writeback.Log
+	Keeper        *sessions.Keeper
+	Refresher     *refresh.Refresher
+	Hints         *events.Hints
+	QueueFailures events.Failures
 }
 
 // Leads gives the leadership, once its master can answer for the namespace; until then, and if this master does not

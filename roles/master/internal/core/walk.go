@@ -44,3 +44,19 @@ func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(
 	}
 	return nil
 }
+
+// WalkCached visits the files at and below a path of which a worker holds something, until ctx ends or the store is closed.
+func (co *Core) WalkCached(ctx context.Context, p string, visit func(at string, n *metastore.Inode)) {
+	ifCached := func(at string, n *metastore.Inode) {
+		if co.Workers.Holds(n.ID) {
+			visit(at, n)
+		}
+	}
+	switch r, _ := co.Store.Resolve(p); {
+	case r.Inode == nil:
+	case r.Inode.Dir:
+		_ = co.WalkFrom(ctx, r.Inode.ID, r.Path, ifCached)
+	default:
+		ifCached(r.Path, r.Inode)
+	}
+}

@@ -25,10 +25,11 @@ func TestParse(t *testing.T) {
 	const refused = "refused"
 	for body, want := range map[string]string{
 		ofS3: "[{b d/f}]",
-		strings.Replace(ofS3, "d/f", "d/x+y%3D1", 1): "[{b d/x y=1} {b d/x+y=1} {b d/x+y%3D1}]",
-		strings.Replace(ofS3, "d/f", "100%", 1):      "[{b 100%}]",
-		strings.Replace(ofS3, "d/f", "%ff", 1):       "[{b %ff}]",
-		strings.Replace(ofS3, "d/f", "", 1):          "[]",
+		strings.Replace(ofS3, "ObjectCreated:Put", "s3:ObjectAccessed:Head", 1): "[]",
+		strings.Replace(ofS3, "d/f", "d/x+y%3D1", 1):                            "[{b d/x y=1} {b d/x+y=1} {b d/x+y%3D1}]",
+		strings.Replace(ofS3, "d/f", "100%", 1):                                 "[{b 100%}]",
+		strings.Replace(ofS3, "d/f", "%ff", 1):                                  "[{b %ff}]",
+		strings.Replace(ofS3, "d/f", "", 1):                                     "[]",
 
 		`{"EventName":"s3:ObjectRemoved:Delete","Key":"b/d/x y","Records":[{"eventSource":"minio:s3","s3":{"bucket":{"name":"b"},"object":{"key":"d%2Fx+y"}}}]}`: "[{b d/x y}]",
 
@@ -119,7 +120,7 @@ func TestHintsShareLooks(t *testing.T) {
 			switch looks[p]++; {
 			case p == "/busy" && looks[p] < 3:
 				return ErrBusy
-			case p == "/fails":
+			case p == "/fails", p == "/flaky" && looks[p] < 3:
 				return errors.New("down")
 			}
 			return nil
@@ -129,10 +130,16 @@ func TestHintsShareLooks(t *testing.T) {
 		go h.Run(ctx)
 		time.Sleep(time.Second / 2)
 		h.Add([]Key{{"b", "twice"}, {"b", "twice"}})
+		if err := h.Apply(ctx, []Key{{"b", "flaky"}}); err != nil {
+			t.Errorf("a look that succeeds in the end: %v", err)
+		}
+		if err := h.Apply(ctx, []Key{{"b", "fails"}}); err == nil {
+			t.Error("a key counts as applied though all its looks have failed")
+		}
 		time.Sleep(time.Minute)
 		stop()
 		synctest.Wait()
-		if got := fmt.Sprint(looks); got != "map[/busy:3 /fails:1 /once:1 /twice:2]" {
+		if got := fmt.Sprint(looks); got != "map[/busy:3 /fails:10 /flaky:3 /once:1 /twice:2]" {
 			t.Errorf("looks: %s", got)
 		}
 		many := make([]Key, mostHints+1)
@@ -185,6 +192,7 @@ func TestQueueKeepsWhatWasNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &memoryQueue{bodies: []string{ofS3, "foreign"}, down: true}
 		unopenable, full, named := true, true, "queue"
+		var failures Failures
 		go Queues{
 			Mounts: table{{ID: 1}}.Mounts, Log: slog.New(slog.DiscardHandler),
 			Source: func(metastore.Mount) (_ string, options map[string]string) {
@@ -201,7 +209,8 @@ func TestQueueKeepsWhatWasNotTaken(t *testing.T) {
 				})
 				return queue, err
 			},
-			Take: func([]Key) (err error) {
+			Failures: &failures,
+			Apply: func(context.Context, []Key) (err error) {
 				q.with(func() {
 					if full {
 						err = errFull
@@ -220,6 +229,9 @@ func TestQueueKeepsWhatWasNotTaken(t *testing.T) {
 		} {
 			q.with(step.change)
 			time.Sleep(2 * mostPause)
+			if failing := failures.ByMount(); (len(failing) > 0) != (i < 2) {
+				t.Errorf("step %d: failing: %v", i, failing)
+			}
 			q.with(func() {
 				if len(q.bodies) != step.left || q.closed != step.closed {
 					t.Errorf("step %d: the queue has %q; closed: %v", i, q.bodies, q.closed)

@@ -16,6 +16,7 @@ const (
 	mostHints   = 100_000
 	looksAtOnce = 8 // leaves half of a source's calls to its users
 	busyPause   = 100 * time.Millisecond
+	mostTries   = 10 // of a look that fails, with pauses that double from a second on
 )
 
 // ErrBusy is what [Options.Look] returns to be called again a little later.
@@ -48,32 +49,77 @@ type Hints struct {
 	mu struct {
 		sync.Mutex
 		order []string
-		again map[string]bool // has all paths that wait or are being looked at; true: no look has begun since the last hint
+		paths map[string]*hint // all that wait or are being looked at
 	}
+}
+
+// hint is the state of one path.
+type hint struct {
+	next     *outcome // of the look that begins next; nil: none is needed
+	current  *outcome // of the one that is under way
+	failures int
+}
+
+// outcome is the result of one look.
+type outcome struct {
+	done  chan struct{}
+	retry *outcome // if it has failed and is repeated
+	err   error
 }
 
 // NewHints returns an empty set of hints.
 func NewHints(o Options) *Hints {
 	h := &Hints{options: o, wake: make(chan struct{}, 1)}
-	h.mu.again = map[string]bool{}
+	h.mu.paths = map[string]*hint{}
 	return h
 }
 
 // Add takes hints. It fails if too many are waiting, and the sender should then repeat them.
 func (h *Hints) Add(keys []Key) error {
+	_, err := h.add(keys)
+	return err
+}
+
+// Apply is Add that returns when the namespace has what the looks have found.
+func (h *Hints) Apply(ctx context.Context, keys []Key) error {
+	looks, err := h.add(keys)
+	for err == nil && len(looks) > 0 {
+		select {
+		case <-looks[0].done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if o := looks[0]; o.retry != nil {
+			looks[0] = o.retry
+		} else {
+			looks, err = looks[1:], o.err
+		}
+	}
+	return err
+}
+
+func (h *Hints) add(keys []Key) (looks []*outcome, err error) {
 	paths := pathsOf(keys, h.options.Namespace)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, p := range paths {
-		if _, known := h.mu.again[p]; !known {
-			if len(h.mu.again) >= mostHints {
-				return errFull
+		if h.mu.paths[p] == nil {
+			if len(h.mu.paths) >= mostHints {
+				return nil, errFull
 			}
+			h.mu.paths[p] = &hint{}
 			h.enqueueLocked(p)
 		}
-		h.mu.again[p] = true
+		looks = append(looks, h.mu.paths[p].request())
 	}
-	return nil
+	return looks, nil
+}
+
+func (x *hint) request() *outcome {
+	if x.next == nil {
+		x.next = &outcome{done: make(chan struct{})}
+	}
+	return x.next
 }
 
 // pathsOf returns all paths at which the namespace shows keys.
@@ -113,22 +159,10 @@ func (h *Hints) Run(ctx context.Context) {
 	for range looksAtOnce {
 		running.Go(func() {
 			for p, ok := h.next(ctx); ok; p, ok = h.next(ctx) {
-				h.look(ctx, p)
+				h.finish(ctx, p, h.options.Look(ctx, p))
 			}
 		})
 	}
-}
-
-func (h *Hints) look(ctx context.Context, p string) {
-	err := h.options.Look(ctx, p)
-	if err == ErrBusy {
-		time.AfterFunc(busyPause, func() { h.finish(p, true) })
-		return
-	}
-	if err != nil && ctx.Err() == nil {
-		h.options.Log.Warn("cannot look at the key of a bucket event", "path", p, "err", err)
-	}
-	h.finish(p, false)
 }
 
 // next waits for a path to look at. ok is false when ctx has ended.
@@ -152,18 +186,42 @@ func (h *Hints) pop() (p string, ok bool) {
 		return "", false
 	}
 	p, h.mu.order = h.mu.order[0], h.mu.order[1:]
-	if h.mu.again[p] = false; len(h.mu.order) > 0 {
+	x := h.mu.paths[p]
+	if x.current, x.next = x.next, nil; len(h.mu.order) > 0 {
 		h.signal()
 	}
 	return p, true
 }
 
-func (h *Hints) finish(p string, repeat bool) {
+// finish records the result of a look, and schedules the next one if that is needed.
+func (h *Hints) finish(ctx context.Context, p string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if repeat || h.mu.again[p] {
+	x, wait := h.mu.paths[p], time.Duration(0)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		x.failures = 0
+	case err == ErrBusy:
+		wait = busyPause
+	case x.failures+1 < mostTries:
+		wait = min(leastPause<<x.failures, mostPause)
+		x.failures++
+	default:
+		h.options.Log.Warn("cannot look at the key of a bucket event", "path", p, "err", err)
+	}
+	x.current.err = err
+	defer close(x.current.done)
+	switch {
+	case wait > 0:
+		x.current.retry = x.request()
+		time.AfterFunc(wait, func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			h.enqueueLocked(p)
+		})
+	case x.next != nil:
 		h.enqueueLocked(p)
-	} else {
-		delete(h.mu.again, p)
+	default:
+		delete(h.mu.paths, p)
 	}
 }

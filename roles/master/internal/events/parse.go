@@ -29,6 +29,7 @@ type notification struct {
 
 type record struct {
 	EventSource string
+	EventName   string
 	S3          *object
 	COS         *struct {
 		COSBucket struct{ Name, AppID string }
@@ -63,6 +64,7 @@ func Parse(body []byte) ([]Key, error) {
 	var keys []Key
 	for _, r := range n.Records {
 		switch {
+		case strings.Contains(r.EventName, "ObjectAccessed:"): // a read, such as the HEAD that answers an event
 		case r.S3 != nil && r.EventSource == "minio:s3": // it always escapes, slashes included
 			keys = append(keys, spellings(r.S3.Bucket.Name, r.S3.Object.Key)[0])
 		case r.S3 != nil:

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"goosefs/metastore"
@@ -14,8 +15,9 @@ import (
 
 const (
 	receiversEach = 4
-	mountsEvery   = time.Second // between two looks at the mounts
-	leastPause    = time.Second // after a failure
+	applyWithin   = 10 * time.Second // or the queue delivers the message again
+	mountsEvery   = time.Second      // between two looks at the mounts
+	leastPause    = time.Second      // after a failure
 	mostPause     = 30 * time.Second
 	emptyEvery    = 250 * time.Millisecond // bounds the requests to a queue that answers at once without a message
 )
@@ -27,8 +29,10 @@ type Queues struct {
 	Source func(metastore.Mount) (uri string, options map[string]string)
 	// Open returns nil if the options name no queue.
 	Open func(uri string, options map[string]string) (ufs.EventQueue, error)
-	Take func([]Key) error
-	Log  *slog.Logger
+	// Apply returns nil once the namespace has the present state of the keys.
+	Apply    func(context.Context, []Key) error
+	Failures *Failures
+	Log      *slog.Logger
 }
 
 // subscription is the receivers of one mount.
@@ -54,7 +58,7 @@ func (q Queues) Run(ctx context.Context) {
 			}
 			own, stop := context.WithCancel(ctx)
 			current[m.ID] = subscription{options, stop}
-			running.Go(func() { q.subscribe(own, uri, options, q.Log.With("mount", m.Path)) })
+			running.Go(func() { q.subscribe(own, m.Path, uri, options) })
 		}
 		for _, s := range former {
 			s.stop()
@@ -62,14 +66,18 @@ func (q Queues) Run(ctx context.Context) {
 	}
 }
 
-func (q Queues) subscribe(ctx context.Context, uri string, options map[string]string, log *slog.Logger) {
+func (q Queues) subscribe(ctx context.Context, mount, uri string, options map[string]string) {
+	log, state := q.Log.With("mount", mount), q.Failures.add(mount)
+	defer q.Failures.queues.Delete(state)
 	queue, err := q.Open(uri, options)
 	for ; err != nil; queue, err = q.Open(uri, options) {
 		log.Warn("cannot open the queue of bucket events", "err", err)
+		state.receive.Store(new(err))
 		if !sleep.For(ctx, mostPause) {
 			return
 		}
 	}
+	state.receive.Store(nil)
 	if queue == nil {
 		return
 	}
@@ -77,14 +85,14 @@ func (q Queues) subscribe(ctx context.Context, uri string, options map[string]st
 	var receivers sync.WaitGroup
 	defer receivers.Wait()
 	for range receiversEach {
-		receivers.Go(func() { q.keepReceiving(ctx, queue, log) })
+		receivers.Go(func() { q.keepReceiving(ctx, queue, state, log) })
 	}
 }
 
-func (q Queues) keepReceiving(ctx context.Context, queue ufs.EventQueue, log *slog.Logger) {
+func (q Queues) keepReceiving(ctx context.Context, queue ufs.EventQueue, state *queueState, log *slog.Logger) {
 	for wait := leastPause; ctx.Err() == nil; {
 		began := time.Now()
-		n, err := q.receive(ctx, queue, log)
+		n, err := q.receive(ctx, queue, state, log)
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot receive bucket events", "err", err)
 			sleep.For(ctx, wait)
@@ -97,26 +105,64 @@ func (q Queues) keepReceiving(ctx context.Context, queue ufs.EventQueue, log *sl
 	}
 }
 
-// receive takes one batch, and returns its size. A message that is no notification may be another program's, so it stays in the queue.
-func (q Queues) receive(ctx context.Context, queue ufs.EventQueue, log *slog.Logger) (int, error) {
+// receive takes one batch, deletes the messages that have been applied, and returns their number. A message that is no notification
+// may be another program's, so it stays in the queue.
+func (q Queues) receive(ctx context.Context, queue ufs.EventQueue, state *queueState, log *slog.Logger) (int, error) {
 	messages, err := queue.Receive(ctx)
-	if err != nil {
+	if state.receive.Store(new(err)); err != nil {
 		return 0, err
 	}
-	var taken []ufs.EventMessage
-	for _, m := range messages {
+	applying, cancel := context.WithTimeout(ctx, applyWithin)
+	defer cancel()
+	var looks sync.WaitGroup
+	applied := make([]bool, len(messages))
+	for i, m := range messages {
 		keys, err := Parse([]byte(m.Body))
 		if err != nil {
 			log.Warn("leaving a message in the queue of bucket events", "err", err)
 			continue
 		}
-		if err := q.Take(keys); err != nil { // the queue delivers all of them again
-			return 0, err
-		}
-		taken = append(taken, m)
+		looks.Go(func() { applied[i] = q.Apply(applying, keys) == nil })
 	}
-	if len(taken) == 0 {
+	looks.Wait()
+	var done []ufs.EventMessage
+	for i, m := range messages {
+		if applied[i] {
+			done = append(done, m)
+		}
+	}
+	if len(done) == 0 {
 		return 0, nil
 	}
-	return len(taken), queue.Delete(ctx, taken)
+	err = queue.Delete(ctx, done)
+	state.delete.Store(&err)
+	return len(done), err
+}
+
+// Failures records which queues fail. The zero value is ready.
+type Failures struct {
+	queues sync.Map // from *queueState to the path of its mount
+}
+
+// queueState has the results of the last calls to a queue.
+type queueState struct{ receive, delete atomic.Pointer[error] }
+
+func (f *Failures) add(mount string) *queueState {
+	state := &queueState{}
+	f.queues.Store(state, mount)
+	return state
+}
+
+// ByMount returns the errors of the failing queues, by the paths of their mounts.
+func (f *Failures) ByMount() map[string]error {
+	failing := map[string]error{}
+	for key, mount := range f.queues.Range {
+		state := key.(*queueState)
+		for _, err := range []*error{state.delete.Load(), state.receive.Load()} {
+			if err != nil && *err != nil {
+				failing[mount.(string)] = *err
+			}
+		}
+	}
+	return failing
 }

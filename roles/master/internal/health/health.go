@@ -27,6 +27,8 @@ type Leader struct {
 	Probe func(context.Context, metastore.Mount) error
 	// AtRisk maps each file whose only copy is on a worker that cannot serve it to that worker's address.
 	AtRisk func() map[int64]string
+	// Following describes the queues of events and the background refresh.
+	Following func() Following
 	// Changes counts the commands that this master has committed.
 	Changes func() int64
 	// Go runs work in the background. Its context ends with the master.
@@ -54,7 +56,9 @@ func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest)
 	if req.GetProbeSources() {
 		s.sources.await(ctx, s.leader.Mounts())
 	}
-	return s.Report(), ctx.Err()
+	report := s.Report()
+	report.Faults = append(report.Faults, s.leader.Following().hints()...)
+	return report, ctx.Err()
 }
 
 // Report lists the faults without waiting. It starts a probe of each source that has failed, so that a repair shows in a later report.
@@ -62,7 +66,7 @@ func (s *Service) Report() *clusterpb.HealthReport {
 	workers, mounts, atRisk := s.leader.Workers(), s.leader.Mounts(), s.leader.AtRisk()
 	return &clusterpb.HealthReport{FilesAtRisk: int64(len(atRisk)), Changes: s.leader.Changes(), Faults: slices.Concat(
 		riskFaults(atRisk), workerFaults(workers), sourceFaults(mounts, s.sources.failing(mounts), workers), s.proxies.faults(time.Now()),
-		slowMountFaults(s.leader.Sessions()),
+		slowMountFaults(s.leader.Sessions()), s.leader.Following().faults(),
 	)}
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/forget"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sources"
@@ -29,6 +30,7 @@ const (
 // LoadTree makes sure that all below p in its mount is known, no older than max, by one listing for all who ask at the same time.
 // That ends when all have left. loaded is false if p's directories are better listed one by one.
 func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded bool, err error) {
+	l.Uses.HoldUntil(ctx, path.Clean(p), forget.Tree)
 	r, err := l.Stat(ctx, p, min(max, AnyAge))
 	if err != nil || r.Mount.ID == 0 || r.Inode == nil || !r.Inode.Dir || NotInUFS(*r.Inode) || r.Unstored || len(r.Mount.Intents) > 0 {
 		return false, err
@@ -58,11 +60,13 @@ func (l *Syncer) LoadTree(ctx context.Context, p string, max MaxAge) (loaded boo
 		}
 		return err
 	})
-	if errno := fserr.Errno(err); Outdated(err) || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
+	if errno := fserr.Errno(err); Outdated(err) || errors.Is(err, errTreeTooLarge) || errno == syscall.ENOENT || errno == syscall.ENOTDIR {
 		return false, nil // one by one, each is compared with what it is by now
 	}
 	return err == nil, err
 }
+
+var errTreeTooLarge = errors.New("the tree is too large to be loaded at once")
 
 // knownTree counts what is known below a directory, itself included.
 type knownTree struct {
@@ -143,6 +147,7 @@ type listedDirectory struct {
 
 // syncFlat lists all that is below r at once.
 func (l *Syncer) syncFlat(ctx context.Context, src *sources.Source, r metastore.Resolution) error {
+	defer l.Uses.Hold(ctx, r.Path, forget.Tree)()
 	look, err := l.leader.Look(ctx, r.Path)
 	if err != nil {
 		return err
@@ -161,9 +166,14 @@ func (l *Syncer) syncFlat(ctx context.Context, src *sources.Source, r metastore.
 			return nil
 		}
 		t.ufs = u
+		left := l.flatMost
 		for info, err := range flat.ListAll(ctx, r.Rel) {
 			if err != nil {
 				return err
+			}
+			if left--; left == 0 {
+				refused = errTreeTooLarge
+				return nil
 			}
 			t.add(info)
 			if t.kept >= treeBatch {

@@ -2,6 +2,7 @@ package metasync
 
 import (
 	"context"
+	"path"
 	"time"
 
 	"goosefs/metastore"
@@ -13,6 +14,7 @@ import (
 func (l *Syncer) needOf(r metastore.Resolution, max MaxAge) syncNeed {
 	max = max.in(r.Mount)
 	r, now := l.atStart.outdate(r), l.now()
+	l.Uses.Note(path.Dir(r.Path))
 	if t := l.refreshing(max); t != nil {
 		r = t.UseName(r, time.Duration(max), now)
 	}
@@ -23,6 +25,7 @@ func (l *Syncer) needOf(r metastore.Resolution, max MaxAge) syncNeed {
 func (l *Syncer) mustList(r metastore.Resolution, max MaxAge) bool {
 	max = max.in(r.Mount)
 	r, now := l.atStart.outdate(r), l.now()
+	l.Uses.Note(r.Path)
 	if t := l.refreshing(max); t != nil {
 		r = t.UseListing(r, time.Duration(max), now)
 	}
@@ -95,4 +98,21 @@ func (r refreshLoader) LoadPath(ctx context.Context, p string, since time.Time) 
 
 func (r refreshLoader) LoadDirectory(ctx context.Context, p string, since time.Time) error {
 	return r.sync.share(ctx, "list "+p, since, func(ctx context.Context) error { return r.sync.syncDirectory(ctx, p) })
+}
+
+// BeginListing is called before a directory is listed for a client, and abandoned if that stops reading. Mounts try a listing when a program
+// opens several names, and give up if it is long. That must not have the refresh list a large directory in every round.
+func (l *Syncer) BeginListing(p string, max MaxAge) (abandoned func()) {
+	t := l.refreshing(max)
+	if t == nil {
+		return func() {}
+	}
+	if r, _ := l.store.Resolve(p); r.Inode != nil && t.Listed(r.Inode.ID) {
+		return func() {}
+	}
+	return func() {
+		if r, _ := l.store.Resolve(p); r.Inode != nil && t.Unlist(r.Inode.ID) {
+			l.leader.Push([]string{r.Path})
+		}
+	}
 }

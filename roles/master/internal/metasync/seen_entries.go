@@ -2,8 +2,10 @@ package metasync
 
 import (
 	"context"
+	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/writeback"
 	"goosefs/ufs"
 )
@@ -37,14 +39,17 @@ func (s *seenEntries) keep(name string) {
 }
 
 // lacks says whether a listing that began at ms has shown that the child is gone.
-func (s *seenEntries) lacks(c *metastore.Inode, ms int64) bool {
-	return c.Persistence == metastore.Persisted && c.MountID == 0 && c.CreateTime < ms && (c.Dir || c.SyncTime < ms) && !s.names[c.Name]
+func (s *seenEntries) lacks(c *metastore.Inode, ms int64, now time.Time) bool {
+	before := func(t int64) bool { return t < ms || t > ms && refresh.InFuture(t, now) }
+	return c.Persistence == metastore.Persisted && c.MountID == 0 && before(c.CreateTime) && (c.Dir || before(c.SyncTime)) && !s.names[c.Name]
 }
 
 // headAfter is the header of a listing of dir that begins now. Its time is later than that of the listing before.
 func (l *Syncer) headAfter(dir *metastore.Inode) metastore.Header {
 	h := l.leader.Header()
-	h.Time = max(h.Time, dir.SyncTime+1)
+	if !refresh.InFuture(dir.SyncTime, l.now()) {
+		h.Time = max(h.Time, dir.SyncTime+1)
+	}
 	return h
 }
 
@@ -62,7 +67,7 @@ func (l *Syncer) finish(ctx context.Context, look *writeback.Look, r metastore.R
 			return err
 		}
 		for i := range children {
-			if c := &children[i]; !here[c.Name] && seen.lacks(c, last.Time) {
+			if c := &children[i]; !here[c.Name] && seen.lacks(c, last.Time, l.now()) {
 				last.Gone = append(last.Gone, metastore.Gone{Name: c.Name, ID: c.ID})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/forget"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/nspath"
 	"goosefs/roles/master/internal/sources"
@@ -26,7 +27,8 @@ const Tries = 8
 // Stat resolves p, after a look into the under file system where that is needed.
 func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Resolution, error) {
 	since := max.since(time.Now())
-	asked := ""
+	asked, held := "", false
+	l.Uses.Touch(ctx, path.Dir(path.Clean(p)))
 	for {
 		r, err := l.store.Resolve(p)
 		if err != nil {
@@ -40,6 +42,11 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		// Each turn looks up one more component of the path, or learns that it is not there.
 		if what == upToDate || len(target) <= len(asked) {
 			return r, nil
+		}
+		if !held { // the directories that each turn relies on
+			held = true
+			defer l.Uses.Hold(ctx, path.Dir(r.Path), forget.Ancestors)()
+			continue
 		}
 		asked = target
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, AnyAge, l.now()) == upToDate }
@@ -120,6 +127,12 @@ func (l *Syncer) listingValid(before, r metastore.Resolution, max MaxAge) bool {
 
 // List makes sure that the children of the directory r are known, no older than max. It returns what r is afterwards.
 func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (metastore.Resolution, error) {
+	if r.Inode != nil && r.Inode.Dir {
+		l.Uses.HoldUntil(ctx, r.Path, forget.Entries)
+		if now, err := l.store.Resolve(r.Path); err == nil && now.Inode != nil && now.Inode.ID == r.Inode.ID { // entries may have been forgotten
+			r = now
+		}
+	}
 	if !l.mustList(r, max) {
 		return r, nil
 	}
@@ -226,6 +239,7 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	if err := look.Confirm(ctx, r, &c); err != nil {
 		return err
 	}
+	l.prepareLoad(ctx, r, &c)
 	var result *metastore.Result
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
@@ -241,15 +255,28 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	if err != nil || result.Changed == 0 {
 		return err
 	}
-	if r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed) > 0 {
+	if r.Inode.ChildrenLoaded || len(c.Gone) > 0 || len(result.Removed)+len(c.Retain) > 0 {
 		paths = append(paths, r.Path)
 	}
 	l.leader.Push(paths)
 	return nil
 }
 
+// prepareLoad has a command keep the rights and the readers of what it removes, if all masters can do that.
+func (l *Syncer) prepareLoad(ctx context.Context, dir metastore.Resolution, c *metastore.LoadEntries) {
+	var read []int64
+	if dir.Inode.Children > 0 {
+		read = l.leader.MayBeRead(ctx, *c)
+	}
+	if l.store.Format() >= metastore.MirrorFormat || len(read)+len(c.Gone) > 0 && l.leader.TryFormat(ctx, metastore.MirrorFormat) {
+		src, err := l.sources.Get(dir.Mount)
+		c.Retain, c.SourceRights = read, err == nil && !src.Flat()
+	}
+}
+
 // syncDirectory lists the directory p in the under file system and brings it into the namespace.
 func (l *Syncer) syncDirectory(ctx context.Context, p string) error {
+	defer l.Uses.Hold(ctx, p, forget.Entries)()
 	absent := false // its listing has said so. If its lookup still finds it, it is empty: some stores keep the prefix of deleted versions
 	for range Tries {
 		r, err := l.trySyncDirectory(ctx, p, absent)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/forget"
 	"goosefs/roles/master/internal/refresh"
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
@@ -35,6 +36,10 @@ type Leader interface {
 	KnowsFormat(format int) bool
 	AwaitFormat(ctx context.Context, format int) bool
 	CheckDiskSpace() error
+	// TryFormat raises the journal to a format if it can, and reports whether it has that.
+	TryFormat(ctx context.Context, format int) bool
+	// MayBeRead returns the files that a command would take from programs which read them, see [metastore.LoadEntries.Retain].
+	MayBeRead(ctx context.Context, c metastore.LoadEntries) []int64
 
 	// Look begins a look at entries of a directory, see [writeback.Look].
 	Look(ctx context.Context, dir string) (*writeback.Look, error)
@@ -46,6 +51,7 @@ type Options struct {
 	Leader    Leader
 	Sources   *sources.Pool
 	BlockSize int64     // of the files that are found
+	FlatMost  int64     // entries after which the listing of a tree is given up, so that they can be forgotten directory by directory
 	Since     time.Time // if set, nothing from before it is fresh
 	Now       func() time.Time
 	Log       *slog.Logger
@@ -61,12 +67,16 @@ type Syncer struct {
 	log       *slog.Logger
 	flights   *flights
 	atStart   startSync
+	flatMost  int64
+
+	// Uses protects the names that callers rely on from being forgotten.
+	Uses forget.Uses
 }
 
 // New returns a Syncer.
 func New(o Options) *Syncer {
 	return &Syncer{
-		store: o.Store, leader: o.Leader, sources: o.Sources, blockSize: o.BlockSize, now: o.Now, log: o.Log, flights: newFlights(), atStart: startSync{since: o.Since},
+		store: o.Store, leader: o.Leader, sources: o.Sources, blockSize: o.BlockSize, now: o.Now, log: o.Log, flights: newFlights(), atStart: startSync{since: o.Since}, flatMost: o.FlatMost,
 	}
 }
 

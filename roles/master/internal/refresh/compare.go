@@ -178,9 +178,13 @@ func (c *comparison) compareDirectory(ctx context.Context, d directory) error {
 	case !d.listed():
 		return c.compareNames(ctx, dir, d.names)
 	}
-	l := c.open(dir, "")
+	l, entries, tooLarge := c.open(dir, ""), int64(0), false
 	err = c.Loader.Read(ctx, c.mount, func(ctx context.Context, u ufs.UFS) error {
 		for info, err := range u.List(ctx, dir.Rel) {
+			if entries++; !d.whole && entries > int64(len(d.names))*page {
+				tooLarge = true
+				return nil
+			}
 			if err == nil {
 				err = l.add(ctx, u, info)
 			}
@@ -190,6 +194,13 @@ func (c *comparison) compareDirectory(ctx context.Context, d directory) error {
 		}
 		return c.finish(ctx, u, l)
 	})
+	if tooLarge {
+		c.table.noteEntries(d.id, 2*entries, false) // so that the next try takes twice the names
+		return c.compareNames(ctx, dir, d.names)
+	}
+	if err == nil {
+		c.table.noteEntries(d.id, entries, true)
+	}
 	if absent(err) {
 		l.all = true
 		c.changed = append(c.changed, l)
@@ -205,7 +216,7 @@ func (c *comparison) compareNames(ctx context.Context, dir metastore.Resolution,
 		if err != nil {
 			return err
 		}
-		if exempt(r) || r.Inode != nil && r.Inode.SyncTime >= c.began.Add(-2*tick).UnixMilli() {
+		if exempt(r) || r.Inode != nil && r.Inode.SyncTime >= c.began.Add(-2*tick).UnixMilli() && !InFuture(r.Inode.SyncTime, time.Now()) {
 			continue
 		}
 		same, err := c.lookUp(ctx, dir, r)

@@ -24,15 +24,15 @@ type directory struct {
 
 	path     string
 	mount    metastore.Mount
-	children int64 // that are known
-	loaded   bool  // all are
+	children int64 // that its source is known to have
+	loaded   bool  // it has no more
 }
 
 func pages(entries int64) int64 { return entries/page + 1 }
 
 // listed reports whether the directory is compared by its listing, and not name by name.
 func (d directory) listed() bool {
-	return d.whole || d.loaded && pages(d.children) < int64(len(d.names))
+	return d.whole || (d.loaded || len(d.names) > fewNames) && pages(d.children) < int64(len(d.names))
 }
 
 // cost is how many requests compare the directory alone.

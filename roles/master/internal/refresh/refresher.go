@@ -99,8 +99,9 @@ func (r *Refresher) startDue(ctx context.Context, running *sync.WaitGroup) (more
 	used, more := r.due(time.Now(), keep)
 	for _, dirs := range r.byMount(used) {
 		mount := dirs[0].mount
-		for _, t := range plan(dirs, r.options.Loader.Flat(mount), r.sizeOf) {
-			r.begin(t.dirs)
+		flat := r.options.Loader.Flat(mount)
+		for _, t := range plan(dirs, flat, r.sizeOf) {
+			r.begin(t, flat)
 			running.Go(func() { r.perform(ctx, mount, t) })
 		}
 	}
@@ -116,7 +117,10 @@ func (r *Refresher) byMount(used []directory) map[int64][]directory {
 			r.forget(d.id)
 			continue
 		}
-		d.path, d.mount, d.children, d.loaded = at.Path, at.Mount, at.Inode.Children, at.Inode.ChildrenLoaded
+		d.path, d.mount, d.children = at.Path, at.Mount, max(d.children, at.Inode.Children)
+		if at.Inode.ChildrenLoaded {
+			d.children, d.loaded = at.Inode.Children, true
+		}
 		mounts[at.Mount.ID] = append(mounts[at.Mount.ID], d)
 	}
 	return mounts

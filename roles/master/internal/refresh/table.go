@@ -10,8 +10,12 @@ import (
 	"goosefs/metastore"
 )
 
-// fewNames is how many names of a directory are followed one by one. With more, all of the directory is in use.
-const fewNames = 16
+// The names of a directory are followed one by one while that takes fewer requests than its listing, or they are few. With more, all of
+// the directory is in use. Where its size is not known, a comparison lists as much as the names would cost, and so finds out.
+const (
+	fewNames  = 16
+	mostNames = 1024
+)
 
 // Table records which directories are in use, and when they were last found unchanged.
 //
@@ -39,6 +43,11 @@ type usage struct {
 	urgent  bool                // a caller has waited for it
 	running bool
 	retryAt time.Time // after a failure
+
+	entries  int64   // that its source is known to have
+	counted  bool    // it has no more
+	bucket   string  // the path of its mount, if that is a bucket
+	requests float64 // its part of the last comparison
 }
 
 type nameTime struct{ used, checked time.Time }
@@ -91,6 +100,7 @@ func (t *Table) UseListing(r metastore.Resolution, age time.Duration, now time.T
 	}
 	n := *r.Inode
 	n.SyncTime = t.use(n.ID, "", n.SyncTime, age, now)
+	t.noteEntries(n.ID, n.Children, true)
 	r.Inode = &n
 	return r
 }
@@ -100,6 +110,9 @@ func (t *Table) use(dir int64, name string, synced int64, age time.Duration, now
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u := t.usageLocked(dir, age)
+	if InFuture(synced, now) {
+		synced = 0
+	}
 	known := latest(time.UnixMilli(synced), u.checked, u.names[name].checked)
 	late := now.Sub(known) >= age
 	kept := !u.oldest.IsZero() && !known.Before(u.oldest) && u.age <= age
@@ -133,6 +146,11 @@ func (t *Table) usageLocked(dir int64, age time.Duration) *usage {
 
 func (u *usage) inUse() bool { return !u.whole.IsZero() || len(u.names) > 0 }
 
+// tooMany reports whether so many names are better compared by a listing.
+func (u *usage) tooMany(names int) bool {
+	return names > mostNames || names > fewNames && u.counted && int64(names) > pages(u.entries)
+}
+
 func (u *usage) note(name string, age time.Duration, known, now time.Time) {
 	if !u.inUse() {
 		u.age = age
@@ -142,7 +160,7 @@ func (u *usage) note(name string, age time.Duration, known, now time.Time) {
 	switch {
 	case name == "":
 		u.whole = now
-	case !has && len(u.names) == fewNames:
+	case !has && u.tooMany(len(u.names)+1):
 		u.whole, u.names = now, nil
 	default:
 		if u.names == nil {
@@ -208,7 +226,7 @@ func (t *Table) due(now time.Time, keep time.Duration) (used []directory, more b
 }
 
 func (u *usage) directory(id int64, now time.Time) directory {
-	d := directory{id: id, age: u.age, whole: !u.whole.IsZero(), urgent: u.urgent}
+	d := directory{id: id, age: u.age, whole: !u.whole.IsZero(), urgent: u.urgent, children: u.entries, loaded: u.counted}
 	d.due = !now.Add(period(u.age)/4).Before(u.dueAt()) && !now.Before(u.retryAt) // a little early, so that neighbours go together
 	if !d.whole {
 		d.names = slices.Sorted(maps.Keys(u.names))
@@ -216,13 +234,64 @@ func (u *usage) directory(id int64, now time.Time) directory {
 	return d
 }
 
-// begin notes that the comparison of directories has been started.
-func (t *Table) begin(dirs []directory) {
+// begin notes that a task has been started, in a bucket or elsewhere.
+func (t *Table) begin(k task, bucket bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, d := range dirs {
-		t.mu.dirs[d.id].running = true
+	for _, d := range k.dirs {
+		u := t.mu.dirs[d.id]
+		if u.running, u.requests = true, float64(d.cost()); k.limit > 0 {
+			u.requests = float64(pages(k.expected)) / float64(len(k.dirs))
+		}
+		if bucket {
+			u.bucket = d.mount.Path
+		}
+		if d.loaded {
+			u.entries, u.counted = d.children, true
+		}
 	}
+}
+
+// noteEntries records how many entries the source has of a directory: all, or at least.
+func (t *Table) noteEntries(dir, entries int64, all bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if u := t.mu.dirs[dir]; u != nil {
+		u.entries, u.counted = entries, all
+	}
+}
+
+// RequestsAnHour estimates what the directories in use cost, by the paths of the mounts of buckets.
+func (t *Table) RequestsAnHour() map[string]float64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rates := map[string]float64{}
+	for _, u := range t.mu.dirs {
+		if u.bucket != "" && u.inUse() {
+			rates[u.bucket] += u.requests / period(u.age).Hours()
+		}
+	}
+	return rates
+}
+
+// Listed reports whether all of a directory is in use.
+func (t *Table) Listed(dir int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.dirs[dir] != nil && !t.mu.dirs[dir].whole.IsZero()
+}
+
+// Unlist takes [Table.UseListing] back if the directory is large, and reports whether it did. Clients must then drop what they keep of it.
+func (t *Table) Unlist(dir int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	u := t.mu.dirs[dir]
+	if u == nil || u.whole.IsZero() || pages(u.entries) <= fewNames {
+		return false
+	}
+	u.whole = time.Time{}
+	u.expire(time.Time{})
+	return true
 }
 
 // end notes the end of a comparison that began at a time. Directories that it has not reached stay due, unless it has failed.
@@ -297,3 +366,6 @@ func (t *Table) noteSize(tree string, entries int64) {
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// InFuture reports whether a time of the namespace is from a clock that was ahead. Such a time counts as long ago.
+func InFuture(ms int64, now time.Time) bool { return ms > now.Add(time.Second).UnixMilli() }

@@ -126,3 +126,10 @@ func (t *Table) onlySessionLocked(client string) *session {
 	}
 	return nil
 }
+
+// Concerns reports whether a mount may have cached something at or below a path.
+func (t *Table) Concerns(p string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.concernedLocked([]string{p}, nil)) > 0
+}

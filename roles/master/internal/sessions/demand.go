@@ -133,3 +133,10 @@ func (t *Table) demandLocked(ctx context.Context, asked map[*session]bool, d *cl
 	}
 	return open.declined
 }
+
+// HasWriter reports whether a mount has registered to write a file.
+func (t *Table) HasWriter(number int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.writing[number]) > 0
+}

@@ -66,7 +66,7 @@ type Workers interface {
 	OrderOn(worker int64, o *clusterpb.WorkerOrders) bool
 	// CacheOn has the worker that would be asked for a small file keep its bytes.
 	CacheOn(file *clusterpb.FileSource)
-	MarkPersisted(files []int64)
+	MarkPersistedOnHolders(files []int64)
 }
 
 // Options are what a Log is made of.

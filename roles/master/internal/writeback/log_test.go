@@ -99,7 +99,7 @@ func (s *stand) UseSource(_ metastore.Mount, do func(ufs.UFS) error) error { ret
 func (s *stand) PutLost(*metastore.Record) bool                            { return true }
 func (s *stand) Uploaders() map[int64]bool                                 { return nil }
 func (s *stand) CacheOn(*clusterpb.FileSource)                             {}
-func (s *stand) MarkPersisted([]int64)                                     {}
+func (s *stand) MarkPersistedOnHolders([]int64)                            {}
 
 func (s *stand) UploadOrder(metastore.Mount, *metastore.Record) (*clusterpb.UploadOrder, error) {
 	return nil, syscall.ENOSYS

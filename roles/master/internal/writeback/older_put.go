@@ -177,6 +177,6 @@ func (l *Log) putOlder(r *metastore.Record) error {
 	if _, err := l.Leader.ProposeReserved(l.ctx, set); err != nil {
 		return err
 	}
-	l.Workers.MarkPersisted([]int64{r.File})
+	l.Workers.MarkPersistedOnHolders([]int64{r.File})
 	return nil
 }

@@ -271,7 +271,7 @@ func (l *Log) propose(list []metastore.Step) error {
 		o.rereads = o.rereads && slices.ContainsFunc(o.paths, func(p string) bool { return slices.Contains(result.Touched, p) })
 	}
 	if sent = slices.DeleteFunc(sent, l.Store.Cached); len(sent) > 0 {
-		l.Workers.MarkPersisted(sent)
+		l.Workers.MarkPersistedOnHolders(sent)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type adaptive struct {
 	parts parts
 	over  queue // blocks that exceed their shares. They are evicted at once
 	past  *history
+	rows  *rows
 
 	limit    int64   // of the directory
 	room     int64   // for once and kept, but for stuck and reserve
@@ -61,8 +62,8 @@ const (
 	reserveLife = 16 // times the room: after so many bytes, the reserve has fallen to 1/e
 )
 
-func newAdaptive(past *history) *adaptive {
-	return &adaptive{parts: parts{{terms: Share{Max: 1}}}, past: past, fraction: firstFraction, fresh: math.MaxInt64 / 2}
+func newAdaptive(past *history, t *rows) *adaptive {
+	return &adaptive{parts: parts{newPart(nil, Share{Max: 1})}, rows: t, past: past, fraction: firstFraction, fresh: math.MaxInt64 / 2}
 }
 
 func (a *adaptive) touch(b *block) {
@@ -71,7 +72,7 @@ func (a *adaptive) touch(b *block) {
 		q = a.arrive(b)
 	}
 	q.push(b)
-	if q == &b.part.once {
+	if q.part != nil && q == &q.part.once {
 		a.fresh += grown
 	}
 	if grown > 0 {
@@ -81,8 +82,8 @@ func (a *adaptive) touch(b *block) {
 
 // advance counts what a block has grown by since its last touch, and returns its queue.
 func (a *adaptive) advance(b *block) (q *queue, grown int64) {
-	if q, grown = b.place.queue, b.charge.Load(); q != nil {
-		grown = max(0, grown-b.place.bytes)
+	if q, grown = b.queue(), b.charge.Load(); q != nil {
+		grown = max(0, grown-b.row.bytes())
 	}
 	b.standing.last = a.past.advance(grown)
 	a.reserve *= 1 - min(1, float64(grown)/float64(reserveLife*max(a.room, 1)))
@@ -90,10 +91,7 @@ func (a *adaptive) advance(b *block) (q *queue, grown int64) {
 }
 
 // join returns the part that a block belongs to now. The caller pushes it there.
-func (a *adaptive) join(b *block) *part {
-	b.part = a.parts.of(b.body.entry.share.Load())
-	return b.part
-}
+func (a *adaptive) join(b *block) *part { return a.parts.of(b.body.entry.share.Load()) }
 
 // arrive returns the queue of a block that is not ranked yet.
 func (a *adaptive) arrive(b *block) *queue {
@@ -112,7 +110,7 @@ func (a *adaptive) arrive(b *block) *queue {
 
 // reuse records that a block is read again.
 func (a *adaptive) reuse(b *block) {
-	held, s := b.part.holds(b), &b.standing
+	held, s := b.part().holds(b), &b.standing
 	s.last = a.past.advance(b.charge.Load())
 	s.distance, s.earlier, s.began = max(1, s.last-s.began), s.distance, s.last
 	a.noteUse(*s)
@@ -120,7 +118,7 @@ func (a *adaptive) reuse(b *block) {
 	if !held {
 		a.admit(b)
 	}
-	s.proven = b.part.holds(b)
+	s.proven = b.part().holds(b)
 }
 
 // load records that a block was put or found on request. It stays, at the cost of the oldest.
@@ -129,7 +127,7 @@ func (a *adaptive) load(b *block) {
 	b.standing.began, a.reserve = b.standing.last, 0
 	a.past.take(b.hash())
 	a.join(b).kept.push(b)
-	a.makeRoom(b, func(_ *block, among parts, _ int64) *block { return older(among.oldest()) })
+	a.makeRoom(b, func(_ *block, among parts, _ int64) *row { return older(among.oldest()) })
 }
 
 // found adds a block to once: so after a restart the cache is as open to new data as to the old.
@@ -151,19 +149,33 @@ func (a *adaptive) succeed(b *block, old standing) {
 	a.admit(b)
 }
 
-func (a *adaptive) remove(b *block) { b.place.remove() }
+func (a *adaptive) restore(r *row, class int) {
+	p := a.parts[0]
+	a.rows.move(r, [...]*queue{&p.leaving, &p.once, &p.kept}[class])
+}
+
+// class is that of a row's queue.
+func (a *adaptive) class(r *row) int {
+	switch q := a.rows.queueOf(r); {
+	case q.part == nil || q == &q.part.leaving:
+		return leavingClass
+	case q == &q.part.once:
+		return onceClass
+	}
+	return keptClass
+}
 
 // resize does nothing: the room changes with each touch, see [dir.fitLocked].
 func (a *adaptive) resize(int64) {}
 
-func (a *adaptive) coldest() iter.Seq2[int, *block] {
-	return func(yield func(int, *block) bool) {
-		for b := a.over.coldest; b != nil; b = b.place.hotter {
+func (a *adaptive) coldest() iter.Seq2[int, *row] {
+	return func(yield func(int, *row) bool) {
+		for _, b := range classes(&a.over) {
 			if !yield(leavingClass, b) {
 				return
 			}
 		}
-		a.parts.coldest()(yield)
+		a.parts.coldest(a.rows)(yield)
 	}
 }
 
@@ -173,8 +185,7 @@ func (a *adaptive) evicted(b *block, bytes int64, spared bool) {
 		a.reserve = min(a.reserve+float64(bytes), float64(a.room)/2)
 	}
 	if b.use.read > 0 {
-		blocks := a.parts.sum(func(p *part) int64 { return int64(p.leaving.blocks + p.once.blocks + p.kept.blocks) })
-		a.past.add(b.hash(), b.standing, int(blocks))
+		a.past.add(b.hash(), b.standing, a.rows.count-a.rows.packed, a.rows.packed)
 	}
 }
 
@@ -183,10 +194,10 @@ func (a *adaptive) expire(before uint64) {
 	for _, p := range a.parts {
 		for p.yields(a.limit) {
 			b := older(p.once.coldest, p.kept.coldest)
-			if b.standing.last >= before || a.age(b) <= a.period.longest() {
+			if b.last >= before || a.age(b) <= a.period.longest() {
 				break
 			}
-			p.leaving.push(b)
+			a.rows.move(b, &p.leaving)
 		}
 	}
 }
@@ -215,21 +226,24 @@ func (a *adaptive) excess() int64 {
 }
 
 // oldest is the block in once or kept that was touched longest ago, or nil.
-func (a *adaptive) oldest() *block { return older(a.parts.oldest()) }
+func (a *adaptive) oldest() *row { return older(a.parts.oldest()) }
 
 // admit makes room for a block that has joined once or kept, or has grown. The block itself may have to leave.
 func (a *adaptive) admit(b *block) { a.makeRoom(b, a.loser) }
 
 // makeRoom has blocks leave until b fits into its share and into the directory, or has left itself. loser chooses among parts
 // that compete for so much room.
-func (a *adaptive) makeRoom(b *block, loser func(b *block, among parts, room int64) *block) {
-	p := b.part
+func (a *adaptive) makeRoom(b *block, loser func(b *block, among parts, room int64) *row) {
+	p := b.part()
+	if p == nil {
+		return // it exceeds its share
+	}
 	if p.terms.Largest > 0 && b.body.entry.info.Length > p.terms.Largest {
 		a.over.push(b)
 		return
 	}
 	for p.held() > a.most(p) && p.holds(b) {
-		p.leaving.push(loser(b, parts{p}, a.most(p)))
+		a.rows.move(loser(b, parts{p}, a.most(p)), &p.leaving)
 	}
 	a.shrink(p)
 	for a.excess() > 0 && p.holds(b) {
@@ -238,34 +252,34 @@ func (a *adaptive) makeRoom(b *block, loser func(b *block, among parts, room int
 		if !outranked {
 			old = loser(b, rivals, a.room)
 		}
-		old.part.leaving.push(old)
+		a.rows.move(old, &a.rows.queueOf(old).part.leaving)
 	}
 }
 
 // loser is the block that leaves for b, which may be b itself. It learns from the decision.
-func (a *adaptive) loser(b *block, among parts, room int64) *block {
+func (a *adaptive) loser(b *block, among parts, room int64) *row {
 	once, kept := among.oldest()
 	onceIsSmall := float64(among.sum(func(p *part) int64 { return p.once.bytes })) <= a.fraction*float64(max(room, 0))
-	isNew, old := b.place.queue == &b.part.once, older(once, kept)
+	isNew, old := b.queue() == &b.part().once, older(once, kept)
 	switch {
 	case isNew && kept != nil && onceIsSmall && b.use.hasReader():
 		return kept
 	case isNew:
 		if a.returning() {
-			a.churn = min(a.churn+once.place.bytes, max(room/churnPart, once.place.bytes))
+			a.churn = min(a.churn+once.bytes(), max(room/churnPart, once.bytes()))
 		}
 		return once
-	case old != b && (a.overdue(old, b.standing) || a.superseded(kept, b.standing)):
+	case old != b.row && (a.overdue(old, b.standing) || a.superseded(kept, b.standing)):
 		if old == kept && !b.standing.proven { // a larger once would have had a hit
-			a.shift(old.place.bytes)
+			a.shift(old.bytes())
 		}
 		return old
 	case a.churn > 0 && !onceIsSmall:
-		a.churn -= once.place.bytes
+		a.churn -= once.bytes()
 		return once
 	}
-	a.shift(-b.place.bytes) // there is more to keep than fits
-	return b
+	a.shift(-b.row.bytes()) // there is more to keep than fits
+	return b.row
 }
 
 // returning reports whether evicted blocks have returned lately.
@@ -276,11 +290,11 @@ func (a *adaptive) shift(bytes int64) {
 	a.fraction = min(max(a.fraction+float64(bytes)/float64(max(a.room, 1)), leastFraction), mostFraction)
 }
 
-func (a *adaptive) age(b *block) float64 { return float64(a.past.now() - b.standing.last) }
+func (a *adaptive) age(b *row) float64 { return float64(a.past.now() - b.last) }
 
 // overdue reports whether a block is less likely to be used soon than one that has just been used again. In epochs of any order,
 // three uses of a block span a whole epoch and the beginning of the present one, and no block is older than that.
-func (a *adaptive) overdue(b *block, than standing) bool {
+func (a *adaptive) overdue(b *row, than standing) bool {
 	d := float64(than.distance)
 	limit := min(muchOlder*d, max(periodMargin*d, a.period.longest()))
 	if than.earlier > 0 {
@@ -297,8 +311,8 @@ func (a *adaptive) noteUse(s standing) {
 
 // superseded reports whether the work has moved on from a block that was used repeatedly: between the first two uses of another block,
 // neither it nor any other such block was used. The period cannot tell that yet, because it still describes the old work.
-func (a *adaptive) superseded(b *block, by standing) bool {
-	return b.standing.distance > 0 && by.distance > 0 && max(b.standing.last, a.repeated)+by.distance <= by.began+ChunkSize
+func (a *adaptive) superseded(b *row, by standing) bool {
+	return b.distance > 0 && by.distance > 0 && max(b.last, a.repeated)+by.distance <= by.began+ChunkSize
 }
 
 // period describes the reuse distances of the blocks that returned lately.

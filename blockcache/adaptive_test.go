@@ -19,7 +19,7 @@ func full() *paper {
 }
 
 func (p *paper) round() {
-	for _, v := range p.cache.victims() {
+	for _, v := range p.cache.tiers[0].victims(nil) {
 		p.evict(v)
 	}
 }
@@ -104,9 +104,9 @@ func TestHistoryForgetsTheOldest(t *testing.T) {
 	h := &history{dirs: 1}
 	const n = 20_000
 	for i := range uint64(n) {
-		h.add(mix(i), standing{last: h.advance(mib), distance: 1000, proven: i%2 == 0}, 10)
+		h.add(mix(i), standing{last: h.advance(mib), distance: 1000, proven: i%2 == 0}, 10, 0)
 	}
-	h.add(mix(n), standing{last: h.now()}, 100*leastBuckets) // the table grows
+	h.add(mix(n), standing{last: h.now()}, 100*leastBuckets, 0) // the table grows
 	for i := uint64(n - 1_000); i < n; i++ {
 		s, known := h.take(mix(i))
 		if !known || s != (standing{distance: (n - 1 - i) * mib, earlier: 1023, proven: i%2 == 0}) || h.has(mix(i)) {

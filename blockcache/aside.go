@@ -98,8 +98,8 @@ func (c *Cache) installLate(b *body) {
 	for {
 		c.files.Lock()
 		asked := c.files.byID[b.entry.info.ID]
-		if asked == nil {
-			c.install(b)
+		if asked == nil && c.install(b) {
+			c.rankFound(b)
 		}
 		c.files.Unlock()
 		if asked == nil {

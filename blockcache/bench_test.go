@@ -8,18 +8,18 @@ import (
 )
 
 // BenchmarkTouch is what a read pays for the order, with 100,000 blocks and uses by Zipf's law. B/block is what the order
-// takes in memory, the block with its position included.
+// takes in memory, the block with its row included.
 func BenchmarkTouch(b *testing.B) {
 	const blocks = 100_000
 	uses := zipf(rand.New(rand.NewPCG(1, 2)), blocks, 0.9, 1<<20)
 	for _, policy := range []string{ADAPTIVE, TINYLFU, LRU} {
 		b.Run(policy, func(b *testing.B) {
-			file := &body{entry: &entry{info: FileInfo{ID: 1}}}
+			file := &body{dir: &dir{}, entry: &entry{info: FileInfo{ID: 1}}}
 			var before, after runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&before)
 			all := make([]*block, blocks)
-			o := newPolicy(policy, &history{dirs: 1})
+			o := newPolicy(policy, &history{dirs: 1}, &file.dir.mu.rows)
 			o.resize(blocks * mib)
 			if a, ok := o.(*adaptive); ok {
 				a.room = blocks * mib

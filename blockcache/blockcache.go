@@ -53,6 +53,10 @@ type Options struct {
 	// that of all tiers together.
 	Spool Dir
 
+	// IndexMemory is how many bytes of memory the cached files may take. Beyond that, files are evicted as beyond a quota. The default is
+	// a third of the memory limit of the process, or of the host's memory.
+	IndexMemory int64
+
 	// Neighbor is left room on its disk.
 	Neighbor Neighbor
 
@@ -122,6 +126,13 @@ type DirUsage struct {
 // BlockState is a block of which Bytes are cached.
 type BlockState struct {
 	FileID, Index, Bytes int64
+}
+
+// BlockDetail is a [BlockState] with what [Cache.TierOf], [Cache.IsNear] and [Cache.Kept] say of it.
+type BlockDetail struct {
+	BlockState
+	Tier       int
+	Near, Kept bool
 }
 
 // BlockChange says how much of a block is cached now; 0 is nothing.

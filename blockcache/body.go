@@ -8,7 +8,7 @@ import (
 )
 
 // entry is what the cache knows of one file id: while somebody has acquired it,
-// or while something of it is on disk.
+// or while something of it is on disk and it is not dormant.
 type entry struct {
 	info      FileInfo
 	share     atomic.Pointer[share] // nil: it is in none
@@ -50,13 +50,15 @@ type body struct {
 	pins   int   // calls under way
 	gone   bool
 
-	trusted int64       // chunks that were written or verified since the cache was opened, see verify.go
-	written int64       // when the data file was last changed by us, by its own time of change
-	writing int         // claims that are being written
-	shared  atomic.Bool // a descriptor was handed out and may be open, see shared.go
-	kept    atomic.Bool // the only copy: never evicted, see create.go
-	counted atomic.Bool // in the keptBytes of its directory
-	pinned  atomic.Bool // never evicted until somebody says so, see pin.go
+	trusted   int64       // chunks that were written or verified since the cache was opened, see verify.go
+	written   int64       // when the data file was last changed by us, by its own time of change
+	writing   int         // claims that are being written
+	shared    atomic.Bool // a descriptor was handed out and may be open, see shared.go
+	kept      atomic.Bool // the only copy: never evicted, see create.go
+	counted   atomic.Bool // in the keptBytes of its directory
+	pinned    atomic.Bool // never evicted until somebody says so, see pin.go
+	cataloged atomic.Bool // the catalog may list it as complete
+	deferred  atomic.Bool // its index has not been read yet, and it has no pages, see deferred.go
 	// witness stays open from the unlink on, to notice a holder elsewhere.
 	witness *pair
 }
@@ -80,10 +82,8 @@ type block struct {
 	streamed atomic.Int64 // bytes of long reads, see uncached.go
 	near     atomic.Bool  // a near copy, see near.go; set under entry.mu
 	retired  atomic.Bool  // never to be ranked again; set under dir.mu
-	touched  uint64       // as of Cache.touches; dir.mu
-	place    position     // in dir's order; dir.mu
+	row      *row         // nil: it is not ranked; dir.mu
 	use      use          // dir.mu
-	part     *part        // of the adaptive policy; dir.mu
 	standing standing     // dir.mu
 }
 

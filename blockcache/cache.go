@@ -102,6 +102,7 @@ func (c *Cache) Acquire(info FileInfo) (*File, error) {
 	for {
 		e, ok := c.acquire(info)
 		if ok {
+			c.readDeferred(e.body())
 			return &File{cache: c, entry: e}, nil
 		}
 		c.log.Warn("the length or block size of a cached file changed, dropped", "file", info.ID,
@@ -110,23 +111,16 @@ func (c *Cache) Acquire(info FileInfo) (*File, error) {
 	}
 }
 
-// acquire counts a handle on the entry of the id, or returns the entry that is
-// in the way.
+// acquire counts a handle on the entry of the id. It is false if that is of another length or block size.
 func (c *Cache) acquire(info FileInfo) (*entry, bool) {
 	c.files.Lock()
 	defer c.files.Unlock()
-	e := c.files.byID[info.ID]
+	e := c.findLocked(info.ID)
 	if e == nil {
 		e = &entry{info: info}
 		c.files.byID[info.ID] = e
 	}
-	if e.info != info {
-		return e, false
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.mu.handles++
-	return e, true
+	return e.held(), e.info == info
 }
 
 // expel empties an entry for good and makes room for another of its id.
@@ -151,32 +145,32 @@ func (f *File) Release() {
 	if f.wants.Load() {
 		f.entry.wanted.Add(-1)
 	}
-	f.entry.mu.Lock()
-	f.entry.mu.handles--
-	f.entry.mu.Unlock()
-	f.cache.forgetIdle(f.entry)
+	f.cache.release(f.entry)
 }
 
 // forgetIdle forgets an entry that nobody has a handle on and of which nothing
-// is on disk.
+// is on disk, or whose file can be dormant.
 func (c *Cache) forgetIdle(e *entry) {
 	c.files.Lock()
 	defer c.files.Unlock()
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.mu.handles == 0 && e.mu.body != nil && e.mu.unlinking == 0 && !e.mu.retired {
+		e.mu.body.deactivateLocked()
+	}
 	if e.mu.handles == 0 && e.mu.body == nil && e.mu.unlinking == 0 && c.files.byID[e.info.ID] == e {
 		delete(c.files.byID, e.info.ID)
 	}
 }
 
-// lookup is the entry of an id, or nil.
+// lookup is the entry of an id, or nil. It misses dormant files: see [Cache.hold].
 func (c *Cache) lookup(id int64) *entry {
 	c.files.RLock()
 	defer c.files.RUnlock()
 	return c.files.byID[id]
 }
 
-// entries is a snapshot of all entries.
+// entries is a snapshot of all entries. Dormant files have none.
 func (c *Cache) entries() []*entry {
 	c.files.RLock()
 	defer c.files.RUnlock()
@@ -199,6 +193,7 @@ func (c *Cache) Close() error {
 	}
 	c.stop()
 	c.evictor.Wait()
+	c.checkpointAll()
 	c.shared.close()
 	c.fds.closeIdle()
 	for _, d := range c.dirs {

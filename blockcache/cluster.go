@@ -38,6 +38,10 @@ func (c *Cache) SetCluster(cluster string) (dropped int64, err error) {
 	if len(other) == 0 {
 		return 0, nil
 	}
+	for d := range other {
+		d.restartPack(d.cluster) // first: then no file is dormant, or becomes so
+		dropped += d.takeLoss().bytes
+	}
 	aside := map[*dir]int64{}
 	for _, e := range c.entries() {
 		e.mu.Lock()

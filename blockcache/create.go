@@ -196,12 +196,7 @@ func (w *Writer) commit(info FileInfo) error {
 		w.endChunk()
 	}
 	e := c.entryFor(info)
-	defer func() {
-		e.mu.Lock()
-		e.mu.handles--
-		e.mu.Unlock()
-		c.forgetIdle(e)
-	}()
+	defer c.release(e)
 	e.names.Lock()
 	defer e.names.Unlock()
 	e.mu.Lock()
@@ -250,16 +245,7 @@ func (w *Writer) reserveIndex(n int64) bool {
 func (c *Cache) entryFor(info FileInfo) *entry {
 	for {
 		e, ok := c.acquire(info)
-		if ok {
-			return e
-		}
-		e.mu.Lock()
-		taken := e.mu.body != nil
-		if taken {
-			e.mu.handles++
-		}
-		e.mu.Unlock()
-		if taken {
+		if ok || e.body() != nil {
 			return e
 		}
 		c.expel(e)

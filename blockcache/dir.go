@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"goosefs/diskspace"
+	"goosefs/internal/seekahead"
 
 	"github.com/gofrs/flock"
 )
@@ -40,6 +41,12 @@ type dir struct {
 	packer packer
 	watch  diskWatch
 	pace   readPace
+	seeks  seekahead.Disk
+
+	changes *changeLog    // of the cache
+	kick    chan struct{} // wakes its evictor; holds one
+	memory  int64         // that its files may take, see [Options].IndexMemory
+	wasRead atomic.Bool   // since the scrubber last looked
 
 	adaptive *adaptive    // mu.policy, if it is that one; guarded by mu
 	hot      *fileQueue   // gets the files that are used often; nil: there is no faster tier for them
@@ -63,6 +70,8 @@ type dir struct {
 		near     queue           // near copies, which the policy does not know
 		shards   map[string]bool // sub-directories of blocks that exist
 		pressure pressure
+		rows     rows
+		state    int64 // bytes within used that the catalog and the history take beyond what rows pay for
 		// orphans are unlinked pairs of which somebody holds a descriptor;
 		// owed are their bytes.
 		orphans []orphan
@@ -114,6 +123,9 @@ func (d *dir) release(n int64) {
 	}
 }
 
+// charge counts bytes that are on the disk already.
+func (d *dir) charge(n int64) { d.release(-n) }
+
 // full notes that the disk is: the limit is what is used, until measure finds more.
 func (d *dir) full() {
 	d.mu.Lock()
@@ -121,7 +133,7 @@ func (d *dir) full() {
 	d.setLimitLocked(min(d.mu.limit, d.mu.used))
 }
 
-// measure sets the limit by what the disk has left.
+// measure sets the limit by what the disk and the memory have left.
 func (d *dir) measure() error {
 	free, _, err := diskspace.Free(d.path)
 	if err != nil {
@@ -129,7 +141,7 @@ func (d *dir) measure() error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.setLimitLocked(min(d.quota.Load(), max(0, d.mu.used+free-d.spare.Load())))
+	d.setLimitLocked(min(d.quota.Load(), max(0, d.mu.used+free-d.spare.Load()), d.memoryLimitLocked()))
 	return nil
 }
 
@@ -144,12 +156,7 @@ func (d *dir) setLimitLocked(limit int64) {
 }
 
 // touch ranks a block that has become evictable. Only blocks with space on disk are ranked.
-func (d *dir) touch(b *block, now uint64) {
-	d.rank(b, now, func() {
-		d.mu.put += b.charge.Load()
-		d.mu.policy.touch(b)
-	})
-}
+func (d *dir) touch(b *block, now uint64) { d.rank(b, now, func() { d.mu.policy.touch(b) }) }
 
 // found ranks a block that was on disk when the cache was opened.
 func (d *dir) found(b *block, now uint64) {
@@ -166,13 +173,14 @@ func (d *dir) rank(b *block, now uint64, tell func()) {
 	if d.mu.failed != nil || b.retired.Load() || b.body.kept.Load() {
 		return
 	}
-	b.touched = now
+	r := d.mu.rows.of(b)
+	r.touched = now
 	if b.near.Load() {
 		d.mu.near.push(b)
 		return
 	}
-	if b.place.queue == &d.mu.near {
-		b.place.remove()
+	if b.queue() == &d.mu.near {
+		d.mu.rows.unlink(r)
 	}
 	d.fitLocked(b)
 	tell()
@@ -189,8 +197,8 @@ func (d *dir) fitLocked(b *block) {
 		return
 	}
 	ranked := a.bytes() + b.charge.Load()
-	if b.place.queue != nil {
-		ranked -= b.place.bytes
+	if b.queue() != nil {
+		ranked -= b.row.bytes()
 	}
 	others := max(0, d.mu.used-d.mu.owed-d.mu.near.bytes-ranked)
 	high := int64(d.tier.high * float64(d.mu.limit))
@@ -211,7 +219,7 @@ func (d *dir) retire(b *block) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	b.retired.Store(true)
-	d.mu.policy.remove(b)
+	b.unrank()
 }
 
 // state is the directory as a decision sees it, without candidates.
@@ -258,9 +266,10 @@ func (d *dir) surplus(need int64) []candidate {
 	defer d.mu.Unlock()
 	var list []candidate
 	var stuck int64
+	left := evictBatch
 	above := d.mu.used - d.mu.owed - int64(d.tier.high*float64(d.mu.limit))
 	for c := range d.candidatesLocked() {
-		if need <= 0 || c.spared && above <= 0 {
+		if need <= 0 || left == 0 || c.spared && above <= 0 {
 			break
 		}
 		switch {
@@ -268,7 +277,7 @@ func (d *dir) surplus(need int64) []candidate {
 		case c.busy:
 			above -= c.bytes
 		case !c.inUse:
-			need, above = need-c.bytes, above-c.bytes
+			need, above, left = need-c.bytes, above-c.bytes, left-1
 		case c.heat.class == leavingClass:
 			stuck += c.bytes
 		}
@@ -295,21 +304,35 @@ func (d *dir) candidatesLocked() iter.Seq[candidate] {
 				h = heat{class: class}
 			}
 			h.touched = max(h.touched, b.touched)
-			c := candidate{
-				file: b.body.entry.info.ID, index: b.index, bytes: b.charge.Load(), heat: h, block: b,
-				inUse:  b.inUse(),
-				spared: unspared <= 0,
-			}
+			c := d.candidateLocked(b)
+			c.heat, c.spared = h, unspared <= 0
 			if d.adaptive != nil {
-				c.age = d.adaptive.past.now() - b.standing.last
+				c.age = d.adaptive.past.now() - b.last
 			}
-			c.busy = class != keptClass && d.busyLocked(b)
-			unspared -= b.place.bytes
+			c.busy = c.busy && class != keptClass
+			unspared -= b.bytes()
 			if !yield(c) {
 				return
 			}
 		}
 	}
+}
+
+// candidateLocked describes a row, but for its place in the order.
+func (d *dir) candidateLocked(r *row) candidate {
+	c := candidate{dir: d, file: r.file, bytes: r.bytes()}
+	k := d.mu.rows.block(r)
+	if k == nil {
+		c.inUse = r.is(rowPinned) && !r.is(rowNear)
+		c.busy = !r.is(rowPinned|rowNear) && d.busyLocked(r, d.useLocked(r), false)
+		return c
+	}
+	c.index, c.bytes, c.inUse = k.index, k.charge.Load(), k.inUse()
+	c.busy = !k.isPinned() && !k.near.Load() && d.busyLocked(r, k.use, c.inUse)
+	if !r.is(rowPacked) {
+		c.block = k
+	}
+	return c
 }
 
 func shardName(b byte) string { return fmt.Sprintf("%02x", b) }

@@ -25,6 +25,8 @@
 //	DIR/goosefs-worker.json     which worker's cache this is (the store id), and
 //	                            which cluster's file ids are in it
 //	DIR/lock                    held (flock) while a Cache is open; holds its pid
+//	DIR/catalog                 the ranked blocks, for the next start, see catalog.go
+//	DIR/history                 the evicted ones, in the last directory
 //	DIR/blocks/XX/ID            the data, of the file's full length, with holes
 //	DIR/blocks/XX/ID.idx        a header, then 8 bytes for each chunk
 //	DIR/blocks/XX/ID.N.new      a file that is being written, see Create
@@ -38,16 +40,16 @@
 // crc32c of its bytes and a mark computed from file, chunk and crc, another one for
 // near copies; a record with a wrong mark is ignored. Every read from disk checks the crc.
 //
-// Nothing is synced (but the store id, and what is kept): after a crash index and
+// Nothing is synced (but the store id, large catalogs, and what is kept): after a crash index and
 // data may disagree in any way, and the checksums decide which chunks are still there.
 //
 // # Packs
 //
 // With Options.Pack, a file below 1 MiB that is put at once is a record in the directory's pack (pack.go, packed.go; the format is
 // in internal/pack). Files that Create writes never are, so all that a pack holds can be fetched again. A record is a body like
-// any other: it is ranked, pinned, verified, scrubbed and counted by itself. It is removed by punching its pages, and the next
-// record of its size takes the place. The pack goes with its last record. Open finds the records by their heads, and punches what
-// lies between them. A pack of another worker, cluster or format is removed.
+// any other: it is ranked, pinned, verified, scrubbed and counted by itself. It is removed by punching its pages, which later
+// records take. The pack goes with its last record. While nobody uses a packed file, it is one row in memory (rows.go, dormant.go).
+// Open reads the rows from the catalog, and recovery.go finds the records that it lacks. A pack of another worker, cluster or format is removed.
 //
 // Other processes get the pack and its index once, and read by themselves (pack_share.go). They verify each read, so they lock
 // nothing, and they report their uses. Whoever needs a descriptor of one file has it moved out of the pack first. Where the file
@@ -75,10 +77,10 @@
 // Each directory has a quota. Bytes are reserved before they are written and
 // released after they are freed, so use never exceeds the quota, including
 // indexes, directories and quarantine. When a tier exceeds its high watermark, a
-// background goroutine evicts down to the low one. A writer that finds a
+// goroutine for each directory evicts down to the low one. A writer that finds a
 // directory full evicts just what it needs, or its bytes are refused: reads work
 // without the cache. When the disk itself is short of space, the limit shrinks to
-// what it has.
+// what it has, and likewise when the files are too many for the memory (memory.go).
 //
 // A hole reads as zeros. So a block that is being read or written is not evicted,
 // and a file that other processes may have open (it then carries a shared flock)
@@ -125,7 +127,7 @@
 //	entry.names     the names of one file's pair are created, opened, punched or unlinked
 //	Cache.files     the map of entries
 //	entry.mu        everything known of one file
-//	packer.mu       a directory's pack is written or punched; never under entry.mu
+//	packer.mu       a directory's pack or catalog is written; never under entry.mu
 //	Cache.shares    the table of shares
 //	dir.mu          a directory's use and its blocks in order of heat
 //

@@ -5,9 +5,14 @@ package blockcache
 func (c *Cache) Drop(id int64) (bytes int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
-	if e == nil || c.closed || e.postpone(func() { c.dropEntry(e) }) {
+	e := c.hold(id)
+	defer c.release(e)
+	if e == nil || c.closed || e.held().postpone(func() { c.dropEntry(e) }) {
 		return 0
+	}
+	defer c.release(e)
+	for _, d := range c.dirs {
+		d.dropDormant(id) // a second copy
 	}
 	return c.drop(e)
 }
@@ -17,7 +22,8 @@ func (c *Cache) Drop(id int64) (bytes int64) {
 func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil || c.closed || e.postpone(func() { c.DropBlock(id, index) }) {
 		return 0
 	}
@@ -35,8 +41,9 @@ func (c *Cache) DropBlock(id, index int64) (bytes int64) {
 	return bytes
 }
 
-// dropEntry is Drop of an entry, whatever its id stands for by now.
+// dropEntry is Drop of an entry, whatever its id stands for by now. It releases the entry.
 func (c *Cache) dropEntry(e *entry) {
+	defer c.release(e)
 	c.running.RLock()
 	defer c.running.RUnlock()
 	if !c.closed {
@@ -107,6 +114,8 @@ func (c *Cache) failDir(d *dir, cause error) {
 		return
 	}
 	c.log.Error("cache directory failed, out of service until restart", "path", d.path, "err", cause)
+	d.forgetDormant(new(loss))
+	defer d.closePack()
 	for _, e := range c.entries() {
 		e.mu.Lock()
 		b := e.mu.body

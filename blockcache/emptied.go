@@ -114,6 +114,9 @@ func (c *Cache) remake(d *dir) error {
 // dropVanished drops the files of a directory whose names are gone, and counts them and those that had no other copy.
 func (c *Cache) dropVanished(d *dir) (files, kept int, bytes int64) {
 	d.checkPack()
+	dormant := d.takeLoss()
+	files, bytes = int(dormant.files), dormant.bytes
+	c.counts.damaged.Add(max(dormant.files, bytes/ChunkSize))
 	for _, e := range c.entries() {
 		e.mu.Lock()
 		b := e.mu.body

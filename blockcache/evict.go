@@ -13,7 +13,10 @@ import (
 // were closed.
 const roundInterval = time.Second
 
-// run is the evictor's goroutine.
+// evictBatch is how many blocks of a directory are chosen at once.
+const evictBatch = 4096
+
+// run keeps the clocks of the evictors, and starts their rounds.
 func (c *Cache) run(ctx context.Context) {
 	tick := time.NewTicker(roundInterval)
 	defer tick.Stop()
@@ -32,41 +35,62 @@ func (c *Cache) run(ctx context.Context) {
 				c.demotions.Store(moveRate)
 			}
 		}
-		c.checkDirs()
+		c.checkShared()
+		for _, d := range c.dirs {
+			notify(d.kick)
+		}
+	}
+}
+
+// runEvictor is the evictor of one directory, so a slow disk holds up no other.
+func (c *Cache) runEvictor(ctx context.Context, d *dir) {
+	for received(ctx, d.kick) {
+		c.checkDir(d)
 		if c.evicts || c.aboveQuota() {
-			c.round(ctx)
+			c.drain(ctx, d)
 		}
 	}
 }
 
 // wake starts a round of the evictor soon.
-func (c *Cache) wake() {
+func (c *Cache) wake() { notify(c.kick) }
+
+// notify leaves a token in a channel that holds one.
+func notify(kick chan<- struct{}) {
 	select {
-	case c.kick <- struct{}{}:
+	case kick <- struct{}{}:
 	default:
 	}
 }
 
 // checkDirs updates what is known of shared files and free disk space.
 func (c *Cache) checkDirs() {
+	c.checkShared()
+	for _, d := range c.dirs {
+		c.checkDir(d)
+	}
+}
+
+func (c *Cache) checkShared() {
 	for _, b := range c.shared.poll() {
 		c.verifyChanged(b)
 	}
-	for _, d := range c.dirs {
-		if d.isHung() {
-			continue
-		}
-		c.releaseOrphans(d)
-		if d.checkPack() {
-			d.cleared.Store(true)
-		}
-		if d.isFailed() || c.checkInPlace(d) != nil {
-			continue
-		}
-		d.spare.Store(c.neighbor.needsOn(d.marks.device))
-		if err := d.measure(); judge(err) == faultDevice {
-			c.failDir(d, err)
-		}
+}
+
+func (c *Cache) checkDir(d *dir) {
+	if d.isHung() {
+		return
+	}
+	c.releaseOrphans(d)
+	if d.checkPack() {
+		d.cleared.Store(true)
+	}
+	if d.isFailed() || c.checkInPlace(d) != nil {
+		return
+	}
+	d.spare.Store(c.neighbor.needsOn(d.marks.device))
+	if err := d.measure(); judge(err) == faultDevice {
+		c.failDir(d, err)
 	}
 }
 
@@ -99,42 +123,51 @@ func (c *Cache) releaseOrphans(d *dir) {
 	}
 }
 
-// round evicts until every tier above its high watermark is down to its low one, or nothing more can be evicted.
+// round drains all directories.
 func (c *Cache) round(ctx context.Context) {
 	for _, d := range c.dirs {
-		c.evictOverdrawn(d)
+		c.drain(ctx, d)
 	}
-	for ctx.Err() == nil {
-		freed := int64(0)
-		for _, v := range c.victims() {
+}
+
+// drain evicts a directory's part of what brings it and its tier from the high watermark down to the low one, as far as it can.
+func (c *Cache) drain(ctx context.Context, d *dir) {
+	c.evictOverdrawn(d)
+	var draining *dir
+	for freed := int64(1); freed > 0 && d != c.spool; {
+		own := slices.DeleteFunc(d.tier.victims(draining), func(v candidate) bool { return v.dir != d })
+		if freed, draining = 0, nil; len(own) == evictBatch {
+			draining = d
+		}
+		for _, v := range own {
 			if ctx.Err() != nil {
 				return
 			}
-			if moved := c.demote(v); moved > 0 {
-				freed += moved
-				continue
-			}
-			d := v.block.body.dir
-			d.evicting.Lock()
-			freed += c.evict(v)
-			d.evicting.Unlock()
-		}
-		if freed == 0 {
-			return
+			freed += c.withBlock(v, c.demoteOrEvict)
 		}
 	}
 }
 
-// victims returns the blocks that a round has to evict.
-func (c *Cache) victims() []candidate {
-	tiers := statesOf(c.tiers)
-	for i, t := range tiers {
-		tier, dirs := t.needs()
-		for j := range t.dirs {
-			t.dirs[j].cold = c.tiers[i].dirs[j].surplus(max(tier, dirs[j]))
-		}
+func (c *Cache) demoteOrEvict(v candidate) (freed int64) {
+	if moved := c.demote(v); moved > 0 {
+		return moved
 	}
-	return plan(tiers)
+	v.dir.evicting.Lock()
+	defer v.dir.evicting.Unlock()
+	return c.evict(v)
+}
+
+// victims returns the next blocks to evict. draining is a directory whose last batch was full, or nil.
+func (t *tier) victims(draining *dir) []candidate {
+	s := statesOf([]*tier{t})[0]
+	for i, d := range t.dirs {
+		s.dirs[i].draining = d == draining
+	}
+	tier, dirs := s.needs()
+	for i, d := range t.dirs {
+		s.dirs[i].cold = d.surplus(max(tier, dirs[i]))
+	}
+	return plan([]tierState{s})
 }
 
 // statesOf is what decisions are made on.
@@ -186,6 +219,9 @@ func (c *Cache) makeRoom(d *dir, n int64, near bool) bool {
 // pollShared reports whether other processes have closed the file of a candidate that is not spared, since the last poll.
 func (c *Cache) pollShared(cold []candidate) (closed bool) {
 	for _, k := range cold {
+		if k.block == nil {
+			continue
+		}
 		if b := k.block.body; !k.spared && b.shared.Load() {
 			c.shared.pollBody(b) // a change is found again when the evictor looks
 			closed = closed || !b.shared.Load()
@@ -195,11 +231,13 @@ func (c *Cache) pollShared(cold []candidate) (closed bool) {
 }
 
 // evict is evictBlock for a block that has to make room, which the policy remembers.
-func (c *Cache) evict(v candidate) (freed int64) {
-	if freed = c.evictBlock(v.block); freed > 0 {
-		v.block.body.dir.evicted(v)
-	}
-	return freed
+func (c *Cache) evict(v candidate) int64 {
+	return c.withBlock(v, func(v candidate) (freed int64) {
+		if freed = c.evictBlock(v.block); freed > 0 {
+			v.dir.evicted(v)
+		}
+		return freed
+	})
 }
 
 // evictBlock frees a block that is not in use and returns how many bytes were
@@ -207,6 +245,9 @@ func (c *Cache) evict(v candidate) (freed int64) {
 // the pair with it, as does any block whose space cannot be freed alone.
 func (c *Cache) evictBlock(k *block) (freed int64) {
 	b, e := k.body, k.body.entry
+	if !c.readDeferred(b) {
+		return 0
+	}
 	files, err := c.fds.get(b)
 	if err != nil {
 		c.openFailed(b, err)
@@ -229,6 +270,7 @@ func (c *Cache) evictBlock(k *block) (freed int64) {
 	e.mu.Unlock()
 	c.changes.note(blockKey{e.info.ID, k.index})
 
+	b.noteChanged()
 	err = c.free(files, e.info, k.index, runs)
 	if judge(err) == faultDevice {
 		c.failDir(b.dir, err)
@@ -349,6 +391,7 @@ func (c *Cache) unlinkLocked(b *body, files *pair) {
 	e.mu.unlinking++
 	e.mu.Unlock()
 	c.noteAll(keys)
+	b.noteChanged()
 	err := b.unlink()
 	e.mu.Lock()
 	e.mu.unlinking--
@@ -397,7 +440,7 @@ func (b *body) detachLocked() (keys []blockKey, idle bool) {
 // (there is none any more) nor a descriptor elsewhere.
 func (c *Cache) retire(b *body) {
 	if b.packed != nil {
-		b.retirePacked()
+		b.dir.removeRecord(b.entry.info.ID, *b.packed)
 		return
 	}
 	c.fds.forget(b)

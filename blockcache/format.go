@@ -28,7 +28,7 @@ func Format(o Options) error {
 	}
 	for _, d := range dirs {
 		// The identity last: without it, blocks that are left are refused by Open.
-		for _, name := range []string{"blocks", "quarantine", asideName, identityName} {
+		for _, name := range []string{"blocks", "quarantine", asideName, catalogName, historyName, identityName} {
 			if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
 				return err
 			}

@@ -10,8 +10,9 @@ import (
 // history remembers when evicted blocks were last used. All directories of a cache share it, because a block may return to
 // another one. It is a hash table that forgets the oldest block of a bucket. It takes no memory before the first eviction.
 type history struct {
-	dirs  int           // that share it
-	clock atomic.Uint64 // bytes of blocks that were put or used again
+	dirs    int           // that share it
+	clock   atomic.Uint64 // bytes of blocks that were put or used again
+	charged int64         // for its file, see [dir.chargeState]
 
 	mu struct {
 		sync.Mutex
@@ -32,6 +33,7 @@ const (
 
 	bucketsPerBlock = 3 // so epochs over some 20 times the cache are still recognized
 	leastBuckets    = 1024
+	fewPacked       = 10_000 // beyond so many, packed files get one or two ghosts each
 )
 
 func tagOf(hash uint64) ghost { return ghost(hash)&ghostTag | 1<<63 }
@@ -44,8 +46,9 @@ func (h *history) age(g ghost) uint64 {
 	return uint64((ghost(h.now()/ChunkSize)-g)&ghostTime) * ChunkSize
 }
 
-// add remembers a block. blocks is how many its directory holds.
-func (h *history) add(hash uint64, s standing, blocks int) {
+// add remembers a block. blocks and packed are how many other blocks and packed files its directory holds.
+func (h *history) add(hash uint64, s standing, blocks, packed int) {
+	blocks += max(min(packed, fewPacked), packed/(8*bucketsPerBlock))
 	g := tagOf(hash) | ghost(min(bits.Len64(s.distance), 63))<<timeBits | ghost(s.last/ChunkSize)&ghostTime
 	if s.proven {
 		g |= ghostProven
@@ -60,7 +63,7 @@ func (h *history) add(hash uint64, s standing, blocks int) {
 	}
 	slot := h.findLocked(hash)
 	if slot == nil {
-		slot = h.oldestLocked(hash)
+		slot = h.oldestLocked(hash, packed > fewPacked)
 	}
 	*slot = g
 }
@@ -104,15 +107,22 @@ func (h *history) findLocked(hash uint64) *ghost {
 	return nil
 }
 
-// oldestLocked is a free slot of a block's bucket, or else the oldest.
-func (h *history) oldestLocked(hash uint64) *ghost {
+// oldestLocked is a free slot of a block's bucket, or else the oldest. A small table would then forget each block of a long epoch
+// before it returns. So with sample, ghosts age at a rate that their hash gives, and some outlive a long epoch.
+func (h *history) oldestLocked(hash uint64, sample bool) *ghost {
+	age := func(g ghost) uint64 {
+		if sample {
+			return h.age(g) >> (2 * min(bits.TrailingZeros64(mix(uint64(g&ghostTag))), 3))
+		}
+		return h.age(g)
+	}
 	bucket := h.bucketLocked(hash)
 	oldest := &bucket[0]
 	for i, g := range bucket {
 		if g == 0 {
 			return &bucket[i]
 		}
-		if h.age(g) > h.age(*oldest) {
+		if age(g) > age(*oldest) {
 			oldest = &bucket[i]
 		}
 	}

@@ -5,7 +5,8 @@ package blockcache
 func (c *Cache) Info(id int64) (FileInfo, bool) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil || c.closed {
 		return FileInfo{}, false
 	}
@@ -15,7 +16,8 @@ func (c *Cache) Info(id int64) (FileInfo, bool) {
 // Has says whether the cache keeps a file for the bytes of id, however few they are. Unlike [Cache.Info] it does not speak of
 // those on which somebody only has a handle.
 func (c *Cache) Has(id int64) bool {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return false
 	}

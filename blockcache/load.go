@@ -3,6 +3,7 @@ package blockcache
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -22,18 +23,24 @@ import (
 // loaded is a pair that was read back.
 type loaded struct {
 	body *body
-	put  time.Time // when something was last put: the best there is to rank by
+	put  time.Time // when something was last put: it ranks what the catalog lacks
 }
 
 // load reads back what the directories hold. It runs before anything else can
 // reach the cache.
 func (c *Cache) load() error {
 	found := make([][]loaded, len(c.dirs))
+	restored := make([]*restoration, len(c.dirs))
 	errs := make([]error, len(c.dirs))
 	var wg sync.WaitGroup
 	for i, d := range c.dirs {
 		if !d.isFailed() {
-			wg.Go(func() { found[i], errs[i] = c.loadDir(d) })
+			wg.Go(func() {
+				c.loadHistory(d)
+				if restored[i], errs[i] = c.loadCatalog(d); errs[i] == nil {
+					found[i], errs[i] = c.loadDir(d, restored[i])
+				}
+			})
 		}
 	}
 	wg.Wait()
@@ -46,45 +53,66 @@ func (c *Cache) load() error {
 	}
 	all := slices.Concat(found...)
 	slices.SortStableFunc(all, func(a, b loaded) int {
+		if a.body.kept.Load() != b.body.kept.Load() { // of two copies, the first stays
+			return map[bool]int{true: -1, false: 1}[a.body.kept.Load()]
+		}
 		return cmp.Or(a.put.Compare(b.put), cmp.Compare(a.body.entry.info.ID, b.body.entry.info.ID))
 	})
+	all = slices.DeleteFunc(all, func(l loaded) bool { return !c.install(l.body) })
 	for _, l := range all {
-		c.install(l.body)
+		restored[slices.Index(c.dirs, l.body.dir)].recall(l.body)
 	}
+	for _, r := range restored {
+		if r != nil {
+			c.touches.Store(max(c.touches.Load(), r.touches))
+			c.past.clock.Store(max(c.past.now(), r.now))
+			wg.Go(r.rank)
+		}
+	}
+	wg.Wait()
+	for _, l := range all {
+		c.rankFound(l.body)
+	}
+	for _, d := range c.dirs {
+		wg.Go(func() {
+			c.recoverPack(context.Background(), d, recoveryAtOpen)
+			d.age(c.touches.Load(), 0) // nothing is being read yet
+		})
+	}
+	wg.Wait()
 	return nil
 }
 
-// install brings a body that was read back into service.
-func (c *Cache) install(b *body) {
+// install brings a body that was read back into service, unless the cache has its file. The caller ranks it.
+func (c *Cache) install(b *body) bool {
 	e := b.entry
 	if b.dir.isFailed() {
-		return
+		return false
 	}
-	b.dir.mu.Lock()
-	b.dir.mu.used += b.charge
-	b.dir.mu.Unlock()
 	if c.files.byID[e.info.ID] != nil {
 		c.log.Warn("the cache has the same file twice, dropped one", "path", b.dataPath())
-		if b.packed != nil {
-			b.retirePacked()
-			return
-		}
 		if err := b.unlink(); err != nil {
 			c.failDir(b.dir, err) // else its space would be taken and not counted
-			return
 		}
-		b.dir.release(b.charge)
-		return
+		return false
 	}
+	for _, d := range c.dirs {
+		d.dropDormant(e.info.ID)
+	}
+	b.dir.charge(b.charge)
 	c.files.byID[e.info.ID] = e
 	e.mu.body = b
-	if b.packed != nil {
-		b.indexPacked()
-	}
 	b.countKept(b.kept.Load())
-	blocks := make([]*block, 0, b.blocks.Len())
+	return true
+}
+
+// rankFound ranks those blocks of a body that the catalog did not know. Nobody else can reach them yet.
+func (c *Cache) rankFound(b *body) {
+	var blocks []*block
 	for _, k := range b.blocks.All() {
-		blocks = append(blocks, k)
+		if k.row == nil {
+			blocks = append(blocks, k)
+		}
 	}
 	slices.SortFunc(blocks, func(x, y *block) int { return cmp.Compare(x.index, y.index) })
 	for _, k := range blocks {
@@ -93,11 +121,8 @@ func (c *Cache) install(b *body) {
 }
 
 // loadDir reads back one directory. What is not ours is moved out of the way.
-func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
+func (c *Cache) loadDir(d *dir, r *restoration) (found []loaded, err error) {
 	if _, err := d.bringBack(); err != nil { // a crash has interrupted that
-		return nil, err
-	}
-	if found, err = c.loadPack(d); err != nil {
 		return nil, err
 	}
 	root := filepath.Join(d.path, "blocks")
@@ -124,7 +149,7 @@ func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
 		d.mu.used += size
 		d.mu.Unlock()
 		for _, name := range names {
-			l, err := c.loadName(d, s.Name(), name)
+			l, err := c.loadName(r, s.Name(), name, names)
 			if err != nil {
 				return nil, err
 			}
@@ -136,8 +161,13 @@ func (c *Cache) loadDir(d *dir) (found []loaded, err error) {
 	return found, c.trimQuarantine(d)
 }
 
-// loadName looks at one name of a shard; an index stands for its pair.
-func (c *Cache) loadName(d *dir, shardName string, name fs.DirEntry) (loaded, error) {
+// loadName looks at one name of a shard; an index stands for its pair. names are all of them, in order.
+func (c *Cache) loadName(r *restoration, shardName string, name fs.DirEntry, names []fs.DirEntry) (loaded, error) {
+	d := r.dir
+	has := func(name string) bool {
+		i, found := slices.BinarySearchFunc(names, name, func(e fs.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
+		return found && names[i].Type().IsRegular()
+	}
 	path := filepath.Join(d.path, "blocks", shardName, name.Name())
 	if strings.HasSuffix(name.Name(), newSuffix) && name.Type().IsRegular() {
 		if path == d.packPath() {
@@ -159,11 +189,17 @@ func (c *Cache) loadName(d *dir, shardName string, name fs.DirEntry) (loaded, er
 		return loaded{}, nil
 	}
 	if !isIndex {
+		if has(text + ".idx") {
+			return loaded{}, nil
+		}
 		if _, err := os.Lstat(d.indexPath(id)); os.IsNotExist(err) {
 			c.log.Debug("removed cached data without an index", "path", path)
 			return loaded{}, os.Remove(path)
 		}
 		return loaded{}, nil
+	}
+	if b := r.deferredBody(id); b != nil && has(text) {
+		return loaded{body: b}, nil
 	}
 	l, err := c.loadPair(d, id)
 	switch {
@@ -188,7 +224,7 @@ func (c *Cache) loadPair(d *dir, id int64) (loaded, error) {
 		return loaded{}, err
 	}
 	defer index.Close()
-	r := bufio.NewReaderSize(io.NewSectionReader(index, 0, stat.Size()), 64<<10)
+	r := bufio.NewReaderSize(io.NewSectionReader(index, 0, stat.Size()), int(min(stat.Size(), 64<<10)))
 	top := make([]byte, headerSize)
 	n, err := io.ReadFull(r, top)
 	if errors.Is(err, syscall.EIO) {

@@ -23,7 +23,7 @@ func (b *body) movable() bool {
 // move puts a copy in another directory in the place of a body. Readers find one of the two at any moment. If it fails, the body
 // stays. It calls pace for the bytes that it copies, and gives up when that is false.
 func (c *Cache) move(b *body, to *dir, pace func(bytes int64) bool) error {
-	if !b.movable() {
+	if !c.readDeferred(b) || !b.movable() {
 		return errStays
 	}
 	if err := c.checkInPlace(to); err != nil {

@@ -15,7 +15,8 @@ func (f *File) PutNear(off int64, p []byte) (kept bool, err error) { return f.pu
 
 // IsNear says whether a block is cached as a near copy.
 func (c *Cache) IsNear(id, index int64) bool {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return false
 	}
@@ -84,9 +85,9 @@ func (k *block) mixLocked(near bool) {
 func (k *block) isPinned() bool { return k.body.pinned.Load() && !k.near.Load() }
 
 // coldestLocked yields the blocks of a directory in the order of eviction, each with its class.
-func (d *dir) coldestLocked() iter.Seq2[int, *block] {
-	return func(yield func(int, *block) bool) {
-		for k := d.mu.near.coldest; k != nil; k = k.place.hotter {
+func (d *dir) coldestLocked() iter.Seq2[int, *row] {
+	return func(yield func(int, *row) bool) {
+		for _, k := range classes(&d.mu.near) {
 			if !yield(nearClass, k) {
 				return
 			}

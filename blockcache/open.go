@@ -35,11 +35,12 @@ func Open(o Options) (*Cache, error) {
 	for _, t := range o.Tiers {
 		tt := &tier{alias: t.Alias, high: t.High, low: t.Low}
 		for _, od := range t.Dirs {
-			c.dirs = append(c.dirs, tt.addDir(od, newPolicy(o.Policy, &c.past)))
+			c.dirs = append(c.dirs, tt.addDir(od, o.Policy, c))
 		}
 		c.tiers = append(c.tiers, tt)
 	}
 	c.past.dirs = len(c.dirs)
+	shareMemory(c.dirs, o.IndexMemory)
 	if o.Policy == ADAPTIVE && len(c.tiers) > 1 {
 		c.hot = newFileQueue()
 		for _, d := range c.dirs[len(c.tiers[0].dirs):] {
@@ -56,8 +57,10 @@ func Open(o Options) (*Cache, error) {
 	return c, nil
 }
 
-func (t *tier) addDir(o Dir, p policy) *dir {
-	d := &dir{path: o.Path, tier: t}
+func (t *tier) addDir(o Dir, policy string, c *Cache) *dir {
+	d := &dir{path: o.Path, tier: t, changes: c.changes, kick: make(chan struct{}, 1)}
+	p := newPolicy(policy, &c.past, &d.mu.rows)
+	d.packer.mu.catalog.open = c.open
 	d.quota.Store(o.Quota)
 	d.mu.policy, d.mu.shards = p, map[string]bool{}
 	d.adaptive, _ = p.(*adaptive)
@@ -94,6 +97,10 @@ func (c *Cache) start(o Options) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stop = cancel
 	c.evictor.Go(func() { c.run(ctx) })
+	for _, d := range c.dirs {
+		c.evictor.Go(func() { c.runEvictor(ctx, d) })
+		c.evictor.Go(func() { c.maintainCatalog(ctx, d) })
+	}
 	c.evictor.Go(func() { c.verify(ctx) })
 	if c.spool != nil {
 		c.evictor.Go(func() { c.emptySpool(ctx) })
@@ -170,5 +177,5 @@ func (d *dir) makeFolders() error {
 	return nil
 }
 
-// ownNames is what a directory holds besides files: itself, blocks, quarantine, lock, the store id.
-const ownNames = 5
+// ownNames is what a directory holds besides files: itself, blocks, quarantine, lock, the store id, the catalog's first page.
+const ownNames = 6

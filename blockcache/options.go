@@ -32,6 +32,9 @@ func (o Options) withDefaults() (Options, error) {
 		o.OpenFiles = defaultOpenFiles
 	}
 	o.SharedFiles = cmp.Or(o.SharedFiles, o.Handouts, defaultSharedFiles)
+	if o.IndexMemory <= 0 {
+		o.IndexMemory = defaultIndexMemory()
+	}
 	if o.Policy == "" {
 		o.Policy = ADAPTIVE
 	}

@@ -2,7 +2,6 @@ package blockcache
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -28,11 +27,15 @@ type packer struct {
 	unable atomic.Bool // the file system cannot free single pages: small files are files of their own
 	exists atomic.Bool // current is not nil; for those who hold dir.mu
 
+	recovery *recovery // nil: it is done; used by Open, and then by one goroutine
+
 	// mu guards all packFiles of the directory. It is held while one is written or punched, never while it is read.
 	mu struct {
 		sync.Mutex
 		cluster string    // for the next pack's header
 		current *packFile // nil: there is none
+		lost    loss      // see [dir.takeLoss]
+		catalog catalog
 	}
 }
 
@@ -42,12 +45,13 @@ type packFile struct {
 	file   diskFile
 	header pack.Header
 	state  diskState // when it was opened
+	reader *pack.Reader
+	shared sharedIndex
 
 	size    int64
 	space   pack.Space
-	index   pack.Index
-	shared  *os.File      // a copy of the index for other processes, see pack_share.go; nil until one asks
-	records int           // bodies that are not retired yet
+	unknown int64         // bytes that count as used until the recovery has seen them
+	records int           // files that are not retired yet, and one for a recovery
 	stuck   []pack.Extent // could not be punched yet; still counted as used
 	closed  bool
 }
@@ -67,10 +71,10 @@ func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, a
 	d.packer.mu.Lock()
 	defer d.packer.mu.Unlock()
 	if d.packer.mu.current == nil {
-		if d.packer.mu.current, err = c.createPack(d, d.packer.mu.cluster); err != nil {
+		if p, err = c.createPack(d, d.packer.mu.cluster); err != nil {
 			return nil, at, 0, err
 		}
-		d.packer.exists.Store(true)
+		d.usePackLocked(p)
 		spent = packOverhead
 	}
 	p = d.packer.mu.current
@@ -87,8 +91,7 @@ func (c *Cache) addRecord(d *dir, r pack.Record, content []byte) (p *packFile, a
 	if err != nil {
 		return nil, at, spent + at.Size - d.freeLocked(p, at), err
 	}
-	p.records++
-	p.publishLocked(p.index.Set(r.ID, at.At))
+	c.noteRecordLocked(d, p, at, r)
 	return p, at, spent + at.Size, nil
 }
 
@@ -111,7 +114,7 @@ func (c *Cache) createPack(d *dir, cluster string) (*packFile, error) {
 	}
 	var p *packFile
 	if err == nil {
-		p, err = newPackFile(file, header)
+		p, err = d.newPackFile(file, header)
 	}
 	if err != nil {
 		_ = file.Close()
@@ -120,21 +123,54 @@ func (c *Cache) createPack(d *dir, cluster string) (*packFile, error) {
 	return p, err
 }
 
-func newPackFile(file diskFile, header pack.Header) (*packFile, error) {
+func (d *dir) newPackFile(file diskFile, header pack.Header) (*packFile, error) {
 	state, err := file.stat()
 	if err != nil {
 		return nil, err
 	}
-	return &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size}, nil
+	return &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size, reader: header.Reader(file, &d.seeks)}, nil
 }
 
 // removeRecord takes the record of a file out of its pack, and releases its space.
-func (d *dir) removeRecord(id int64, p *packFile, at pack.Extent) {
+func (d *dir) removeRecord(id int64, r packed) {
 	d.packer.mu.Lock()
 	defer d.packer.mu.Unlock()
-	p.records--
-	p.publishLocked(p.index.Delete(id, at.At))
-	d.release(d.freeLocked(p, at))
+	r.pack.records--
+	r.pack.shared.update(id, r.at, false)
+	if !r.pack.closed {
+		d.logLocked(appendEntry(nil, entryRemoved, uint64(id), uint64(r.at.At/pageSize)))
+	}
+	d.release(nameSpace + d.freeLocked(r.pack, r.at))
+}
+
+// noteRecordLocked counts a new record, and enters it in the shared index and the catalog.
+func (c *Cache) noteRecordLocked(d *dir, p *packFile, at pack.Extent, r pack.Record) {
+	p.records++
+	p.shared.fit(p.records)
+	p.shared.update(r.ID, at, true)
+	s := savedBlock{info: FileInfo{r.ID, r.Length, r.BlockSize}, place: at.At / pageSize, touched: c.touches.Load(), last: c.past.now(), class: onceClass}
+	if r.Near {
+		s.class = nearClass
+	}
+	d.logLocked(s.append(nil, entryPacked))
+}
+
+// usePackLocked puts a pack into service.
+func (d *dir) usePackLocked(p *packFile) {
+	d.packer.mu.current = p
+	d.packer.exists.Store(true)
+	d.logLocked(appendEntry(nil, entryPack, p.header.Salt))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.rows.pack = p
+}
+
+// takeLoss returns the dormant files that have gone with their packs since the last call.
+func (d *dir) takeLoss() (lost loss) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	lost, d.packer.mu.lost = d.packer.mu.lost, loss{}
+	return lost
 }
 
 // freeLocked frees a place, and with the last record the whole pack. It returns how many bytes the caller may release.
@@ -153,7 +189,7 @@ func (d *dir) freeLocked(p *packFile, at pack.Extent) (freed int64) {
 	return at.Size
 }
 
-// discardLocked removes the pack, and returns what it took beside its records. It is emptied first, so that processes which
+// discardLocked removes the pack, and returns what it took beside the records of active files. It is emptied first, so that processes which
 // have it open keep no space.
 func (d *dir) discardLocked() (freed int64) {
 	p := d.packer.mu.current
@@ -170,30 +206,32 @@ func (d *dir) discardLocked() (freed int64) {
 	for _, at := range p.stuck {
 		freed += at.Size
 	}
-	return freed + packOverhead
+	return freed + packOverhead + p.unknown + d.forgetDormant(&d.packer.mu.lost)
 }
 
 func (d *dir) closePackLocked() {
 	if p := d.packer.mu.current; p != nil {
-		p.unshareLocked()
+		p.shared.close()
 		_ = p.file.Close()
 		p.closed, d.packer.mu.current = true, nil
 		d.packer.exists.Store(false)
 	}
 }
 
-// closePack leaves the pack on the disk.
+// closePack leaves the pack and the catalog on the disk.
 func (d *dir) closePack() {
 	d.packer.mu.Lock()
 	defer d.packer.mu.Unlock()
 	d.closePackLocked()
+	d.packer.mu.catalog.close()
 }
 
-// restartPack removes the pack. The next one is that of another cluster.
+// restartPack removes the pack and the catalog. The next ones are those of another cluster.
 func (d *dir) restartPack(cluster string) {
 	d.packer.mu.Lock()
 	defer d.packer.mu.Unlock()
 	d.release(d.discardLocked())
+	d.removeCatalogLocked()
 	d.packer.mu.cluster = cluster
 }
 
@@ -229,12 +267,10 @@ func (d *dir) checkPack() (vanished bool) {
 	return false
 }
 
-// loadPack reads back the pack of a directory. One that cannot be used is removed: all that it holds can be fetched again.
-func (c *Cache) loadPack(d *dir) ([]loaded, error) {
-	d.packer.mu.Lock()
-	defer d.packer.mu.Unlock()
-	d.packer.mu.cluster = d.cluster
-	if stat, err := os.Lstat(d.packPath()); err != nil || !stat.Mode().IsRegular() {
+// openPack opens the pack of a directory, if there is one. One that cannot be used is removed: all that it holds can be fetched again.
+func (c *Cache) openPack(d *dir) (p *packFile, err error) {
+	stat, err := os.Lstat(d.packPath())
+	if err != nil || !stat.Mode().IsRegular() {
 		return nil, nil // anything else is moved to the quarantine
 	}
 	file, err := c.open(d.packPath(), os.O_RDWR)
@@ -243,60 +279,29 @@ func (c *Cache) loadPack(d *dir) ([]loaded, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	p, found, err := d.scanPack(file)
-	if err == nil && len(found) > 0 {
-		d.packer.mu.current = p
-		d.packer.exists.Store(true)
-		return found, nil
+	header, err := pack.ReadHeader(file)
+	if err == nil && (header.StoreID != d.storeID || header.Cluster != pack.ClusterSum(d.cluster)) {
+		err = errOtherPack
+	}
+	if err == nil {
+		p, err = d.newPackFile(file, header)
+	}
+	if err == nil {
+		p.unknown = diskBytes(stat)
+		return p, nil
 	}
 	defer file.Close()
-	if err != nil && judge(err) != faultFile && !errors.Is(err, syscall.EIO) {
+	if judge(err) != faultFile && !errors.Is(err, syscall.EIO) {
 		return nil, err // the file is not to blame
 	}
-	if err != nil {
-		c.counts.damaged.Add(1)
-		c.log.Warn("cannot use the pack of small files, dropped", "path", d.packPath(), "reason", err)
-	}
+	c.notePackDropped(d, err)
 	_ = file.Truncate(0)
 	return nil, os.Remove(d.packPath())
 }
 
-// scanPack finds the records of a pack, and frees what a crash has left between them.
-func (d *dir) scanPack(file diskFile) (p *packFile, found []loaded, err error) {
-	header, err := pack.ReadHeader(file)
-	if err != nil {
-		return nil, nil, err
-	}
-	if header.StoreID != d.storeID || header.Cluster != pack.ClusterSum(d.cluster) {
-		return nil, nil, errOtherPack
-	}
-	if p, err = newPackFile(file, header); err != nil {
-		return nil, nil, err
-	}
-	var gaps []pack.Extent
-	err = header.Scan(file, p.size, func(offset int64, r pack.Record) {
-		at := pack.Extent{At: offset, Size: pack.Size(r.Length)}
-		if gap := p.space.Found(at); gap.Size > 0 {
-			gaps = append(gaps, gap)
-		}
-		p.records++
-		found = append(found, loadedRecord(d, p, at, r))
-	})
-	if err != nil || len(found) == 0 {
-		return nil, nil, err
-	}
-	for _, gap := range append(gaps, pack.Extent{At: p.space.End(), Size: p.size - p.space.End()}) {
-		if data, err := file.NextData(gap.At); err == io.EOF || err == nil && data >= gap.At+gap.Size {
-			continue
-		}
-		if err := file.punch(gap.At, gap.Size); err != nil {
-			return nil, nil, errNoPack
-		}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.mu.used += packOverhead
-	return p, found, nil
+func (c *Cache) notePackDropped(d *dir, reason error) {
+	c.counts.damaged.Add(1)
+	c.log.Warn("cannot use the pack of small files, dropped", "path", d.packPath(), "reason", reason)
 }
 
 var errOtherPack = errors.New("it belongs to another worker or cluster")

@@ -2,7 +2,9 @@ package blockcache
 
 import (
 	"io/fs"
+	"iter"
 	"os"
+	"sync"
 	"syscall"
 
 	"goosefs/internal/pack"
@@ -10,9 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Other processes read packed files by two descriptors: the pack, and a copy of its index in a file in memory. They verify what they
-// read, so they hold no lock and prevent no eviction. The copy is emptied when it is out of date for good: the index has grown, or
-// the pack is closed.
+// Other processes read packed files by two descriptors: the pack, and a [sharedIndex]. They verify what they
+// read, so they hold no lock and prevent no eviction.
 
 // PackID identifies a pack while the cache is open. 0 is none.
 type PackID uint64
@@ -20,6 +21,7 @@ type PackID uint64
 // Packed returns the pack that holds the file, or 0. It counts as a use of the file.
 func (f *File) Packed() PackID {
 	if b := f.cache.touchPacked(f.entry); b != nil {
+		b.packed.pack.shared.update(f.entry.info.ID, b.packed.at, true)
 		return b.packed.pack.id
 	}
 	return 0
@@ -40,8 +42,9 @@ func (c *Cache) touchPacked(e *entry) *body {
 // UsedPacked ranks files that another process has read from a pack. It returns ErrMiss if there is no such pack any more.
 func (c *Cache) UsedPacked(id PackID, files []int64) error {
 	for _, file := range files {
-		if e := c.lookup(file); e != nil {
+		if e := c.hold(file); e != nil {
 			c.touchPacked(e)
+			c.release(e)
 		}
 	}
 	return c.withPack(id, func(*dir, *packFile) error { return nil })
@@ -65,15 +68,10 @@ func (c *Cache) OpenPack(id PackID) (f *os.File, err error) {
 
 // OpenPackIndex is [Cache.OpenPack] for the pack's index.
 func (c *Cache) OpenPackIndex(id PackID) (f *os.File, err error) {
-	err = c.withPack(id, func(_ *dir, p *packFile) error {
-		if err := p.shareLocked(); err != nil {
+	err = c.withPack(id, func(d *dir, p *packFile) error {
+		if f, err = p.shared.open(p.records, d.packedFiles(0, p.size)); err != nil {
 			return &fs.PathError{Op: "share", Path: indexName, Err: err}
 		}
-		fd, err := unix.FcntlInt(p.shared.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-		if err != nil {
-			return &fs.PathError{Op: "share", Path: indexName, Err: err}
-		}
-		f = os.NewFile(uintptr(fd), indexName)
 		return nil
 	})
 	return f, err
@@ -94,39 +92,74 @@ func (c *Cache) withPack(id PackID, do func(*dir, *packFile) error) error {
 	return ErrMiss
 }
 
-// shareLocked makes the copy of the index if there is none.
-func (p *packFile) shareLocked() error {
-	if p.shared != nil {
-		return nil
+// sharedIndex is a [pack.Index] in a file in memory, which is made when a process first asks. It is emptied for good when the pack
+// outgrows it or is closed. A reader that misses a file asks for it, and [File.Packed] enters it.
+type sharedIndex struct {
+	mu   sync.Mutex // after packer.mu, before dir.mu
+	file *os.File   // nil: nobody has asked
+	size int64
+}
+
+// sharedMost is how many files a shared index is made for at most. It then takes 64 MiB.
+const sharedMost = 2 << 20
+
+// open returns a new descriptor of the index. If there is none, it is made of n files.
+func (x *sharedIndex) open(n int, files iter.Seq[packedFile]) (*os.File, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.file == nil {
+		fd, err := unix.MemfdCreate(indexName, unix.MFD_CLOEXEC)
+		if err != nil {
+			return nil, err
+		}
+		index, left := pack.NewIndex(min(n+n/2, sharedMost)), sharedMost
+		for f := range files {
+			if left--; left < 0 {
+				break
+			}
+			index.Set(f.id, f.at.At)
+		}
+		x.file, x.size = os.NewFile(uintptr(fd), indexName), int64(len(index.Bytes()))
+		if _, err := x.file.WriteAt(index.Bytes(), 0); err != nil {
+			x.closeLocked()
+			return nil, err
+		}
 	}
-	fd, err := unix.MemfdCreate(indexName, unix.MFD_CLOEXEC)
+	fd, err := unix.FcntlInt(x.file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	p.shared = os.NewFile(uintptr(fd), indexName)
-	if _, err = p.shared.WriteAt(p.index.Bytes(), 0); err != nil {
-		p.unshareLocked()
-	}
-	return err
+	return os.NewFile(uintptr(fd), indexName), nil
 }
 
-// publishLocked repeats a change of the index in its copy.
-func (p *packFile) publishLocked(changed pack.Extent) {
-	table := p.index.Bytes()
-	if p.shared == nil || changed.Size == 0 {
-		return
-	}
-	if changed.Size == int64(len(table)) {
-		p.unshareLocked()
-	} else if _, err := p.shared.WriteAt(table[changed.At:][:changed.Size], changed.At); err != nil {
-		p.unshareLocked()
+// update notes that a file is in a place, or is there no longer.
+func (x *sharedIndex) update(id int64, at pack.Extent, present bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.file != nil && pack.Update(x.file, x.size, id, at.At, present) != nil {
+		x.closeLocked()
 	}
 }
 
-func (p *packFile) unshareLocked() {
-	if p.shared != nil {
-		_ = p.shared.Truncate(0)
-		_ = p.shared.Close()
-		p.shared = nil
+// fit closes an index that is too small for n files.
+func (x *sharedIndex) fit(n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if min(n, sharedMost) > pack.Capacity(x.size) {
+		x.closeLocked()
+	}
+}
+
+func (x *sharedIndex) close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.closeLocked()
+}
+
+func (x *sharedIndex) closeLocked() {
+	if x.file != nil {
+		_ = x.file.Truncate(0)
+		_ = x.file.Close()
+		x.file = nil
 	}
 }

@@ -76,8 +76,8 @@ func balanced(t *testing.T, c *Cache, root string) {
 	if real, said := walked(root), used(c); real > said {
 		t.Errorf("%d on disk, %d accounted for", real, said)
 	}
-	for _, e := range c.entries() {
-		c.Drop(e.info.ID)
+	for b := range c.Blocks() {
+		c.Drop(b.FileID)
 	}
 	if left, files := c.Usage()[0].Used, dataFiles(root); left != 0 || len(files) != 0 {
 		t.Errorf("an empty cache uses %d bytes and has %v", left, files)
@@ -207,8 +207,8 @@ func TestDroppedFilesLeaveThePack(t *testing.T) {
 		t.Errorf("another process finds a dropped file at %d, or misses its neighbour", at)
 	}
 	put(t, mustAcquire(t, c, little(18)), 0, mib)
-	if c.lookup(18).body().packed.at != places[6] || !o.has(t, little(18)) || o.hasAt(t, little(6), places[6].At) {
-		t.Error("the free place does not belong to the next file of its size")
+	if c.lookup(18).body().packed.at.At != places[5].At || !o.has(t, little(18)) || o.hasAt(t, little(6), places[6].At) {
+		t.Error("the free place does not belong to the next file that fits")
 	}
 	if got := readable(t, mustOpen(t, packing(copyDir(t, path), 16*mib)), 18); !slices.Equal(got, []int64{1, 2, 3, 4, 7, 8, 9, 10, 11, 12, 18}) {
 		t.Errorf("after a restart: %v", got)

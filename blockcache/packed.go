@@ -2,44 +2,40 @@ package blockcache
 
 import (
 	"errors"
-	"io"
 	"syscall"
 	"time"
 
 	"goosefs/internal/pack"
 )
 
-// packed is the place of a body in a pack. It stands in for the body's data file, and can only be read: all chunks are there from
-// the start, and a damaged one takes the body with it.
+// packed is the place of a body in a pack. It can only be read: all chunks are there from the start, and a damaged one takes the body
+// with it.
 type packed struct {
 	pack *packFile
 	at   pack.Extent
 }
 
-func (p *packed) ReadAt(b []byte, off int64) (int, error) {
-	return p.pack.file.ReadAt(b, p.at.At+pack.DataOffset+off)
+// inHead is the slot of a packed chunk, whose checksum is in the head of its record.
+const inHead = 1 << 32
+
+// readPacked is [Cache.readVerified] for a packed file.
+func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
+	b, info := s.body, s.body.entry.info
+	err := b.packed.pack.reader.Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
+	if err != nil {
+		c.packedFailed(b, err)
+		return 0, false
+	}
+	b.dir.readErrors.Store(0)
+	return len(buf), true
 }
 
-func (*packed) WriteAt([]byte, int64) (int, error) { return 0, syscall.EBADF }
-func (*packed) Truncate(int64) error               { return syscall.EBADF }
-func (*packed) punch(_, _ int64) error             { return syscall.EBADF }
-func (*packed) stat() (diskState, error)           { return diskState{}, syscall.EBADF }
-func (*packed) NextData(off int64) (int64, error)  { return off, nil }
-func (*packed) Close() error                       { return nil }
-func (*packed) Sync() error                        { return nil }
-func (*packed) writeOut() error                    { return nil }
-func (*packed) writeBack(_, _ int64)               {}
-func (*packed) lockAlone() bool                    { return true } // other processes check what they read
-func (*packed) unlock()                            {}
-
-// readAligned reads from a pack that was opened with O_DIRECT.
-func (p *packed) readAligned(file diskFile, b []byte, off int64) (int, error) {
-	buf := alignedBuffer(int(min(int64(len(b)+pageSize), p.at.Size-off)))
-	n, err := file.ReadAt(buf, p.at.At+off)
-	if n = copy(b, buf[min(n, pack.DataOffset):n]); n < len(b) && err == nil {
-		err = io.EOF
+// packedFailed handles an error of a read from a pack. One bad sector costs the file, many in a row the directory.
+func (c *Cache) packedFailed(b *body, err error) {
+	if err == pack.ErrMismatch || errors.Is(err, syscall.EIO) && b.dir.readErrors.Add(1) < maxReadErrors {
+		err = errDamaged
 	}
-	return n, err
+	c.openFailed(b, err)
 }
 
 // Packs says whether the file goes into a pack if all of it is put at once.
@@ -61,43 +57,20 @@ func (c *Cache) createPacked(e *entry, d *dir, content []byte, near bool) (*body
 		return nil, err
 	}
 	d.release(packedCost(e.info) - nameSpace - spent)
-	return newPackedBody(e, d, &packed{p, at}, r), nil
+	return newPackedBody(e, d, &packed{p, at}, near), nil
 }
 
-func newPackedBody(e *entry, d *dir, p *packed, r pack.Record) *body {
+func newPackedBody(e *entry, d *dir, p *packed, near bool) *body {
 	b := newBody(e, d)
 	b.packed, b.charge = p, nameSpace+p.at.Size
 	for chunk := range e.info.chunks() {
-		record := makeRecord(r.ID, chunk, r.Sums[chunk])
-		if r.Near {
-			record = makeNearRecord(r.ID, chunk, r.Sums[chunk])
-		}
-		b.setSlotLocked(chunk, record)
+		b.setSlotLocked(chunk, inHead)
 	}
-	k := &block{body: b, bytes: r.Length}
-	k.near.Store(r.Near)
+	k := &block{body: b, bytes: e.info.Length}
+	k.near.Store(near)
 	k.charge.Store(p.at.Size)
 	b.blocks.Set(0, k)
 	return b
-}
-
-func loadedRecord(d *dir, p *packFile, at pack.Extent, r pack.Record) loaded {
-	e := &entry{info: FileInfo{ID: r.ID, Length: r.Length, BlockSize: r.BlockSize}}
-	return loaded{newPackedBody(e, d, &packed{p, at}, r), time.Unix(0, r.Time)}
-}
-
-// indexPacked makes a body that was read back known to other processes.
-func (b *body) indexPacked() {
-	b.dir.packer.mu.Lock()
-	defer b.dir.packer.mu.Unlock()
-	p := b.packed.pack
-	p.publishLocked(p.index.Set(b.entry.info.ID, b.packed.at.At))
-}
-
-// retirePacked frees the record of a body that no call uses any more.
-func (b *body) retirePacked() {
-	b.dir.removeRecord(b.entry.info.ID, b.packed.pack, b.packed.at)
-	b.dir.release(nameSpace)
 }
 
 // inOpenPack says whether the body's pack is still in service.
@@ -111,7 +84,7 @@ func (b *body) inOpenPack() bool {
 // file of its own first. ErrTooMany says that there is no room for that.
 func (c *Cache) ownBody(e *entry) (*body, error) {
 	b := e.body()
-	if b != nil && b.bypassed() {
+	if b != nil && (b.bypassed() || !c.readDeferred(b)) {
 		return nil, ErrMiss
 	}
 	if b != nil && b.packed != nil {
@@ -144,8 +117,11 @@ func (c *Cache) unpack(e *entry) error {
 		return nil
 	}
 	content := make([]byte, e.info.Length)
-	if _, ok := c.readVerified(s, old.packedPair(), content); !ok {
+	if _, ok := c.readPacked(s, content); !ok {
 		return ErrMiss
+	}
+	for chunk := range e.info.chunks() {
+		s.records[chunk] = recordOf(e.info.ID, chunk, content[chunk*ChunkSize:][:e.info.chunkLen(chunk)], near)
 	}
 	if !c.reserveFor(d, whole(e.info)+pageSize, near) {
 		return ErrTooMany
@@ -221,5 +197,5 @@ func (c *Cache) replacePacked(s span, content []byte) error {
 	return nil
 }
 
-// packedPair stands in for the open files of a body in a pack. It need not be released.
-func (b *body) packedPair() *pair { return &pair{data: b.packed, body: b} }
+// packedPair stands in for the files of a body in a pack, which has none. It need not be released.
+func (b *body) packedPair() *pair { return &pair{body: b} }

@@ -14,6 +14,15 @@ type part struct {
 	terms Share
 }
 
+func newPart(s *share, terms Share) *part {
+	p := &part{share: s, terms: terms}
+	p.once.part, p.kept.part, p.leaving.part = p, p, p
+	return p
+}
+
+// part is the one that a ranked block is in, or nil.
+func (k *block) part() *part { return k.queue().part }
+
 // parts are all of a directory, by priority. The first is that of the files in no share.
 type parts []*part
 
@@ -27,18 +36,18 @@ func (p *part) favored() bool { return p.terms.Min > 0 || p.terms.Priority > 0 }
 
 // holds reports whether a block is meant to stay.
 func (p *part) holds(b *block) bool {
-	return p != nil && (b.place.queue == &p.once || b.place.queue == &p.kept)
+	return p != nil && (b.queue() == &p.once || b.queue() == &p.kept)
 }
 
 // yields reports whether the part keeps its guarantee without its oldest block, in a directory with a limit.
 func (p *part) yields(limit int64) bool {
 	b := older(p.once.coldest, p.kept.coldest)
-	return b != nil && float64(p.held()-b.place.bytes) >= p.terms.Min*float64(limit)
+	return b != nil && float64(p.held()-b.bytes()) >= p.terms.Min*float64(limit)
 }
 
 // older is the block that was touched earlier. Either may be nil.
-func older(a, b *block) *block {
-	if a == nil || b != nil && b.standing.last < a.standing.last {
+func older(a, b *row) *row {
+	if a == nil || b != nil && b.last < a.last {
 		return b
 	}
 	return a
@@ -62,7 +71,7 @@ func (ps parts) sum(of func(*part) int64) (n int64) {
 }
 
 // oldest returns the oldest blocks of all once and of all kept. Either may be nil.
-func (ps parts) oldest() (once, kept *block) {
+func (ps parts) oldest() (once, kept *row) {
 	for _, p := range ps {
 		once, kept = older(once, p.once.coldest), older(kept, p.kept.coldest)
 	}
@@ -89,9 +98,9 @@ func (ps parts) rivals(own *part, limit int64) (rivals parts, outranked bool) {
 }
 
 // coldest yields all blocks in the order of eviction, with their classes. Favored parts come last, each with classes of its own.
-func (ps parts) coldest() iter.Seq2[int, *block] {
-	return func(yield func(int, *block) bool) {
-		var room [4]*block
+func (ps parts) coldest(t *rows) iter.Seq2[int, *row] {
+	return func(yield func(int, *row) bool) {
+		var room [4]*row
 		for class := leavingClass; class <= keptClass; class++ {
 			heads := room[:0]
 			for _, p := range ps {
@@ -99,7 +108,7 @@ func (ps parts) coldest() iter.Seq2[int, *block] {
 					heads = append(heads, q.coldest)
 				}
 			}
-			if !merge(heads, func(b *block) bool { return yield(class, b) }) {
+			if !t.merge(heads, func(b *row) bool { return yield(class, b) }) {
 				return
 			}
 		}
@@ -117,18 +126,18 @@ func (ps parts) coldest() iter.Seq2[int, *block] {
 }
 
 // merge yields the blocks of the queues that begin with heads, the oldest first. It is false if yield was.
-func merge(heads []*block, yield func(*block) bool) bool {
+func (t *rows) merge(heads []*row, yield func(*row) bool) bool {
 	for len(heads) > 0 {
 		first := 0
 		for i, b := range heads {
-			if b.standing.last < heads[first].standing.last {
+			if b.last < heads[first].last {
 				first = i
 			}
 		}
 		if !yield(heads[first]) {
 			return false
 		}
-		if heads[first] = heads[first].place.hotter; heads[first] == nil {
+		if heads[first] = t.at(heads[first].hotter); heads[first] == nil {
 			heads = slices.Delete(heads, first, first+1)
 		}
 	}

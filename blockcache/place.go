@@ -90,7 +90,8 @@ func (c *Cache) TierOf(id int64) int {
 	if len(c.tiers) == 1 {
 		return 0
 	}
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return 0
 	}
@@ -98,5 +99,7 @@ func (c *Cache) TierOf(id int64) int {
 	if b == nil {
 		return 0
 	}
-	return max(0, slices.Index(c.tiers, b.dir.tier))
+	return c.tierIndex(b.dir)
 }
+
+func (c *Cache) tierIndex(d *dir) int { return max(0, slices.Index(c.tiers, d.tier)) }

@@ -19,6 +19,7 @@ type dirState struct {
 	near              int64       // bytes of near copies within used
 	promised          int64       // bytes that files which are being put will add to used
 	steady            bool        // busy blocks keep coming, see [pressure]
+	draining          bool        // it is on its way from the high watermark to the low one
 	turn              int64       // the directory with the lowest gets the next file
 	coldest           heat        // of its coldest block; zero if it has none
 	cold              []candidate // coldest first, at least as many as are needed
@@ -33,7 +34,8 @@ type candidate struct {
 	inUse       bool   // it cannot be evicted now
 	busy        bool   // it is being read, and can go in a moment
 	spared      bool   // it is expected to be read again
-	block       *block // for the executor
+	block       *block // for the executor; nil for a packed file, see [Cache.withBlock]
+	dir         *dir
 }
 
 // excess is how much must go: nothing up to high, above it all down to low.
@@ -52,7 +54,11 @@ func (t tierState) needs() (tier int64, dirs []int64) {
 		if d.limit > 0 {
 			used += d.used - d.owed
 		}
-		dirs = append(dirs, excess(d.used-d.owed, d.limit, t.high, t.low))
+		high := t.high
+		if d.draining {
+			high = t.low
+		}
+		dirs = append(dirs, excess(d.used-d.owed, d.limit, high, t.low))
 	}
 	return excess(used, limit, t.high, t.low), dirs
 }

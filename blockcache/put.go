@@ -60,7 +60,7 @@ func (c *Cache) putSpan(e *entry, off int64, p []byte, near bool) (n int64, resu
 	}
 	b, stored := c.bodyFor(e, content, near)
 	switch {
-	case b == nil || !stored && b.dir.avoided():
+	case b == nil || !stored && (b.dir.avoided() || !c.readDeferred(b)):
 		return 0, spanRefused
 	case stored:
 		c.counts.bytesKept.Add(int64(len(p)))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"syscall"
+	"time"
 )
 
 // maxReadErrors is how many reads in a row may fail with EIO before the
@@ -135,8 +136,14 @@ func (e *entry) pin(off int64, n int, records []uint64) (span, bool) {
 // readVerified reads the span's chunks into buf and returns how many bytes at
 // its start are right. The first damaged chunk is invalidated.
 func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool) {
+	if s.body.packed != nil {
+		return c.readPacked(s, buf)
+	}
 	d := s.body.dir
+	d.seeks.Before(files.data, s.body.entry.info.ID, s.first*ChunkSize)
+	began := time.Now()
 	got, err := s.block.readData(files.data, buf, s.first*ChunkSize)
+	d.seeks.Took(len(buf), time.Since(began))
 	switch {
 	case got == len(buf):
 		if d.readErrors.Load() != 0 {
@@ -169,7 +176,7 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 }
 
 // invalidate drops a damaged chunk of a pinned block. Its space stays allocated: the
-// reader is about to fetch and put it again. A sealed or packed file is dropped whole.
+// reader is about to fetch and put it again. A sealed file is dropped whole.
 func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
 	b, e := s.body, s.body.entry
 	e.mu.Lock()
@@ -177,7 +184,7 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
 		e.mu.Unlock()
 		return
 	}
-	if b.seal != 0 || b.packed != nil {
+	if b.seal != 0 {
 		e.mu.Unlock()
 		c.openFailed(b, errDamaged)
 		return
@@ -189,6 +196,7 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
 	c.changes.note(blockKey{e.info.ID, s.block.index})
 	c.log.Warn("damaged chunk in a cached file, dropped", "path", b.dataPath(), "offset", chunk*ChunkSize)
 
+	b.noteChanged()
 	_, err := files.index.WriteAt(encodeSlots([]uint64{absent}), slotOffset(chunk))
 	e.mu.Lock()
 	b.setSlotLocked(chunk, invalid)

@@ -34,11 +34,11 @@ func (c *Cache) Usage() []TierUsage {
 	return all
 }
 
-// usage also tells how much of it the folders and the pack's header take.
+// usage also tells how much of it the folders, the pack's header, the catalog and the history take.
 func (d *dir) usage() (u DirUsage, folders int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	folders = int64(ownNames+len(d.mu.shards)) * pageSize
+	folders = int64(ownNames+len(d.mu.shards))*pageSize + d.mu.state
 	if d.packer.exists.Load() {
 		folders += pageSize
 	}
@@ -49,8 +49,25 @@ func (d *dir) usage() (u DirUsage, folders int64) {
 // It is a snapshot of each file, not of the whole.
 func (c *Cache) Blocks() iter.Seq[BlockState] {
 	return func(yield func(BlockState) bool) {
+		c.BlockDetails()(func(b BlockDetail) bool { return yield(b.BlockState) })
+	}
+}
+
+// BlockDetails is [Cache.Blocks] with all that masters are told of each block.
+func (c *Cache) BlockDetails() iter.Seq[BlockDetail] {
+	return func(yield func(BlockDetail) bool) {
+		for _, d := range c.dirs {
+			tier := c.tierIndex(d)
+			for s := range selectRows(d, func(r *row) (BlockDetail, bool) {
+				return BlockDetail{BlockState{r.file, 0, r.length()}, tier, d.mu.rows.queueOf(r) == &d.mu.near, false}, r.is(rowPacked)
+			}) {
+				if !yield(s) {
+					return
+				}
+			}
+		}
 		for _, e := range c.entries() {
-			for _, s := range e.blocks() {
+			for _, s := range c.blocksOf(e) {
 				if !yield(s) {
 					return
 				}
@@ -59,25 +76,26 @@ func (c *Cache) Blocks() iter.Seq[BlockState] {
 	}
 }
 
-// blocks are the file's blocks in order.
-func (e *entry) blocks() (states []BlockState) {
+// blocksOf are the blocks of a file in order, unless it is packed.
+func (c *Cache) blocksOf(e *entry) (states []BlockDetail) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.mu.body == nil {
+	if e.mu.body == nil || e.mu.body.packed != nil {
 		return nil
 	}
 	for _, k := range e.mu.body.blocks.All() {
 		if k.bytes > 0 {
-			states = append(states, BlockState{e.info.ID, k.index, k.bytes})
+			states = append(states, BlockDetail{BlockState{e.info.ID, k.index, k.bytes}, c.tierIndex(k.body.dir), k.near.Load(), k.body.kept.Load()})
 		}
 	}
-	slices.SortFunc(states, func(a, b BlockState) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(states, func(a, b BlockDetail) int { return cmp.Compare(a.Index, b.Index) })
 	return states
 }
 
 // blockBytes is how much of a block is present.
 func (c *Cache) blockBytes(key blockKey) int64 {
-	e := c.lookup(key.file)
+	e := c.hold(key.file)
+	defer c.release(e)
 	if e == nil {
 		return 0
 	}
@@ -93,7 +111,8 @@ func (c *Cache) blockBytes(key blockKey) int64 {
 
 // CachedBytes is how much of a file is present.
 func (c *Cache) CachedBytes(id int64) int64 {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return 0
 	}

@@ -44,7 +44,7 @@ func TestRestartKeepsTheCache(t *testing.T) {
 	audit(t, c)
 }
 
-// TestRestartKeepsTheOrder: what was put last goes last, as far as a file's
+// TestRestartKeepsTheOrder: without a catalog, what was put last goes last, as far as a file's
 // time can tell.
 func TestRestartKeepsTheOrder(t *testing.T) {
 	for _, policy := range []string{TINYLFU, LRU, NONE} {
@@ -59,6 +59,9 @@ func restartKeepsTheOrder(t *testing.T, policy string) {
 		infos = append(infos, FileInfo{ID: id, Length: mib, BlockSize: mib})
 	}
 	fill(t, one(path, 16*mib), infos...)
+	if err := os.Remove(filepath.Join(path, catalogName)); err != nil {
+		t.Fatal(err)
+	}
 	at := time.Now().Add(-time.Hour)
 	for i, id := range []int64{3, 1, 4, 6, 5, 2} {
 		index := (&dir{path: path}).indexPath(id)

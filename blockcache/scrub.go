@@ -1,10 +1,13 @@
 package blockcache
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -29,7 +32,7 @@ func (c *Cache) scrub(ctx context.Context, rate int64, interval time.Duration) {
 }
 
 // received waits for the channel, and reports false if ctx ended first.
-func received(ctx context.Context, until <-chan time.Time) bool {
+func received[T any](ctx context.Context, until <-chan T) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -41,34 +44,55 @@ func received(ctx context.Context, until <-chan time.Time) bool {
 // scrubAll is one pass. It calls pace after each read, and ends when that is false.
 func (c *Cache) scrubAll(pace func(bytes int64) bool) {
 	buf := alignedBuffer(maxSpan * ChunkSize)
-	for _, e := range c.scrubOrder() {
-		for _, k := range e.blocks() {
+	for _, b := range c.scrubOrder() {
+		e := b.entry
+		c.readDeferred(b)
+		for _, k := range c.blocksOf(e) {
 			for chunk, end := e.info.blockChunks(k.Index); chunk < end; {
 				next, bytes := c.scrubFrom(e, chunk, end, buf)
-				if bytes > 0 && !pace(bytes) {
+				if bytes > 0 && !pace(b.dir.scrubCost(bytes)) {
 					return
 				}
 				chunk = next
 			}
 		}
 	}
+	for _, d := range c.dirs {
+		if !c.scrubPack(d, pace) {
+			return
+		}
+	}
 	c.counts.scrubPasses.Add(1)
 }
 
-// scrubOrder lists all files, those first that are shared or kept.
-func (c *Cache) scrubOrder() []*entry {
-	var first, rest []*entry
+// scrubCost is what a read of the scrubber counts for. It yields to the readers of a hard disk.
+func (d *dir) scrubCost(bytes int64) int64 {
+	const yield = 8
+	if d.wasRead.Swap(false) && d.seeks.Slow() {
+		return yield * max(bytes, scrubLeast)
+	}
+	return bytes
+}
+
+// scrubOrder lists the files that are not packed, those first that are shared or kept. The rest go by folder, whose files the file
+// system keeps together.
+func (c *Cache) scrubOrder() (order []*body) {
+	folders := map[string][]*body{}
 	for _, e := range c.entries() {
-		e.mu.Lock()
-		b := e.mu.body
-		e.mu.Unlock()
-		if b != nil && (b.shared.Load() || b.kept.Load()) {
-			first = append(first, e)
-		} else {
-			rest = append(rest, e)
+		switch b := e.body(); {
+		case b == nil || b.packed != nil:
+		case b.shared.Load() || b.kept.Load():
+			order = append(order, b)
+		default:
+			folder := filepath.Join(b.dir.path, shard(e.info.ID))
+			folders[folder] = append(folders[folder], b)
 		}
 	}
-	return slices.Concat(first, rest)
+	for _, folder := range slices.Sorted(maps.Keys(folders)) {
+		slices.SortFunc(folders[folder], func(a, b *body) int { return cmp.Compare(a.entry.info.ID, b.entry.info.ID) })
+		order = append(order, folders[folder]...)
+	}
+	return order
 }
 
 // alignedBuffer begins at the start of a page, as O_DIRECT needs it.
@@ -94,6 +118,9 @@ func (c *Cache) scrubFrom(e *entry, chunk, end int64, buf []byte) (next, bytes i
 		return chunk + 1, 0
 	}
 	defer c.unpin(s.body, s.block)
+	if s.body.packed != nil { // it was cached anew
+		return end, 0
+	}
 	bytes = min(int64(len(s.records))*ChunkSize, e.info.Length-off)
 	got, err := c.readDisk(s.body, wholePages(buf[:bytes]), off)
 	if int64(got) < bytes && !errors.Is(err, syscall.EIO) {
@@ -145,9 +172,6 @@ func (c *Cache) readOpened(b *body, flag int, p []byte, off int64) (int, error) 
 		return 0, err
 	}
 	defer f.Close()
-	if b.packed != nil {
-		return b.packed.readAligned(f, p, off)
-	}
 	return f.ReadAt(p, off)
 }
 

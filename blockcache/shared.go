@@ -40,7 +40,8 @@ func (c *Cache) CheckShared(id int64) error {
 func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 	c.running.RLock()
 	defer c.running.RUnlock()
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil || c.closed {
 		return nil, ErrMiss
 	}

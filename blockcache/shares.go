@@ -64,7 +64,8 @@ func (c *Cache) shareLocked(name string) *share {
 // Assign puts a file into the share with a name, or into none if there is no such share. That holds while something of the file
 // is cached, or somebody has a handle on it.
 func (c *Cache) Assign(id int64, name string) {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return
 	}
@@ -78,7 +79,7 @@ func (c *Cache) Assign(id int64, name string) {
 	for _, k := range e.blocksIn(0, e.info.Length) {
 		d := k.body.dir
 		d.mu.Lock()
-		if d.adaptive != nil && k.place.queue != nil && k.place.queue != &d.mu.near {
+		if d.adaptive != nil && k.queue() != nil && k.queue() != &d.mu.near {
 			d.fitLocked(k)
 			d.adaptive.reassign(k)
 		}
@@ -88,16 +89,19 @@ func (c *Cache) Assign(id int64, name string) {
 
 // Unassigned lists the files that can be evicted and that [Cache.Assign] was not called for. With all, it lists those too.
 func (c *Cache) Unassigned(all bool) (ids []int64) {
-	for _, e := range c.entries() {
-		if !all && e.assigned.Load() {
-			continue
-		}
-		e.assigned.Store(false)
-		if b := e.body(); b != nil && !b.kept.Load() {
-			ids = append(ids, e.info.ID)
-		}
+	for _, d := range c.dirs {
+		ids = slices.AppendSeq(ids, selectRows(d, func(r *row) (int64, bool) {
+			if k := d.mu.rows.block(r); k != nil {
+				assigned := &k.body.entry.assigned
+				assigned.CompareAndSwap(true, !all)
+				return r.file, !assigned.Load()
+			}
+			r.set(rowAssigned, r.is(rowAssigned) && !all)
+			return r.file, !r.is(rowAssigned)
+		}))
 	}
-	return ids
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // Shares returns the use of each share.
@@ -148,9 +152,9 @@ func (d *dir) overdrawn() (list []candidate) {
 	if d.adaptive == nil {
 		return nil
 	}
-	for _, b := range classes(&d.adaptive.over) {
-		if !b.inUse() && !d.busyLocked(b) {
-			list = append(list, candidate{block: b, bytes: b.charge.Load()})
+	for _, r := range classes(&d.adaptive.over) {
+		if v := d.candidateLocked(r); !v.inUse && !v.busy {
+			list = append(list, v)
 		}
 	}
 	return list
@@ -163,7 +167,7 @@ func (a *adaptive) setShares(table []namedShare) {
 	for _, s := range table {
 		p := old.of(s.share)
 		if p == plain {
-			p = &part{share: s.share}
+			p = newPart(s.share, s.terms)
 		}
 		p.terms = s.terms
 		a.parts = append(a.parts, p)
@@ -176,8 +180,7 @@ func (a *adaptive) setShares(table []namedShare) {
 		}
 		for from, to := range map[*queue]*queue{&p.once: &plain.once, &p.kept: &plain.kept, &p.leaving: &plain.leaving} {
 			for b := from.coldest; b != nil; b = from.coldest {
-				b.part = plain
-				to.push(b)
+				a.rows.move(b, to)
 			}
 		}
 	}
@@ -185,12 +188,12 @@ func (a *adaptive) setShares(table []namedShare) {
 
 // reassign moves a block to the part of its file's share.
 func (a *adaptive) reassign(b *block) {
-	old, q := b.part, b.place.queue
+	old, q := b.part(), b.queue()
 	p := a.join(b)
 	switch {
 	case p == old:
 		return
-	case q == &old.kept:
+	case old != nil && q == &old.kept:
 		p.kept.push(b)
 	default:
 		p.once.push(b)
@@ -209,6 +212,6 @@ func (a *adaptive) most(p *part) int64 {
 // shrink has the oldest blocks of a part evicted that exceed its share.
 func (a *adaptive) shrink(p *part) {
 	for p.bytes() > a.most(p) {
-		a.over.push(cmp.Or(p.leaving.coldest, older(p.once.coldest, p.kept.coldest)))
+		a.rows.move(cmp.Or(p.leaving.coldest, older(p.once.coldest, p.kept.coldest)), &a.over)
 	}
 }

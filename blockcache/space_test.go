@@ -299,8 +299,14 @@ func discrepancies(c *Cache) (wrong []string) {
 	for _, d := range c.dirs {
 		d.mu.Lock()
 		if d.mu.failed == nil {
-			base := d.mu.used - charged[d] - d.mu.owed
-			if most := int64(5+256) * pageSize; base < 5*pageSize || base > most {
+			for r := range d.mu.rows.all() {
+				if !r.is(rowActive) {
+					charged[d] += nameSpace + r.bytes()
+					ranked[d]++
+				}
+			}
+			base := d.mu.used - charged[d] - d.mu.owed - d.mu.state
+			if most := int64(ownNames+256) * pageSize; base < ownNames*pageSize || base > most {
 				note("%s: used %d, of which files %d, owed %d", d.path, d.mu.used, charged[d], d.mu.owed)
 			}
 			n := 0

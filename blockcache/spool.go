@@ -61,7 +61,7 @@ func (c *Cache) findDisks(o Options) {
 		return
 	}
 	t := &tier{high: 1, low: 1}
-	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, &lru{})
+	c.spool = t.addDir(Dir{o.Spool.Path, cmp.Or(o.Spool.Quota, quota)}, LRU, c)
 	c.dirs = append(c.dirs, c.spool)
 	if err := c.openSpool(); err != nil {
 		c.failDir(c.spool, err) // the tiers work without it
@@ -122,12 +122,7 @@ func (c *Cache) SpoolUsage() (DirUsage, bool) {
 }
 
 // wakeSpool has the files moved that the spool need not keep any more.
-func (c *Cache) wakeSpool() {
-	select {
-	case c.spoolKick <- struct{}{}:
-	default:
-	}
-}
+func (c *Cache) wakeSpool() { notify(c.spoolKick) }
 
 // emptySpool is the goroutine that does so.
 func (c *Cache) emptySpool(ctx context.Context) {

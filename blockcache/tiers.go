@@ -33,7 +33,8 @@ func (c *Cache) promoteAll(ctx context.Context) {
 // promote moves a file to the fastest tier that has room for it, or much colder files. It calls pace for the bytes that it
 // copies, and gives up when that is false.
 func (c *Cache) promote(id int64, pace func(bytes int64) bool) {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return
 	}
@@ -55,7 +56,7 @@ func (c *Cache) promote(id int64, pace func(bytes int64) bool) {
 				continue
 			}
 			for _, v := range victims {
-				c.makeWay(v, c.tiers[i+1:], pace)
+				c.withBlock(v, func(v candidate) int64 { return c.makeWay(v, c.tiers[i+1:], pace) })
 			}
 			_ = c.move(b, d, pace) // or it stays where it is
 			return
@@ -78,14 +79,14 @@ func (b *body) span() (span uint64, hot bool) {
 }
 
 // makeWay moves the file of a block to one of the slower tiers, or else evicts the block.
-func (c *Cache) makeWay(v candidate, slower []*tier, pace func(bytes int64) bool) {
+func (c *Cache) makeWay(v candidate, slower []*tier, pace func(bytes int64) bool) (freed int64) {
 	b := v.block.body
 	if to := chooseDir(slower, b.entry.info, false); to != nil && c.move(b, to, pace) == nil {
-		return
+		return v.bytes
 	}
 	b.dir.evicting.Lock()
 	defer b.dir.evicting.Unlock()
-	c.evict(v)
+	return c.evict(v)
 }
 
 // demote moves the file of a block that is to be evicted to a slower tier that has room, and returns how many bytes that has

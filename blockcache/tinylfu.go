@@ -23,9 +23,10 @@ import "iter"
 type tinyLFU struct {
 	window, probation, protected, rejected queue
 
+	rows   *rows
 	keep   int64 // bytes that are meant to stay
 	sketch *sketch
-	uses   uint64 // counted so far, see isUse
+	uses   uint64 // counted so far, see isUse; the clock of standing.last
 }
 
 const (
@@ -42,16 +43,16 @@ const (
 	maxUsesBetween      = 64
 )
 
-func newTinyLFU() *tinyLFU { return &tinyLFU{sketch: newSketch()} }
+func newTinyLFU(t *rows) *tinyLFU { return &tinyLFU{rows: t, sketch: newSketch()} }
 
 func (t *tinyLFU) touch(b *block) {
 	use := t.isUse(b)
 	if use {
 		t.uses++
-		b.place.counted = t.uses
+		b.standing.last = t.uses
 		t.sketch.add(b.hash())
 	}
-	q := b.place.queue
+	q := b.queue()
 	switch {
 	case q == nil:
 		t.window.push(b)
@@ -68,7 +69,7 @@ func (t *tinyLFU) touch(b *block) {
 // isUse says whether a touch counts.
 func (t *tinyLFU) isUse(b *block) bool {
 	between := uint64(min(t.blocks()/blocksPerUseBetween, maxUsesBetween))
-	return b.place.queue == nil || t.uses-b.place.counted >= max(between, 1)
+	return b.queue() == nil || t.uses-b.standing.last >= max(between, 1)
 }
 
 func (t *tinyLFU) blocks() int {
@@ -78,12 +79,16 @@ func (t *tinyLFU) blocks() int {
 // found makes no newcomer: those that were put last would lose against equals.
 // With nothing known of uses, all in probation go by age.
 func (t *tinyLFU) found(b *block) {
-	b.place.counted = t.uses - maxUsesBetween // its first touch is a use
+	b.standing.last = t.uses - maxUsesBetween // its first touch is a use
 	t.probation.push(b)
 	t.rebalance()
 }
 
-func (t *tinyLFU) remove(b *block) { b.place.remove() }
+func (t *tinyLFU) restore(r *row, _ int) {
+	r.last = t.uses - maxUsesBetween
+	t.rows.move(r, &t.probation)
+	t.rebalance()
+}
 
 func (t *tinyLFU) resize(bytes int64) {
 	t.keep = int64(keepShare * float64(bytes))
@@ -91,7 +96,7 @@ func (t *tinyLFU) resize(bytes int64) {
 }
 
 // coldest ends with the window: its few blocks are those being put.
-func (t *tinyLFU) coldest() iter.Seq2[int, *block] {
+func (t *tinyLFU) coldest() iter.Seq2[int, *row] {
 	return classes(&t.rejected, &t.probation, &t.protected, &t.window)
 }
 
@@ -99,29 +104,29 @@ func (t *tinyLFU) coldest() iter.Seq2[int, *block] {
 func (t *tinyLFU) rebalance() {
 	t.sketch.fit(t.blocks())
 	for t.protected.bytes > int64(protectedShare*float64(t.main())) {
-		t.probation.push(t.protected.coldest)
+		t.rows.move(t.protected.coldest, &t.probation)
 	}
 	for t.window.bytes > t.keep-t.main() && t.window.blocks > 1 {
 		newcomer := t.window.coldest
-		t.probation.push(newcomer)
+		t.rows.move(newcomer, &t.probation)
 		t.admit(newcomer)
 	}
 	for t.excess() > 0 {
-		t.rejected.push(t.probation.coldest) // blocks in it have grown, or less is meant to stay
+		t.rows.move(t.probation.coldest, &t.rejected) // blocks in it have grown, or less is meant to stay
 	}
 }
 
 // admit makes room for a newcomer in probation as long as it was used more often
 // than the coldest there; otherwise the newcomer is rejected.
-func (t *tinyLFU) admit(newcomer *block) {
-	uses := t.sketch.count(newcomer.hash())
+func (t *tinyLFU) admit(newcomer *row) {
+	uses := t.sketch.count(t.rows.hash(newcomer))
 	for t.excess() > 0 {
 		victim := t.probation.coldest
-		if victim == newcomer || t.sketch.count(victim.hash()) >= uses {
-			t.rejected.push(newcomer)
+		if victim == newcomer || t.sketch.count(t.rows.hash(victim)) >= uses {
+			t.rows.move(newcomer, &t.rejected)
 			return
 		}
-		t.rejected.push(victim)
+		t.rows.move(victim, &t.rejected)
 	}
 }
 
@@ -134,6 +139,13 @@ func (t *tinyLFU) excess() int64 { return t.probation.bytes + t.protected.bytes 
 
 // hash names a block to the sketch and the history: the same before and after it was evicted.
 func (b *block) hash() uint64 { return blockHash(b.body.entry.info.ID, b.index) }
+
+func (t *rows) hash(r *row) uint64 {
+	if k := t.block(r); k != nil {
+		return k.hash()
+	}
+	return blockHash(r.file, 0)
+}
 
 func blockHash(id, index int64) uint64 { return mix(mix(uint64(id)) + uint64(index)) }
 

@@ -96,11 +96,12 @@ func TestCondemnedBlocksInUseStayRanked(t *testing.T) {
 func TestOrdersRankEachBlockOnce(t *testing.T) {
 	for _, policy := range []string{TINYLFU, LRU} {
 		r := rand.New(rand.NewPCG(3, 4))
-		o := newPolicy(policy, nil)
+		d := &dir{}
+		o := newPolicy(policy, nil, &d.mu.rows)
 		known := map[*block]bool{}
 		var blocks []*block
 		for id := range int64(300) {
-			blocks = append(blocks, &block{body: &body{entry: &entry{info: FileInfo{ID: id + 1}}}})
+			blocks = append(blocks, &block{body: &body{dir: d, entry: &entry{info: FileInfo{ID: id + 1}}}})
 		}
 		for step := range 20_000 {
 			b := blocks[min(r.IntN(300), r.IntN(300))]
@@ -108,7 +109,7 @@ func TestOrdersRankEachBlockOnce(t *testing.T) {
 			case n == 0:
 				o.resize(r.Int64N(200 * mib))
 			case n < 10:
-				o.remove(b)
+				b.unrank()
 				delete(known, b)
 				b.charge.Store(0)
 			case n < 12 && !known[b]:
@@ -121,7 +122,8 @@ func TestOrdersRankEachBlockOnce(t *testing.T) {
 				known[b] = true
 			}
 			seen, last := map[*block]bool{}, 0
-			for class, b := range o.coldest() {
+			for class, row := range o.coldest() {
+				b := d.mu.rows.block(row)
 				if seen[b] || !known[b] || class < last {
 					t.Fatalf("%s, step %d: file %d in class %d is ranked twice, unknown, or after class %d", policy, step, b.body.entry.info.ID, class, last)
 				}
@@ -143,8 +145,8 @@ func (t *tinyLFU) check(tt *testing.T) {
 		blocks, bytes := 0, int64(0)
 		for _, b := range classes(q) {
 			blocks++
-			bytes += b.place.bytes
-			if b.place.queue != q {
+			bytes += b.bytes()
+			if t.rows.queueOf(b) != q {
 				tt.Fatal("a block is in another queue than it says")
 			}
 		}

@@ -183,7 +183,7 @@ func newPaper(policy string, quotas ...int64) *paper {
 	c := &Cache{evicts: policy != NONE}
 	t := &tier{high: 0.95, low: 0.7}
 	for _, quota := range quotas {
-		t.addDir(Dir{Quota: quota}, newPolicy(policy, &c.past))
+		t.addDir(Dir{Quota: quota}, policy, c)
 	}
 	c.past.dirs = len(quotas)
 	c.tiers, c.dirs = []*tier{t}, t.dirs
@@ -246,7 +246,7 @@ func (p *paper) reserve(d *dir) bool {
 		ok, nearFull = d.reserve(paperStep, false)
 	}
 	if p.cache.evicts && nearFull {
-		for _, v := range p.cache.victims() {
+		for _, v := range p.cache.tiers[0].victims(nil) {
 			p.evict(v)
 		}
 	}

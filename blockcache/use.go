@@ -47,7 +47,7 @@ func (k *block) length() int64 {
 // put ranks a block into which n bytes were put.
 func (d *dir) put(k *block, now uint64, n int64) {
 	d.rank(k, now, func() {
-		d.mu.put += n
+		d.mu.put += max(n, pageSize)
 		k.use.unread += n
 		if k.body.entry.wanted.Load() > 0 {
 			d.loadLocked(k)
@@ -60,8 +60,9 @@ func (d *dir) put(k *block, now uint64, n int64) {
 // read ranks a block of which a reader got n bytes from an offset of the file on.
 func (d *dir) read(k *block, now uint64, off, n int64) {
 	k.body.entry.countRead(n)
+	d.wasRead.Store(true)
 	d.rank(k, now, func() {
-		if d.adaptive == nil || k.place.queue == nil || !k.use.begins(off, n, k.length(), k.charge.Load()) {
+		if d.adaptive == nil || k.queue() == nil || !k.use.begins(off, n, k.length(), k.charge.Load()) {
 			k.use.note(off, n)
 			d.mu.policy.touch(k)
 			return
@@ -107,7 +108,8 @@ func (d *dir) succeed(k, old *block, now uint64) {
 
 // Served says that a reader got n bytes of one block of a file from memory, while they were being put.
 func (c *Cache) Served(id, off, n int64) {
-	e := c.lookup(id)
+	e := c.hold(id)
+	defer c.release(e)
 	if e == nil {
 		return
 	}
@@ -122,7 +124,8 @@ func (c *Cache) Served(id, off, n int64) {
 
 // Used says that a file was read where the cache does not see it, as from the pages of a kernel.
 func (c *Cache) Used(id int64) {
-	if e := c.lookup(id); e != nil {
+	if e := c.hold(id); e != nil {
+		defer c.release(e)
 		for _, k := range e.blocksIn(0, e.info.Length) {
 			k.body.dir.readWhole(k, c.touches.Add(1))
 		}
@@ -180,13 +183,12 @@ const (
 
 // busyLocked reports whether a block is being read just now, or is about to be. Only the adaptive policy needs to know: it evicts
 // new blocks before old ones.
-func (d *dir) busyLocked(k *block) bool {
-	if d.adaptive == nil || k.touched <= d.mu.idle || k.isPinned() || k.near.Load() {
+func (d *dir) busyLocked(r *row, u use, open bool) bool {
+	if d.adaptive == nil || r.touched <= d.mu.idle {
 		return false
 	}
-	since, limit := d.mu.put-k.use.put, d.mu.limit
-	return k.pins.Load() > 0 || k.body.shared.Load() || since < max(limit/newestPart, min(4*limit/newestPart, newestMost)) ||
-		k.use.unread > 0 && since < limit/unreadPart
+	since, limit := d.mu.put-u.put, d.mu.limit
+	return open || u.hasReader() && since < max(limit/newestPart, min(4*limit/newestPart, newestMost)) || u.unread > 0 && since < limit/unreadPart
 }
 
 // UnreadRoom is how many bytes can be put ahead of their readers. If there are more, some may be evicted before they are read.
@@ -243,7 +245,7 @@ func (p *pressure) steady() bool { return p.rounds >= busyRounds }
 func (d *dir) age(idle, expired uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.idle = idle
+	d.mu.idle = max(d.mu.idle, idle)
 	d.mu.pressure.note(d.mu.put, float64(d.mu.used-d.mu.owed) > d.tier.high*float64(d.mu.limit))
 	if d.adaptive != nil {
 		d.adaptive.expire(expired)

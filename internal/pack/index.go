@@ -14,40 +14,52 @@ const (
 	leastHomes = 256
 )
 
-// Index says where in a pack the record of a file is. It is not stored: [Header.Scan] gives all that it holds. The zero value is
-// empty.
+// Index tells other processes where in a pack the record of a file is. Its size is fixed: in a full window, a new file takes the slot
+// of another one, whose reader then asks the worker. The zero value is empty, and of the smallest size.
 type Index struct{ table []byte }
+
+// NewIndex returns an index that so many files fill by half.
+func NewIndex(files int) *Index {
+	return &Index{make([]byte, (max(leastHomes, 2*files)+window)*slotSize)}
+}
+
+// Capacity is how many files a table of a size holds before windows begin to be full.
+func Capacity(size int64) int { return int(homesOf(size) * 2 / 3) }
 
 // Bytes is the table as [Lookup] reads it. It is valid until the next change.
 func (x *Index) Bytes() []byte { return x.table }
 
-// Set notes where a file is, and returns the part of the table that has changed. If the table has grown, that is all of it.
-func (x *Index) Set(id, at int64) (changed Extent) {
-	if slot, ok := place(x.table, id, at); ok {
-		return Extent{slot, slotSize}
+// Set notes where a file is.
+func (x *Index) Set(id, at int64) {
+	if x.table == nil {
+		*x = *NewIndex(0)
 	}
-	for homes := max(leastHomes, 2*homesOf(int64(len(x.table)))); ; homes *= 2 {
-		if table, ok := rehash(x.table, homes); ok {
-			if _, ok := place(table, id, at); ok {
-				x.table = table
-				return Extent{0, int64(len(table))}
-			}
-		}
-	}
+	place(x.table[home(id, int64(len(x.table))):][:window*slotSize], id, at)
 }
 
-// Delete forgets a file, unless it is at another offset by now. It returns the part of the table that has changed.
-func (x *Index) Delete(id, at int64) (changed Extent) {
-	if len(x.table) == 0 {
-		return Extent{}
+// Table is a file with the bytes of an [Index].
+type Table interface {
+	io.ReaderAt
+	io.WriterAt
+}
+
+// Update notes in a table of a size that a file is at an offset, or is there no longer.
+func Update(table Table, size, id, at int64, present bool) error {
+	slots, first := make([]byte, window*slotSize), home(id, size)
+	if err := readFull(table, slots, first); err != nil {
+		return err
 	}
-	first := home(id, int64(len(x.table)))
-	slot, found := find(x.table[first:][:window*slotSize], id)
-	if !found || offsetIn(x.table[first+slot:]) != at {
-		return Extent{}
+	slot, found := find(slots, id)
+	switch there := found && offsetIn(slots[slot:]) == at; {
+	case there == present:
+		return nil
+	case present:
+		slot = place(slots, id, at)
+	default:
+		clear(slots[slot:][:slotSize])
 	}
-	clear(x.table[first+slot:][:slotSize])
-	return Extent{first + slot, slotSize}
+	_, err := table.WriteAt(slots[slot:][:slotSize], first+slot)
+	return err
 }
 
 // Lookup reads from a table of a size where a file is; 0 says that it is not in the pack. The table may change meanwhile, so the
@@ -89,32 +101,16 @@ func find(slots []byte, id int64) (slot int64, found bool) {
 	return 0, false
 }
 
-// place fills the slot of an id, or a free one in its window.
-func place(table []byte, id, at int64) (slot int64, ok bool) {
-	if len(table) == 0 {
-		return 0, false
-	}
-	first := home(id, int64(len(table)))
-	slots := table[first:][:window*slotSize]
-	if slot, ok = find(slots, id); !ok {
+// place fills the slot of an id in its window, or a free one, or any.
+func place(slots []byte, id, at int64) (slot int64) {
+	slot, ok := find(slots, id)
+	if !ok {
 		slot, ok = find(slots, 0)
 	}
-	if ok {
-		binary.LittleEndian.PutUint64(slots[slot:], uint64(id))
-		binary.LittleEndian.PutUint64(slots[slot+8:], uint64(at))
+	if !ok {
+		slot = at / Page % window * slotSize
 	}
-	return first + slot, ok
-}
-
-// rehash copies a table into a new one. It fails if a window of that is full.
-func rehash(old []byte, homes int64) (table []byte, ok bool) {
-	table = make([]byte, (homes+window)*slotSize)
-	for ; len(old) > 0; old = old[slotSize:] {
-		if id := idIn(old); id != 0 {
-			if _, ok := place(table, id, offsetIn(old)); !ok {
-				return nil, false
-			}
-		}
-	}
-	return table, true
+	binary.LittleEndian.PutUint64(slots[slot:], uint64(id))
+	binary.LittleEndian.PutUint64(slots[slot+8:], uint64(at))
+	return slot
 }

@@ -3,7 +3,6 @@ package pack
 import (
 	"bytes"
 	"errors"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -30,15 +29,6 @@ func (m *memory) WriteAt(p []byte, off int64) (int, error) {
 	end := (int(off) + len(p) + Page - 1) / Page * Page
 	m.b = append(m.b, make([]byte, max(0, end-len(m.b)))...)
 	return copy(m.b[off:], p), nil
-}
-
-func (m *memory) NextData(off int64) (int64, error) {
-	for ; off < int64(len(m.b)); off++ {
-		if m.b[off] != 0 {
-			return off, nil
-		}
-	}
-	return 0, io.EOF
 }
 
 func content(id, length int64) []byte {
@@ -74,14 +64,15 @@ func packOf(t *testing.T, lengths ...int64) (m *memory, r *Reader, at []int64) {
 
 func scan(t *testing.T, m *memory) (ids []int64) {
 	t.Helper()
-	err := header().Scan(m, int64(len(m.b)), func(_ int64, r Record) {
-		if r != recordOf(r.ID, content(r.ID, r.Length)) {
-			t.Errorf("found %+v", r)
+	for at, end := int64(Page), int64(len(m.b)); at < end; at += Page {
+		r, err := header().RecordAt(m, at, end)
+		if err == ErrMismatch {
+			continue
+		}
+		if err != nil || r != recordOf(r.ID, content(r.ID, r.Length)) {
+			t.Errorf("found %+v, %v", r, err)
 		}
 		ids = append(ids, r.ID)
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 	return ids
 }
@@ -169,13 +160,14 @@ func TestScanSkipsWhatIsNoRecord(t *testing.T) {
 func TestErrorsOfTheDiskArePassedOn(t *testing.T) {
 	m, r, at := packOf(t, 2*Chunk)
 	m.err = syscall.EIO
+	_, scanning := header().RecordAt(m, at[0], int64(len(m.b)))
 	_, opening := NewReader(m)
 	for i, err := range []error{
 		opening,
 		r.Read(at[0], 1, 2*Chunk, make([]byte, 1), 0),
 		r.Read(at[0], 1, 2*Chunk, make([]byte, 1), Chunk),
 		header().Write(m, at[0], Record{}, nil),
-		header().Scan(m, int64(len(m.b)), nil),
+		scanning,
 	} {
 		if !errors.Is(err, syscall.EIO) {
 			t.Errorf("call %d: %v", i, err)
@@ -186,11 +178,17 @@ func TestErrorsOfTheDiskArePassedOn(t *testing.T) {
 func TestSpaceIsNeverGivenTwiceAndIsUsedAgain(t *testing.T) {
 	var s Space
 	taken := []Extent{{3 * Page, Page}, {4 * Page, 2 * Page}, {20 * Page, Page}}
-	for i, want := range []Extent{{Page, 2 * Page}, {4 * Page, 0}, {6 * Page, 14 * Page}} {
-		if gap := s.Found(taken[i]); gap != want {
-			t.Errorf("gap %v, want %v", gap, want)
+	s.Fence(30 * Page)
+	for _, e := range taken {
+		if !s.Found(e) || s.Found(Extent{e.At - Page, 2 * Page}) {
+			t.Errorf("%v is refused, or may be overlapped", e)
 		}
 	}
+	taken = append(taken, s.Take(Page))
+	if gap := s.Gap(3*Page, 30*Page); gap != (Extent{6 * Page, 14 * Page}) || taken[3].At != 30*Page {
+		t.Errorf("gap %v, and %v is given despite the fence", gap, taken[3])
+	}
+	s.Unfence()
 	const most, sizes = 50, 4
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 20000 {
@@ -200,46 +198,72 @@ func TestSpaceIsNeverGivenTwiceAndIsUsedAgain(t *testing.T) {
 			taken = slices.Delete(taken, i, i+1)
 		}
 		e := s.Take(Page * (1 + r.Int64N(sizes)))
-		if e.At < Page || e.At+e.Size > s.End() || slices.ContainsFunc(taken, func(o Extent) bool { return o.At < e.At+e.Size && e.At < o.At+o.Size }) {
+		if e.At < Page || e.At+e.Size > (s.pages+1)*Page || slices.ContainsFunc(taken, func(o Extent) bool { return o.At < e.At+e.Size && e.At < o.At+o.Size }) {
 			t.Fatalf("%v was given while %v are taken", e, taken)
 		}
 		taken = append(taken, e)
 	}
-	if s.End() > most*sizes*sizes*Page {
-		t.Errorf("the pack has grown to %d", s.End())
+	if (s.pages+1)*Page > most*sizes*Page*5/4 {
+		t.Errorf("the pack has grown to %d", (s.pages+1)*Page)
 	}
 }
 
-// TestIndex keeps a copy of the table by the changes that it is told of, as the cache does for other processes.
-func TestIndex(t *testing.T) {
-	var x Index
-	var shared []byte
-	apply := func(e Extent) {
-		if e.Size == int64(len(x.Bytes())) {
-			shared = make([]byte, e.Size)
+func TestAPackDoesNotGrowWithEachSizeOfFiles(t *testing.T) {
+	const room = 10_000 * Page
+	var s Space
+	var taken []Extent
+	var used int64
+	for size := int64(Page); size < 200*Page; size += 13 * Page {
+		for range 2 * room / size {
+			for ; used+size > room; taken = taken[1:] {
+				s.Free(taken[0])
+				used -= taken[0].Size
+			}
+			taken, used = append(taken, s.Take(size)), used+size
 		}
-		copy(shared[e.At:], x.Bytes()[e.At:][:e.Size])
 	}
+	if s.pages*Page > room*5/4 {
+		t.Errorf("%d pages", s.pages)
+	}
+}
+
+func TestAFullIndexTakesTheNewestFile(t *testing.T) {
+	var x Index
+	for id := int64(1); id < 4*leastHomes; id++ {
+		x.Set(id, id*Page)
+		if at, err := Lookup(bytes.NewReader(x.Bytes()), int64(len(x.Bytes())), id); at != id*Page {
+			t.Fatalf("file %d is at %d: %v", id, at, err)
+		}
+	}
+}
+
+func TestIndex(t *testing.T) {
 	const files = 20000
+	table := &memory{b: NewIndex(files).Bytes()}
+	size := int64(len(table.b))
+	update := func(id, at int64, present bool) {
+		if err := Update(table, size, id, at, present); err != nil {
+			t.Fatal(err)
+		}
+	}
 	idOf := func(n int64) int64 { return n<<24 | 0xffffff }
 	want := map[int64]int64{}
 	r := rand.New(rand.NewPCG(5, 6))
-	apply(x.Delete(1, Page))
+	update(1, Page, false)
 	for step := range int64(3 * files) {
 		switch id := idOf(r.Int64N(files)); step % 4 {
 		case 0:
-			apply(x.Delete(id, want[id]))
+			update(id, want[id], false)
 			delete(want, id)
 		case 1:
-			apply(x.Delete(id, 1)) // an earlier record of the file
+			update(id, 1, false) // an earlier record of the file
 		default:
 			want[id] = step * Page
-			apply(x.Set(id, want[id]))
+			update(id, want[id], true)
 		}
 	}
-	size := int64(len(shared))
 	for n := range int64(files) {
-		if at, err := Lookup(bytes.NewReader(shared), size, idOf(n)); at != want[idOf(n)] || err != nil {
+		if at, err := Lookup(table, size, idOf(n)); at != want[idOf(n)] || err != nil {
 			t.Fatalf("file %d is at %d, want %d: %v", n, at, want[idOf(n)], err)
 		}
 	}

@@ -3,11 +3,16 @@ package pack
 import (
 	"io"
 	"sync"
+	"time"
+
+	"goosefs/internal/seekahead"
 )
 
 // Reader reads files from a pack that another process writes. It is safe for concurrent use.
 type Reader struct {
 	pack    io.ReaderAt
+	file    io.ReaderAt // the pack through the page cache
+	disk    *seekahead.Disk
 	header  Header
 	buffers sync.Pool // of *[]byte
 }
@@ -18,11 +23,18 @@ func NewReader(pack io.ReaderAt) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{pack: pack, header: h}, nil
+	return h.Reader(pack, new(seekahead.Disk)), nil
+}
+
+// Reader returns a reader of the pack that has this header, and lies on a disk.
+func (h Header) Reader(pack io.ReaderAt, disk *seekahead.Disk) *Reader {
+	return &Reader{pack: pack, file: pack, disk: disk, header: h}
 }
 
 // By returns a reader of the same pack that reads it by other means.
-func (r *Reader) By(pack io.ReaderAt) *Reader { return &Reader{pack: pack, header: r.header} }
+func (r *Reader) By(pack io.ReaderAt) *Reader {
+	return &Reader{pack: pack, file: r.file, disk: r.disk, header: r.header}
+}
 
 // Read fills p with the bytes from off on of the file with an id and a length, whose record is expected at an offset. If it fails, p
 // is untouched.
@@ -35,6 +47,8 @@ func (r *Reader) Read(at, id, length int64, p []byte, off int64) error {
 	buf := r.buffer(Size(to - from)) // whole pages can be read straight from the disk
 	defer r.buffers.Put(buf)
 	head, data := (*buf)[:DataOffset], (*buf)[DataOffset:][:to-from]
+	r.disk.Before(r.file, 0, at)
+	began := time.Now()
 	var err error
 	if from == 0 {
 		err = readAtLeast(r.pack, *buf, at, DataOffset+len(data))
@@ -44,6 +58,7 @@ func (r *Reader) Read(at, id, length int64, p []byte, off int64) error {
 	if err != nil {
 		return err
 	}
+	r.disk.Took(len(data), time.Since(began))
 	record, ok := r.header.decode(head, at)
 	if !ok || record.ID != id || record.Length != length {
 		return ErrMismatch
@@ -67,32 +82,24 @@ func (r *Reader) buffer(n int64) *[]byte {
 	return buf
 }
 
-// Sparse is a file with holes.
-type Sparse interface {
-	io.ReaderAt
-	// NextData is the first offset from off on that is not in a hole. If there is none, the error is [io.EOF].
-	NextData(off int64) (int64, error)
+// RecordAt reads the head of the record at an offset. It is ErrMismatch if none begins there and ends by end.
+func (h Header) RecordAt(pack io.ReaderAt, at, end int64) (Record, error) {
+	head := make([]byte, DataOffset)
+	if err := readFull(pack, head, at); err != nil {
+		return Record{}, err
+	}
+	r, ok := h.decode(head, at)
+	if !ok || at+Size(r.Length) > end {
+		return Record{}, ErrMismatch
+	}
+	return r, nil
 }
 
-// Scan calls found for each record of a pack of a size, in order. It checks their heads only, and skips all else.
-func (h Header) Scan(pack Sparse, size int64, found func(at int64, r Record)) error {
-	head := make([]byte, DataOffset)
-	for at := int64(Page); at+Page <= size; {
-		if err := readFull(pack, head, at); err != nil {
-			return err
-		}
-		if r, ok := h.decode(head, at); ok && at+Size(r.Length) <= size {
-			found(at, r)
-			at += Size(r.Length)
-			continue
-		}
-		next, err := pack.NextData(at + Page)
-		if err == io.EOF {
-			break
-		} else if err != nil {
-			return err
-		}
-		at = next / Page * Page
+// Intact reports whether b, which was read at an offset, begins with the whole record of a file.
+func (h Header) Intact(b []byte, at, id, length int64) bool {
+	if int64(len(b)) < DataOffset+length {
+		return false
 	}
-	return nil
+	r, ok := h.decode(b, at)
+	return ok && r.ID == id && r.Length == length && r.Sums == Sums(b[DataOffset:][:length])
 }

@@ -141,6 +141,7 @@ type reportStream struct {
 	ids     int    // see [sources.epoch]
 	epochs  *epochs
 	all     chan struct{} // a token: send everything
+	lists   atomic.Bool   // the master reads the short form of changes
 	acked   atomic.Uint64 // number of the last order that was carried out
 }
 
@@ -183,9 +184,15 @@ func (r *reporter) sendAll(stream *reportStream, ticket uint64) (since uint64, e
 	_, since, _ = r.worker.cache.Changes(0)
 	page := r.head()
 	page.Reset_ = true
-	for b := range r.worker.cache.Blocks() {
-		page.Changes = append(page.Changes, r.worker.change(b.FileID, b.Index, b.Bytes))
-		if len(page.Changes) == reportPage {
+	var blocks int
+	var last int64 // in the page's last list
+	for b := range r.worker.cache.BlockDetails() {
+		if stream.lists.Load() && !b.Near && !b.Kept && !isBlock(b.FileID) && len(r.worker.writtenBlocks.of(b.FileID)) == 0 {
+			last = appendToList(page, last, b)
+		} else {
+			page.Changes = append(page.Changes, r.worker.change(b.FileID, b.Index, b.Bytes))
+		}
+		if blocks++; blocks%reportPage == 0 {
 			if err := stream.post(r.worker.cache, page); err != nil {
 				return since, err
 			}
@@ -194,6 +201,16 @@ func (r *reporter) sendAll(stream *reportStream, ticket uint64) (since uint64, e
 	}
 	page.Obeyed, page.Ticket = obeyed, ticket
 	return since, stream.post(r.worker.cache, page)
+}
+
+// appendToList adds a block to a report in the short form. It returns its id, which is last in the next call.
+func appendToList(page *clusterpb.WorkerReport, last int64, b blockcache.BlockDetail) int64 {
+	if n := len(page.Lists); n == 0 || page.Lists[n-1].Tier != int32(b.Tier) {
+		page.Lists, last = append(page.Lists, &clusterpb.BlockList{Tier: int32(b.Tier)}), 0
+	}
+	list, block := page.Lists[len(page.Lists)-1], wire.BlockID(b.FileID, b.Index)
+	list.Steps, list.Bytes = append(list.Steps, block-last), append(list.Bytes, b.Bytes)
+	return block
 }
 
 // sendChanges sends the changes since the last report, or all blocks if the changes are no longer known.
@@ -265,6 +282,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 			continue // the next report fences this master
 		}
 		r.worker.grants.learn(orders.GetKeys(), stream.ids)
+		if orders.GetReadsLists() {
+			stream.lists.Store(true)
+		}
 		if orders.GetSendAll() {
 			select {
 			case stream.all <- struct{}{}:

@@ -1,0 +1,159 @@
+package blockcache
+
+import (
+	"cmp"
+	"os"
+	"slices"
+
+	"goosefs/internal/pack"
+)
+
+// restoration is a directory's catalog while the cache is opened. Packed files become rows at once. They are ranked at the end,
+// together with the other blocks that were found on the disk.
+type restoration struct {
+	dir     *dir
+	pack    *packFile              // nil: there is none
+	inPack  bool                   // the entries that come are about that pack
+	files   map[int64][]savedBlock // those that are not packed
+	changed map[int64]bool
+	classes []int8 // by row
+
+	snapshot     int64  // its size; 0: it has not ended
+	touches, now uint64 // the latest times
+}
+
+// loadCatalog opens the pack of a directory and reads its catalog.
+func (c *Cache) loadCatalog(d *dir) (*restoration, error) {
+	d.packer.mu.Lock()
+	defer d.packer.mu.Unlock()
+	d.packer.mu.cluster = d.cluster
+	p, err := c.openPack(d)
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(d.catalogPath() + tempSuffix)
+	r := &restoration{dir: d, pack: p, files: map[int64][]savedBlock{}, changed: map[int64]bool{}}
+	l := &d.packer.mu.catalog
+	if file, err := c.open(d.catalogPath(), os.O_RDWR); err == nil {
+		l.file, l.size = file, readEntries(file, headerEntry(d.storeID, d.cluster), r.take)
+		l.snapshot, l.stale = r.snapshot, file.Truncate(l.size) != nil
+		d.chargeState(&l.charged, d.unpaid(l.size), true)
+	}
+	if l.file != nil && r.snapshot == 0 { // without the log, nothing says which of its files are gone
+		c.log.Warn("the catalog of a cache directory is damaged, and is rebuilt", "path", d.catalogPath())
+		d.removeCatalogLocked()
+		d.mu.rows, r.files = rows{}, nil
+	}
+	if p != nil {
+		r.placeRecords()
+		d.usePackLocked(p)
+	}
+	return r, nil
+}
+
+// take applies an entry.
+func (r *restoration) take(kind byte, n *entryNumbers, end int64) {
+	t := &r.dir.mu.rows
+	switch kind {
+	case entryPack:
+		if r.inPack = r.pack != nil && r.pack.header.Salt == n[0]; r.inPack {
+			t.fit(int(min(n[1], uint64(r.pack.size/pageSize))))
+		}
+	case entryPolicy:
+		if a := r.dir.adaptive; a != nil {
+			r.now = max(r.now, a.resume(n))
+		}
+	case entryPacked, entryBlock:
+		r.takeBlock(kind, savedBlockOf(n))
+	case entryEnd:
+		r.snapshot = end
+	case entryRemoved:
+		if old := t.dormant(int64(n[0])); r.inPack && old != nil && old.extent().At == int64(n[1])*pageSize {
+			t.remove(old)
+		}
+	case entryChanged:
+		r.changed[int64(n[0])] = true
+	}
+}
+
+func (r *restoration) takeBlock(kind byte, s savedBlock) {
+	r.touches, r.now = max(r.touches, s.touched), max(r.now, s.last)
+	switch t := &r.dir.mu.rows; {
+	case s.info.validate() != nil || s.place < 0:
+	case kind == entryBlock:
+		r.files[s.info.ID] = append(r.files[s.info.ID], s)
+	case r.inPack && pack.Fits(s.info.Length) && s.info.Length <= s.info.BlockSize:
+		if r.snapshot > 0 { // the log may repeat the snapshot
+			if old := t.dormant(s.info.ID); old != nil {
+				t.remove(old)
+			}
+		}
+		r.fill(t.addPacked(s.info, s.place*pageSize), s)
+	}
+}
+
+// fill gives a row its saved state. Its next read begins another use.
+func (r *restoration) fill(to *row, s savedBlock) {
+	to.touched, to.last, to.lasted, to.distance, to.earlier = s.touched, s.last, s.lasted, s.distance, s.earlier
+	to.set(rowProven, s.proven)
+	to.set(rowNear, s.class == nearClass)
+	u := use{first: anyOffset}
+	if s.read {
+		u.read = ChunkSize
+	}
+	to.use = u.encode()
+	for len(r.classes) <= int(to.id) {
+		r.classes = append(r.classes, 0)
+	}
+	r.classes[to.id] = int8(s.class)
+}
+
+// placeRecords accounts for the packed files, forgets those that cannot be where they were, and prepares the recovery.
+func (r *restoration) placeRecords() {
+	d, p := r.dir, r.pack
+	known := int64(packOverhead)
+	for row := range d.mu.rows.all() {
+		if at := row.extent(); at.End() <= p.size && p.space.Found(at) {
+			known += at.Size
+			continue
+		}
+		d.mu.rows.remove(row)
+		d.packer.mu.catalog.stale = true
+	}
+	p.records, p.unknown = d.mu.rows.packed+1, max(0, p.unknown-known)
+	d.charge(known + p.unknown + nameSpace*int64(d.mu.rows.packed))
+	p.space.Fence(p.size)
+	d.packer.recovery = &recovery{pack: p, gap: pack.Extent{At: pageSize}, end: (p.size + pageSize - 1) / pageSize * pageSize}
+}
+
+// recall gives the blocks of a body the rows that they had.
+func (r *restoration) recall(b *body) {
+	for _, s := range r.files[b.entry.info.ID] {
+		b.cataloged.Store(true)
+		if k := b.blocks.Get(s.place); k != nil && !b.gone && s.info == b.entry.info && !b.kept.Load() && k.near.Load() == (s.class == nearClass) {
+			r.fill(k.rows().of(k), s)
+			k.use, k.standing = r.dir.useLocked(k.row), k.row.standing()
+		}
+	}
+}
+
+// rank hands all rows to the policy, in the order of their last touch.
+func (r *restoration) rank() {
+	type touch struct {
+		at  uint64
+		row rowID
+	}
+	d, t := r.dir, &r.dir.mu.rows
+	order := make([]touch, 0, t.count)
+	for row := range t.all() {
+		order = append(order, touch{row.touched, row.id})
+	}
+	slices.SortFunc(order, func(a, b touch) int { return cmp.Compare(a.at, b.at) })
+	for _, o := range order {
+		if class := int(r.classes[o.row]); class == nearClass {
+			t.move(t.at(o.row), &d.mu.near)
+		} else {
+			d.mu.policy.restore(t.at(o.row), class)
+		}
+	}
+}

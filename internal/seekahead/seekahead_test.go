@@ -1,0 +1,55 @@
+package seekahead
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// run returns the seeks and bytes that reads of a size cost a disk whose seek takes a time.
+func run(reads []place, size int64, seek time.Duration) (seeks, bytes int64) {
+	var d Disk
+	cached := map[place]bool{}
+	for _, p := range reads {
+		for from, to := d.plan(p); from < to; from += window {
+			if w := (place{p.file, from}); !cached[w] {
+				cached[w], seeks, bytes = true, seeks+1, bytes+window
+			}
+		}
+		var took time.Duration
+		if !cached[place{p.file, p.off / window * window}] {
+			took, seeks, bytes = seek, seeks+1, bytes+size
+		}
+		d.Took(int(size), took)
+	}
+	return seeks, bytes
+}
+
+func TestSeeksAndBytes(t *testing.T) {
+	const size, hard = 128 << 10, 7 * time.Millisecond
+	r := rand.New(rand.NewPCG(1, 2))
+	var rough, random, streams []place
+	for i := range int64(4096) {
+		rough = append(rough, place{0, i * size})
+		random = append(random, place{0, r.Int64N(1<<20) * size})
+		streams = append(streams, place{i % 8, i / 8 * size})
+	}
+	for some := range slices.Chunk(rough, 50) {
+		r.Shuffle(len(some), func(i, j int) { some[i], some[j] = some[j], some[i] })
+	}
+	for name, c := range map[string]struct {
+		reads        []place
+		seek         time.Duration
+		seeks, extra int64
+	}{
+		"rough order": {rough, hard, 90, 2 * window},
+		"streams":     {streams, hard, 140, 9 * window},
+		"random":      {random, hard, 4096, 0},
+		"fast disk":   {rough, time.Millisecond, 4096, 0},
+	} {
+		if seeks, bytes := run(c.reads, size, c.seek); seeks > c.seeks || bytes > 4096*size+c.extra {
+			t.Errorf("%s: %d seeks, %d bytes", name, seeks, bytes)
+		}
+	}
+}

@@ -66,6 +66,7 @@ func (l *Log) beginInBucket(ctx context.Context, s store, u metastore.Multipart,
 	draft := &metastore.Record{Name: nameIn(m, u.Path), Token: l.Cluster + "-" + rand.Text(), Length: -1}
 	d := draftOf(draft)
 	d.Headers = headersOf(u.Description)
+	l.awaitRemovals(ctx, m, draft.Name)
 	upload, err := s.Begin(ctx, d)
 	if err != nil {
 		return "", forCallers(draft, u.Path, err)

@@ -1,8 +1,10 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"strings"
 	"syscall"
 
 	"goosefs/metastore"
@@ -22,6 +24,7 @@ func (l *Log) BeginUpload(ctx context.Context, r metastore.Resolution) (name, up
 	if err := l.AwaitName(ctx, r.Mount, r.Path); err != nil {
 		return "", "", err
 	}
+	l.awaitRemovals(ctx, r.Mount, draft.Name)
 	// The log has the token first: by that the upload is canceled if the store's answer never arrives.
 	begin := metastore.BeginUpload{Header: l.Leader.Header(), File: r.Inode.ID, Name: draft.Name, Token: draft.Token}
 	if _, err := l.Leader.ProposeReserved(ctx, begin); err != nil {
@@ -52,6 +55,17 @@ func (l *Log) AwaitName(ctx context.Context, m metastore.Mount, path string) err
 		return nil
 	}
 	return l.AwaitPath(ctx, m, path)
+}
+
+// awaitRemovals waits for the pending removals and moves of a name, because Amazon completes no upload whose key was removed after it
+// began. It gives up when one fails: the completion waits for that, too, and reports it.
+func (l *Log) awaitRemovals(ctx context.Context, m metastore.Mount, name string) {
+	for seq := l.Store.LastTouching(m.ID, name); seq != 0; seq = l.Store.LastTouchingBefore(m.ID, name, seq) {
+		r, _ := l.Store.Record(seq)
+		if r != nil && r.Destructive() && strings.HasPrefix(name+"/", cmp.Or(r.From, r.Name)+"/") && l.await(ctx, seq) != nil {
+			return
+		}
+	}
 }
 
 // CheckUpload is nil unless the store has another length of an incomplete file.

@@ -17,6 +17,9 @@ type MaxAge time.Duration
 const (
 	AnyAge     MaxAge = -1
 	CachedOnly MaxAge = math.MinInt64
+
+	// presentIfReachable is the least age above 0. Unlike 0, it does with what is known while the source is down.
+	presentIfReachable = MaxAge(time.Millisecond)
 )
 
 // stale says whether something compared with its source at ms is too old at now. ms can be later than now: two listings in one
@@ -69,7 +72,7 @@ func decideStat(r metastore.Resolution, max MaxAge, now time.Time) syncNeed {
 		return syncMissing
 	case r.Inode.MountID != 0 || r.Inode.Persistence != metastore.Persisted:
 		return upToDate
-	case r.Inode.SyncTime == metastore.Unverified, r.Inode.Dir && max == 0, !r.Inode.Dir && max.stale(r.Inode.SyncTime, now):
+	case r.Inode.SyncTime == metastore.Unverified, r.Inode.Dir && max >= 0 && max <= presentIfReachable, !r.Inode.Dir && max.stale(r.Inode.SyncTime, now):
 		return syncInode
 	}
 	return upToDate

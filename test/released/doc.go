@@ -11,6 +11,9 @@
 // A release with state.tar.gz was written through mounts while its buckets were down: a cluster, and the folder of a goosefs mount.
 // cluster.txt and one.txt have the checksums of their files, and facts.txt has links, modes, inode numbers and attributes.
 //
+// If it has settings.txt, it also has snapshots (v1.txt, pinned.txt), shares of the cache, a time to live, attributes in its buckets
+// (attributes.txt), and files that were cached in a known order.
+//
 // To add a release, run its program with a goosefs-site.properties like the ones here, store files of every write type,
 // kill both processes, and pack their folders.
 package released

@@ -27,16 +27,13 @@ func TestMountedState(t *testing.T) {
 	need.Mount(t)
 	releases(t, "state.tar.gz", func(t *testing.T, r *release) {
 		r.unpack("state.tar.gz")
-		r.start("master")
-		r.startWorker()
+		stopMaster := r.start("master")
+		stopWorker := r.startWorkerIn("worker")
 		p := r.pending(nil)
-		cluster, single := filepath.Join(r.home, "cluster-mount"), filepath.Join(r.home, "single-mount")
-		p.mount(cluster, func() { r.start("fuse", "-o", "rw,xattr", cluster) })
-		p.mount(single, func() {
-			cmd := r.command("mount", "-f", "-o", "rw", "s3://one/", single, "--cache", filepath.Join(r.home, "one"), "--size", "64M")
-			cmd.Env = append(cmd.Env, "AWS_ENDPOINT_URL=http://"+s3Address, "AWS_ACCESS_KEY_ID="+s3Key, "AWS_SECRET_ACCESS_KEY="+s3Secret)
-			r.background("mount", cmd)
-		})
+		cluster := filepath.Join(r.home, "cluster-mount")
+		var stopMount func()
+		p.mount(cluster, func() { stopMount = r.start("fuse", "-o", "rw,xattr", cluster) })
+		single := p.mountSource("one", "s3://one/", "-o", "rw")
 		files := r.sums("cluster.txt")
 		compare := func(bkt, one string) error {
 			return errors.Join(compareTree(bkt, files), compareTree(one, r.sums("one.txt")))
@@ -50,8 +47,23 @@ func TestMountedState(t *testing.T) {
 
 		store := filepath.Join(r.home, "store")
 		files["w/link"] = sumOf([]byte("first")) // which that version kept in its namespace
+		if r.hasSnapshots() {
+			r.compareSettings()
+			r.compareAttributes(filepath.Join(cluster, "bkt"))
+			files["tools/link"] = sumOf([]byte("run"))
+			t.Setenv("VGW_VERSIONING_DIR", filepath.Join(r.home, "versions"))
+		}
 		s3test.StartOn(t, store, s3Address, s3Key, s3Secret)
 		wait.NoError(t, "the buckets have all changes", func() error { return compare(filepath.Join(store, "bkt"), filepath.Join(store, "one")) })
+		if r.hasSnapshots() {
+			r.run("fs", "flush")
+			p.checkEviction()
+			p.compareSnapshots(cluster)
+			stopMaster()
+			r.checkExpiry()
+			stopMount() // before the new master stops
+			stopWorker()
+		}
 	})
 }
 
@@ -64,6 +76,9 @@ func TestMountedBackup(t *testing.T) {
 		}
 		r.start("master", "--restore", backup)
 		r.startWorker()
+		if r.hasSnapshots() {
+			r.compareSettings()
+		}
 		sums := r.sums("cluster.txt")
 		for _, name := range []string{"w/empty", "w/first", "w/second", "w/名 前"} {
 			if got := sumOf([]byte(r.run("fs", "cat", "/bkt/"+name))); got != sums[name] {
@@ -71,6 +86,18 @@ func TestMountedBackup(t *testing.T) {
 			}
 		}
 	})
+}
+
+// mountSource runs goosefs mount with a folder below home, and returns the mount point.
+func (p pending) mountSource(folder, source string, flags ...string) (point string) {
+	p.t.Helper()
+	point = filepath.Join(p.home, folder+"-mount")
+	p.mount(point, func() {
+		cmd := p.command(append([]string{"mount", "-f", source, point, "--cache", filepath.Join(p.home, folder), "--size", "64M"}, flags...)...)
+		cmd.Env = append(cmd.Env, "AWS_ENDPOINT_URL=http://"+s3Address, "AWS_ACCESS_KEY_ID="+s3Key, "AWS_SECRET_ACCESS_KEY="+s3Secret)
+		p.background("mount", cmd)
+	})
+	return point
 }
 
 // mount makes a mount point, calls start, and returns when something is mounted there.

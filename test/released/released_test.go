@@ -183,7 +183,7 @@ func (r *release) startWorkerIn(folder string) (stop func()) {
 	r.t.Helper()
 	dir := filepath.Join(r.home, folder)
 	stop = r.start("worker", "-Dgoosefs.work.dir="+dir, "-Dgoosefs.worker.tieredstore.level0.dirs.path="+filepath.Join(dir, "cache"))
-	quota := strconv.Itoa(16 << 20)
+	quota := strings.TrimSpace(r.run("getConf", "--unit", "B", "goosefs.worker.tieredstore.level0.dirs.quota"))
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if out, err := r.command("fs", "getCapacityBytes").Output(); err == nil && strings.Contains(string(out), quota) {
 			return stop

@@ -158,8 +158,9 @@ func callLeader[T any](ctx context.Context, f *FS, op, path string, call func(co
 				return none, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
 			}
 			refused, barred = refused && connectionRefused(err), barred && wire.CertificateRefused(err)
-			if unknownHost(last) == "" {
-				last = err // a name that does not exist explains more than what other masters say
+			// A name that does not exist explains most, and a master that knows no leader more than one that does not run.
+			if unknownHost(last) == "" && (!awaitsElection(last) || wire.Reason(err) != "connection refused") {
+				last = err
 			}
 		}
 		if barred && time.Since(p.began) > barredFor || !p.wait(ctx, refused) {
@@ -243,6 +244,12 @@ func connectionRefused(err error) bool {
 	return reason == "connection refused" || reason == "no such host"
 }
 
+// awaitsElection reports whether err came from a master that runs and knows no leader.
+func awaitsElection(err error) bool {
+	hint, standby := wire.LeaderHint(err)
+	return err != nil && standby && hint == ""
+}
+
 // unknownHost is the name that err says does not exist, "" if it says no such thing.
 func unknownHost(err error) string {
 	if err == nil || wire.Reason(err) != "no such host" {
@@ -274,8 +281,13 @@ func (m *masters) noLeaderError(op string, last error) error {
 	if m.source != "" && !wire.CertificateRefused(last) {
 		refused := reason == "connection refused"
 		reason += ", " + m.source
-		if refused {
+		switch n := len(m.addresses()); {
+		case refused && n == 1:
 			reason += "; start the master, or correct the address"
+		case refused:
+			reason += fmt.Sprintf("; new masters open this port only when %d of the %d run: start those that are missing, or correct the addresses", n/2+1, n)
+		case awaitsElection(last):
+			reason += "; a master runs, but knows no leader: start those that are missing, or see its log"
 		}
 	}
 	return &unreachableError{

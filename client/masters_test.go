@@ -109,7 +109,7 @@ func TestRetryLimits(t *testing.T) {
 		text     string
 	}{
 		{"nobody is there", 0, 3 * time.Second, "cannot reach a leading master at m0:9200, m1:9200, m2:9200: connection refused"},
-		{"nobody leads", 2, 10 * time.Second, "cannot reach a leading master at m0:9200, m1:9200, m2:9200: "},
+		{"nobody leads", 2, 10 * time.Second, "cannot reach a leading master at m0:9200, m1:9200, m2:9200: no leader"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

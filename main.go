@@ -59,8 +59,11 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		args = append([]string{"goosefs"}, words...)
 	}
 	rest, properties := shell.SplitProperties(args)
-	app := newApp(properties, stdin, stdout, stderr)
-	rest, err := flagsFirst("", app.Commands, rest)
+	rest, flags, err := splitPropertyFlags(rest)
+	app := newApp(append(flags, properties...), stdin, stdout, stderr)
+	if err == nil {
+		rest, err = flagsFirst("", app.Commands, rest)
+	}
 	if err == nil {
 		err = app.Run(rest)
 	}
@@ -80,7 +83,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return 2
 }
 
-// newApp is the command line: the commands of roles and shell. properties are the -Dkey=value of the arguments.
+// newApp is the command line: the commands of roles and shell. properties are the -Dkey=value of the arguments, and their short forms.
 func newApp(properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli.App {
 	env := roles.Env{Properties: properties, Version: version, Release: release, Commit: commit}
 	app := &cli.App{
@@ -100,7 +103,9 @@ func newApp(properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli
 			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: roles.Formats()}), trial.Commands(trial.Deps{Open: scheme.Open, Options: env.UFSOptions}), reference.Commands()),
 		Action: noCommand,
 	}
+	app.CustomAppHelpTemplate = helpTemplate(app.Commands)
 	for _, c := range app.Commands {
+		documentPropertyFlags(c)
 		if len(c.Subcommands) > 0 && c.Action == nil {
 			c.Action = noCommand
 		}

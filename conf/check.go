@@ -38,6 +38,9 @@ func (c *Conf) bad(name, reason string) error {
 // badOrder is the error for a value that has to be below another and is not. It
 // blames the one that somebody set.
 func (c *Conf) badOrder(low, high string) error {
+	if _, ok := c.set[low]; !ok && c.set[high].origin == "--high" {
+		return &Error{Source: "--high", Reason: fmt.Sprintf("%s is below the low watermark, %s; give a lower --low, too", c.text(high), c.text(low))}
+	}
 	if _, ok := c.set[low]; !ok {
 		return c.bad(high, fmt.Sprintf("has to be above %s (%s)", low, c.text(low)))
 	}
@@ -83,7 +86,7 @@ func (p Property) check(value string) error {
 		}
 	case Sizes, Addresses, Hosts:
 		for _, item := range p.Type.split(value) {
-			if err := checkItem(p.Type, item); err != nil {
+			if err := p.checkItem(item); err != nil {
 				return err
 			}
 		}
@@ -117,15 +120,19 @@ func checkPort(value string) error {
 	return nil
 }
 
-func checkItem(t Type, item string) error {
-	switch t {
+func (p Property) checkItem(item string) error {
+	switch p.Type {
 	case Sizes:
 		_, err := ParseSize(item)
 		return err
 	case Addresses:
 		host, port, err := net.SplitHostPort(item)
 		if err != nil || host == "" {
-			return invalidf("%q is not host:port; write e.g. m1:9200", item)
+			example := "m1:9200"
+			if p.Name == journalAddresses {
+				example = "m1:9202"
+			}
+			return invalidf("%q is not host:port; write e.g. %s", item, example)
 		}
 		return checkPort(port)
 	case Hosts:
@@ -158,7 +165,7 @@ func (c *Conf) checkTogether() error {
 		}
 	}
 	_, err := c.Tiers()
-	return dedupe(append(errs, err))
+	return dedupe(append(errs, err, c.checkMasterPorts()))
 }
 
 // checkHosts refuses one name with two addresses.

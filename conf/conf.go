@@ -19,6 +19,8 @@ import (
 // Lookup takes names from outside.
 type Conf struct {
 	schema   *schema
+	role     Role
+	chosen   bool // the user said where the properties file is
 	file     string
 	searched []string // the folders where a properties file may be
 	env      func(string) string
@@ -46,6 +48,9 @@ func (e Entry) Shown() string {
 // File is the properties file that was read, or "".
 func (c *Conf) File() string { return c.file }
 
+// FileIsChosen reports whether a flag or a variable says where the properties file is.
+func (c *Conf) FileIsChosen() bool { return c.chosen }
+
 // Set says whether somebody gave the property a value, rather than the table.
 func (c *Conf) Set(name string) bool {
 	full, _ := c.fullName(name)
@@ -55,7 +60,7 @@ func (c *Conf) Set(name string) bool {
 
 // Source says where the value of a property comes from, as getConf --source
 // does: DEFAULT, SITE_PROPERTY (FILE), ENVIRONMENT (VARIABLE),
-// SYSTEM_PROPERTY (VARIABLE or command line).
+// SYSTEM_PROPERTY (VARIABLE, flag or command line), DETECTED (ORIGIN).
 func (c *Conf) Source(name string) string {
 	full, _ := c.fullName(name)
 	if w, ok := c.set[full]; ok {
@@ -70,6 +75,9 @@ func (c *Conf) FromCommandLine(name string) bool {
 	full, _ := c.fullName(name)
 	return c.set[full].origin == commandLine
 }
+
+// IsDetected reports whether the value of a property comes from [Input.Detected].
+func (c *Conf) IsDetected(name string) bool { return strings.HasPrefix(c.Source(name), "DETECTED") }
 
 // Lookup returns the entry of any name, in the table or set by somebody.
 func (c *Conf) Lookup(name string) (Entry, bool) {

@@ -9,13 +9,14 @@
 //
 //  1. the defaults of the table
 //  2. one properties file: Input.ConfDir/goosefs-site.properties when ConfDir is
-//     given, else the first that exists of
+//     given, else that of --config, else the first that exists of
 //     $GOOSEFS_CONFIG_FILE, $GOOSEFS_CONF_DIR/goosefs-site.properties,
 //     $GOOSEFS_HOME/conf/…, ~/.goosefs/… and /etc/goosefs/…
 //  3. environment variables that stand for one property (GOOSEFS_HOME, …)
 //  4. the -D pairs in GOOSEFS_JAVA_OPTS
 //  5. the -D pairs in the role's own variable (GOOSEFS_MASTER_JAVA_OPTS, …)
-//  6. -Dkey=value on the command line
+//  6. the flags that are short forms of properties, see [Flags]
+//  7. -Dkey=value on the command line
 //
 // Within one place the last of two equal keys wins, as in a JVM. An empty value
 // is no value: the next lower place decides.

@@ -27,6 +27,9 @@ func candidates(in Input) []candidate {
 	if in.ConfDir != "" {
 		return []candidate{{filepath.Join(in.ConfDir, SiteFile), "the chosen configuration folder"}}
 	}
+	if files := flagValues(in.Args, "config"); len(files) > 0 && files[len(files)-1] != "" {
+		return []candidate{{files[len(files)-1], "--config"}}
+	}
 	var list []candidate
 	if f := in.Env("GOOSEFS_CONFIG_FILE"); f != "" {
 		list = append(list, candidate{f, "GOOSEFS_CONFIG_FILE"})

@@ -13,7 +13,7 @@ import (
 // process and the usual files.
 type Input struct {
 	// Args are the -D options of the command line as key=value, a leading -D
-	// is allowed. Later ones win.
+	// is allowed. Later ones win. A [Flag] is written --name=value.
 	Args []string
 
 	// Env is asked for environment variables. Default: os.Getenv.
@@ -27,6 +27,15 @@ type Input struct {
 
 	// EtcDir is the last folder searched. Default: /etc/goosefs.
 	EtcDir string
+
+	// Detected overrides only the defaults.
+	Detected Detected
+}
+
+// Detected holds properties that a process has found out by itself.
+type Detected struct {
+	Origin     string // for messages
+	Properties map[string]string
 }
 
 // Role is the kind of process that configuration is loaded for.
@@ -78,16 +87,23 @@ func Load(in Input) (*Conf, []Warning, error) {
 		return nil, nil, err
 	}
 	warnings := append(duplicates(s, path, filePairs), exposed(s, path, filePairs)...)
-	written := gather(in, s, path, filePairs)
+	written, err := gather(in, s, path, filePairs)
+	if err != nil {
+		return nil, warnings, err
+	}
 	set := merge(s, written)
 	warnings = append(warnings, inspect(s, set)...)
 
 	c := &Conf{schema: s, file: path, searched: folders(candidates(in)), env: in.Env, set: set, values: map[string]string{}, broken: map[string]error{}}
+	c.role, c.chosen = in.Role, candidates(in)[0].named != "" || in.Env("GOOSEFS_CONF_DIR") != ""
 	if err := c.expandAll(); err != nil {
 		return nil, warnings, err
 	}
 	if err := errors.Join(c.checkValues(), c.checkTogether()); err != nil {
 		return nil, warnings, err
+	}
+	for _, p := range c.tierValueProblems() {
+		warnings = append(warnings, Warning{p.Source, p.Key, p.Text + "; " + p.Remedy})
 	}
 	return c, warnings, nil
 }
@@ -104,8 +120,11 @@ func Defaults() *Conf {
 const commandLine = "command line"
 
 // gather lists every setting there is, weakest first.
-func gather(in Input, s *schema, path string, filePairs []Pair) []setting {
-	var list []setting
+func gather(in Input, s *schema, path string, filePairs []Pair) ([]setting, error) {
+	var list, options, typed []setting
+	for _, name := range sortedKeys(in.Detected.Properties) {
+		list = append(list, setting{key: name, raw: in.Detected.Properties[name], origin: in.Detected.Origin, source: "DETECTED (" + in.Detected.Origin + ")"})
+	}
 	for _, p := range filePairs {
 		list = append(list, setting{key: p.Key, raw: p.Value, origin: at(path, p.Line), source: "SITE_PROPERTY (" + path + ")"})
 	}
@@ -116,20 +135,25 @@ func gather(in Input, s *schema, path string, filePairs []Pair) []setting {
 	}
 	for _, variable := range in.Role.optionVariables() {
 		for _, p := range SplitJavaOpts(in.Env(variable)) {
-			list = append(list, setting{key: p.Key, raw: p.Value, origin: variable, source: "SYSTEM_PROPERTY (" + variable + ")"})
+			options = append(options, setting{key: p.Key, raw: p.Value, origin: variable, source: "SYSTEM_PROPERTY (" + variable + ")"})
 		}
 	}
 	for _, arg := range in.Args {
+		if strings.HasPrefix(arg, "--") {
+			continue
+		}
 		p := splitPair(strings.TrimPrefix(arg, "-D"))
-		list = append(list, setting{key: p.Key, raw: p.Value, origin: commandLine, source: "SYSTEM_PROPERTY (" + commandLine + ")"})
+		typed = append(typed, setting{key: p.Key, raw: p.Value, origin: commandLine, source: "SYSTEM_PROPERTY (" + commandLine + ")"})
 	}
+	variables, flags, err := flagSettings(in, slices.Concat(list, options, typed))
+	list = slices.Concat(list, variables, options, flags, typed)
 	// A reference to nothing but undefined variables is no value either; it
 	// must not hide what a weaker place says.
 	return slices.DeleteFunc(list, func(w setting) bool {
 		env := environment{get: in.Env}
 		text, ok := env.expand(w.raw, nil)
 		return w.key == "" || ok && strings.TrimSpace(text) == ""
-	})
+	}), err
 }
 
 // merge keeps the strongest setting of each property, under its full name.

@@ -10,6 +10,13 @@ import (
 func Markdown() []byte {
 	var b bytes.Buffer
 	b.WriteString(markdownHead)
+	b.WriteString("\n## Flags\n\n| Flag | Meaning | Sets |\n| --- | --- | --- |\n")
+	for _, f := range Flags() {
+		if f.Env != "" {
+			f.Usage += ". Environment: " + code(f.Env)
+		}
+		fmt.Fprintf(&b, "| `--%s %s` | %s | %s |\n", f.Name, f.Argument, f.Usage, f.sets)
+	}
 	for _, g := range groups() {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.title)
 		if g.rows[0].Ignored != "" {
@@ -33,10 +40,11 @@ const markdownHead = `# Properties
 Later places in this list override earlier ones. An empty value counts as not set.
 
 1. the default below;
-2. the properties file: the first that exists of ` + "`$GOOSEFS_CONFIG_FILE`, `$GOOSEFS_CONF_DIR/goosefs-site.properties`, `$GOOSEFS_HOME/conf/goosefs-site.properties`, `~/.goosefs/goosefs-site.properties`, `/etc/goosefs/goosefs-site.properties`" + `;
-3. the environment variable that is named with the property, if any;
+2. the properties file: that of ` + "`--config`" + `, or the first that exists of ` + "`$GOOSEFS_CONFIG_FILE`, `$GOOSEFS_CONF_DIR/goosefs-site.properties`, `$GOOSEFS_HOME/conf/goosefs-site.properties`, `~/.goosefs/goosefs-site.properties`, `/etc/goosefs/goosefs-site.properties`" + `;
+3. the environment variable that is named with the property or flag, if any;
 4. the ` + "`-Dkey=value`" + ` pairs in ` + "`GOOSEFS_JAVA_OPTS`" + `, then those in the variable of the role: ` + "`GOOSEFS_MASTER_JAVA_OPTS`, `GOOSEFS_WORKER_JAVA_OPTS`, `GOOSEFS_FUSE_JAVA_OPTS`, `GOOSEFS_USER_JAVA_OPTS`" + ` (the last two after ` + "`GOOSEFS_CLIENT_JAVA_OPTS`" + `); other options of a JVM are skipped;
-5. ` + "`-Dkey=value`" + ` on the command line.
+5. the [flags](#flags);
+6. ` + "`-Dkey=value`" + ` on the command line.
 
 ` + "`${goosefs.work.dir}`" + ` in a value is another property, ` + "`${HOSTNAME}`" + ` (no dot) an environment variable; an undefined variable is empty.
 

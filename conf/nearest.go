@@ -2,6 +2,7 @@ package conf
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -22,6 +23,9 @@ func Nearest(name string, candidates []string) string {
 // nearest returns the full name that a mistyped one most likely means, "" when
 // none is near.
 func (s *schema) nearest(name string) string {
+	if full := s.completion(name); full != "" {
+		return full
+	}
 	// A template is a candidate with the number that the name has in it.
 	digits := strings.IndexAny(name, "0123456789")
 	if digits < 0 {
@@ -38,6 +42,25 @@ func (s *schema) nearest(name string) string {
 		}
 	}
 	return Nearest(name, candidates)
+}
+
+// completion returns the only property of a tier that has all words of a name, in any order: the full form of
+// level0.watermark.high or level0.quota. It returns "" if there is none, or several.
+func (s *schema) completion(name string) (full string) {
+	level, _ := levelOf(name)
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return r == '.' || r == '_' || r == '-' })
+	for _, t := range s.templates {
+		candidate := fillTemplate(t.Name, strconv.Itoa(level))
+		lacks := func(word string) bool { return !slices.Contains(strings.Split(candidate, "."), word) }
+		if t.Ignored != "" || !strings.HasPrefix(t.Name, tierLevel) || len(words) < 2 || slices.ContainsFunc(words, lacks) {
+			continue
+		}
+		if full != "" {
+			return ""
+		}
+		full = candidate
+	}
+	return full
 }
 
 // editDistance counts the insertions, deletions, changes and swaps of neighbours

@@ -8,7 +8,7 @@ func masterProperties() []Property {
 func masterAddresses() []Property {
 	return []Property{
 		{Name: "goosefs.master.hostname", Env: "GOOSEFS_MASTER_HOSTNAME", Default: "localhost",
-			Meaning: "The host name of this master, as other processes reach it; for clients, the host of the only master. With several masters each sets its own name, as written in goosefs.master.embedded.journal.addresses."},
+			Meaning: "The host name of this master, as other processes reach it; for clients, the host of the only master. Not set: a master takes the entry of goosefs.master.embedded.journal.addresses that has its host's name or address."},
 		{Name: "goosefs.master.rpc.port", Type: Port, Default: "9200", Meaning: "The port for calls of clients and workers."},
 		{Name: "goosefs.master.web.port", Type: Port, Default: "9201", Scope: Master, Meaning: "The port where a master serves its console, metrics and health checks by HTTP. 0: it serves none."},
 		{Name: "goosefs.master.rpc.addresses", Type: Addresses,

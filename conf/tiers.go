@@ -7,6 +7,26 @@ import (
 	"strings"
 )
 
+const (
+	tierLevels = "goosefs.worker.tieredstore.levels"
+	tierLevel  = "goosefs.worker.tieredstore.level"
+	maxTiers   = 16
+)
+
+// allMedia lists the media, the fastest first.
+func allMedia() []string { return []string{"MEM", "SSD", "HDD"} }
+
+// tierPrefix is how the names of a tier's properties start.
+func tierPrefix(level int) string { return tierLevel + strconv.Itoa(level) }
+
+// levelOf returns the tier that a property is about.
+func levelOf(name string) (level int, ok bool) {
+	rest, ok := strings.CutPrefix(name, tierLevel)
+	number, _, _ := strings.Cut(rest, ".")
+	level, err := strconv.Atoi(number)
+	return level, ok && err == nil
+}
+
 // A Tier is one level of a worker's store.
 type Tier struct {
 	Alias     string // MEM, SSD or HDD, in capitals
@@ -25,10 +45,9 @@ type TierDir struct {
 // goosefs.worker.tieredstore.*. A list of quotas or media that is shorter than
 // that of the folders goes on with its last item, as in GooseFS.
 func (c *Conf) Tiers() ([]Tier, error) {
-	const levels = "goosefs.worker.tieredstore.levels"
-	n := c.Int(levels)
-	if n < 1 || n > 16 {
-		return nil, c.bad(levels, "write a number from 1 to 16")
+	n := c.Int(tierLevels)
+	if n < 1 || n > maxTiers {
+		return nil, c.bad(tierLevels, "write a number from 1 to 16")
 	}
 	var tiers []Tier
 	owner := map[string]string{} // path → property that names it
@@ -43,7 +62,7 @@ func (c *Conf) Tiers() ([]Tier, error) {
 }
 
 func (c *Conf) tier(level int, owner map[string]string) (Tier, error) {
-	prefix := "goosefs.worker.tieredstore.level" + strconv.Itoa(level)
+	prefix := tierPrefix(level)
 	paths := c.List(prefix + ".dirs.path")
 	media := SplitWords(c.String(prefix + ".dirs.mediumtype"))
 	quotas := c.Sizes(prefix + ".dirs.quota")
@@ -75,7 +94,7 @@ func (c *Conf) tier(level int, owner map[string]string) (Tier, error) {
 		if len(media) > 0 {
 			d.Medium = strings.ToUpper(media[min(i, len(media)-1)])
 		}
-		if !slices.Contains([]string{"MEM", "SSD", "HDD"}, d.Medium) {
+		if !slices.Contains(allMedia(), d.Medium) {
 			return t, c.bad(prefix+".dirs.mediumtype", "write MEM, SSD or HDD for each folder")
 		}
 		if d.Quota == 0 {

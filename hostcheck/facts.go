@@ -14,6 +14,8 @@ type Facts struct {
 	OpenFiles int64    `json:"openFiles"` // that a process may have
 	Folders   []Folder `json:"folders"`
 
+	Tiers []Finding `json:"tiers,omitempty"` // likely mistakes in a worker's configuration
+
 	TLS *Certificates `json:"tls,omitempty"` // nil: it is off
 }
 

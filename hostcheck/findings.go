@@ -31,6 +31,7 @@ func (f Facts) Findings() []Finding {
 		add(CheckNames, true, fmt.Sprintf("it knows itself as %s, so its masters and workers listen on every address", own),
 			fmt.Sprintf("To have them listen on one address, replace %s by the host's real address in /etc/hosts on %s, and start them again.", own, f.Host))
 	}
+	found = append(found, f.Tiers...)
 	for _, p := range f.disks() {
 		add(CheckDisk, false, p.Problem, p.Remedy)
 	}

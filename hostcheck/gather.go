@@ -34,6 +34,7 @@ func Gather(ctx context.Context, c *conf.Conf, host string, lookup Lookup) Facts
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil {
 		f.OpenFiles = int64(min(limit.Max, 1<<62))
 	}
+	f.Tiers = tierFindings(c, host)
 	table := c.HostTable()
 	seen := make(map[string]bool)
 	for _, address := range append([]string{net.JoinHostPort(host, "0")}, c.MasterAddresses()...) {

@@ -3,11 +3,13 @@
 package roles
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"goosefs/client"
@@ -22,12 +24,14 @@ import (
 
 // Env holds the settings of the command line that all commands share.
 type Env struct {
-	Properties []string // -Dkey=value, as typed
+	Properties []string // -Dkey=value, as typed, and the flags of conf as --name=value
 	Version    string   // of GooseFS, as clients see it
 	Release    string   // of this program
 	Commit     string   // that it was built from; empty: the one that the Go toolchain noted
 
-	held bool // this process serves a mount that another one holds, which has printed the warnings about the configuration
+	detected conf.Detected // which master of the list this is
+	quiet    bool          // goosefs local has chosen the settings, and reports them itself
+	held     bool          // this process serves a mount that another one holds, which has printed the warnings about the configuration
 }
 
 // Commands returns the commands that run or prepare processes.
@@ -38,7 +42,7 @@ func (e Env) Commands() []*cli.Command {
 
 // load reads the configuration of a process of the given role, and writes warnings to w.
 func (e Env) load(role conf.Role, w io.Writer) (*conf.Conf, error) {
-	c, warnings, err := conf.Load(conf.Input{Args: e.Properties, Role: role})
+	c, warnings, err := conf.Load(conf.Input{Args: e.Properties, Role: role, Detected: e.detected})
 	if e.held {
 		w = io.Discard
 	}
@@ -64,9 +68,29 @@ func (e Env) UFSOptions(c *cli.Context) (map[string]string, error) {
 
 // Conf reads the configuration of a user's command.
 func (e Env) Conf(c *cli.Context) (*conf.Conf, error) {
-	cfg, warnings, err := conf.Load(conf.Input{Args: e.Properties, Role: conf.RoleUser})
-	warn(c, warnings)
+	cfg, _, err := e.commandConf(c)
 	return cfg, err
+}
+
+// commandConf reads the configuration of a user's command. If that names no cluster, it adds the one that runs on this host. undecided says
+// why none could be chosen, which matters only to a command that needs a cluster.
+func (e Env) commandConf(c *cli.Context) (cfg *conf.Conf, undecided, err error) {
+	in := conf.Input{Args: e.Properties, Role: conf.RoleUser}
+	cfg, warnings, err := conf.Load(in)
+	warn(c, warnings)
+	if err != nil || cfg.NamesCluster() || cfg.FileIsChosen() || cfg.Set("goosefs.master.rpc.port") {
+		return cfg, nil, err
+	}
+	const key = "cluster" // a command looks once, so that all of its clients agree
+	find, ok := c.App.Metadata[key].(func() (conf.Detected, error))
+	if !ok {
+		find = sync.OnceValues(func() (conf.Detected, error) { return findCluster(cfg) })
+		c.App.Metadata[key] = find
+	}
+	if in.Detected, undecided = find(); undecided == nil && in.Detected.Properties != nil {
+		cfg, _, err = conf.Load(in)
+	}
+	return cfg, undecided, err
 }
 
 // warn prints warnings about the command line, once. getConf prints the others, too, and so do the servers, but not every ls.
@@ -95,9 +119,8 @@ const (
 
 // Open makes a client for a user's command.
 func (e Env) Open(c *cli.Context) (*client.FS, error) {
-	cfg, warnings, err := conf.Load(conf.Input{Args: e.Properties, Role: conf.RoleUser})
-	warn(c, warnings)
-	if err != nil {
+	cfg, undecided, err := e.commandConf(c)
+	if err = cmp.Or(err, undecided); err != nil {
 		return nil, err
 	}
 	o, err := clientConfig(cfg, logger(cfg, io.Discard))

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -49,6 +50,15 @@ func (e Env) FormatMaster(c *cli.Context, w io.Writer) error {
 	cfg, err := e.load(conf.RoleMaster, c.App.ErrWriter)
 	if err != nil {
 		return err
+	}
+	// A cluster that a command has merely found on this host need not have this master's data.
+	own, err := e.Conf(c)
+	if err != nil {
+		return err
+	}
+	const folder = "goosefs.master.journal.folder"
+	if journal := cfg.String(folder); own.IsDetected("goosefs.master.rpc.addresses") || !filled(journal) && journal == conf.Defaults().String(folder) {
+		return errors.New("nothing is deleted: give this command the same --masters and --dir as the master")
 	}
 	return formatMaster(cfg, false, w)
 }

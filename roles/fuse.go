@@ -36,7 +36,7 @@ func (e Env) fuseCommand() *cli.Command {
 			"On SIGUSR1 it logs statistics, such as the number of opened files and how many of them are read directly from a worker's disk\n" +
 			"or by the kernel. With -o xattr, getfattr -n user.goosefs.read FILE shows how a file is read, and why not directly.\n\n" +
 			"Examples:\n" +
-			"  goosefs fuse /mnt/goosefs\n" +
+			"  goosefs fuse --masters m1,m2,m3 /mnt/goosefs\n" +
 			"  goosefs fuse -o allow_other,ro /mnt/hbase /hbase\n" +
 			"  goosefs fuse --snapshot v3 /mnt/v3\n" +
 			"  goosefs fuse --frozen train /mnt/train",

@@ -65,6 +65,8 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 		return err
 	}
 	log := logger(cfg, os.Stderr)
+	logSettings(conf.RoleFuse, cfg, log)
+	defer publish(conf.RoleFuse, cfg, log)()
 	program, err := os.Executable()
 	if err != nil {
 		return err

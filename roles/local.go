@@ -133,7 +133,7 @@ func plainPath(name, path string) (string, error) {
 
 // runLocal runs the cluster until ctx ends, or the master fails.
 func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) error {
-	e.Properties = l.master
+	e.Properties, e.quiet = l.master, true
 	return e.run(ctx, conf.RoleMaster, stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		if err := localFolders(cfg); err != nil {
 			return service{}, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 
@@ -19,12 +20,13 @@ func (e Env) masterCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "master",
 		Usage:     "run a master in the foreground",
-		UsageText: "goosefs master [-Dkey=value]... [--restore FILE]",
+		UsageText: "goosefs master [--masters HOSTS] [--dir DIR] [--restore FILE] [-Dkey=value]...",
 		Flags:     []cli.Flag{&cli.StringFlag{Name: "restore", Usage: "start a new cluster from this backup, like goosefs.master.journal.init.from.backup"}},
-		Description: "A master stores the namespace, alone or replicated with other masters by raft. It formats an empty journal folder.\n\n" +
+		Description: "A master stores the namespace, alone or replicated with other masters by raft. It formats an empty journal folder.\n" +
+			"Give all masters the same --masters: each finds itself in the list, by its host's name or addresses.\n\n" +
 			"Examples:\n" +
 			"  goosefs master\n" +
-			"  goosefs master -Dgoosefs.master.hostname=m1 -Dgoosefs.master.embedded.journal.addresses=m1:9202,m2:9202,m3:9202",
+			"  goosefs master --masters m1,m2,m3 --dir /var/lib/goosefs",
 		Action: func(c *cli.Context) error {
 			if err := noArguments(c); err != nil {
 				return err
@@ -43,6 +45,11 @@ func (e Env) runMaster(ctx context.Context, restore string) error {
 }
 
 func (e Env) runMasterOnce(ctx context.Context, restore string) error {
+	if cfg, err := e.load(conf.RoleMaster, io.Discard); err == nil { // run reports warnings and errors
+		if e.detected, err = detectMaster(cfg); err != nil {
+			return err
+		}
+	}
 	return e.run(ctx, conf.RoleMaster, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		o, err := master.FromConf(cfg, e.Version, log)
 		if err != nil {
@@ -55,7 +62,7 @@ func (e Env) runMasterOnce(ctx context.Context, restore string) error {
 		o.Restore = cmp.Or(restore, o.Restore)
 		m, err := master.Start(o)
 		if err != nil {
-			return service{}, err
+			return service{}, explainStart(err, conf.RoleMaster, cfg)
 		}
 		return service{
 			ready:  e.logReady(log, "master", "name", o.Name, "masters", len(o.Masters), "journal", o.JournalDir, "metastore", o.MetaDir, "root", o.RootUFS),

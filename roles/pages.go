@@ -54,6 +54,10 @@ func (e Env) pages(role conf.Role, cfg *conf.Conf, log *slog.Logger) *web.Server
 		host = site.host(cfg)
 	}
 	l, err := network(cfg, wire.TCP{Hosts: cfg.HostTable()}).Listen(wire.HostPort(host, port))
+	if listensElsewhere(err) {
+		log.Warn("cannot serve metrics and health checks: the address is not one of this host", "err", err)
+		return nil
+	}
 	if err != nil {
 		log.Warn("cannot serve metrics and health checks; choose another "+site.port+", or 0 for none", "err", err)
 		return nil

@@ -53,6 +53,12 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 	level := new(slog.LevelVar)
 	level.Set(logLevel(cfg))
 	log := inspect.WithLevel(newLogger(cfg, w, level), level)
+	if !e.held && !e.quiet {
+		logSettings(role, cfg, log)
+	}
+	if !e.held {
+		defer publish(role, cfg, log)()
+	}
 	manager := newManager(log)
 	reloader := e.newReloader(role, cfg, level, log, w)
 	defer onSignal(func() {

@@ -24,11 +24,11 @@ func (e Env) proxyCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "proxy",
 		Usage:     "serve the cluster to S3 clients, in the foreground",
-		UsageText: "goosefs proxy [-Dkey=value]...",
+		UsageText: "goosefs proxy [--masters HOSTS] [-Dkey=value]...",
 		Description: "The proxy listens on port 9211. Top directories are buckets, and goosefs accesskey issues the keys. It keeps no state, so any\n" +
 			"number can run. It needs the rights of a worker, and is fastest on a worker's host.\n\n" +
 			"Examples:\n" +
-			"  goosefs proxy -Dgoosefs.master.hostname=m1\n" +
+			"  goosefs proxy --masters m1,m2,m3\n" +
 			"  goosefs proxy -Dgoosefs.proxy.web.port=9000 -Dgoosefs.proxy.tls.folder=/etc/goosefs/s3",
 		Action: func(c *cli.Context) error {
 			if err := noArguments(c); err != nil {

@@ -17,13 +17,13 @@ func (e Env) workerCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "worker",
 		Usage:     "run a worker in the foreground",
-		UsageText: "goosefs worker [-Dkey=value]...",
+		UsageText: "goosefs worker [--masters HOSTS] [--tier MEDIUM:DIR:QUOTA]... [--high RATIO] [--low RATIO] [-Dkey=value]...",
 		Description: "A worker stores cached blocks in the folders of its tiers and serves them. On SIGTERM it first has other workers\n" +
 			"or the under file system take what only it has. A second signal stops it at once.\n\n" +
+			"The folders of one medium form a tier. A folder that fills beyond the high watermark is evicted down to the low one.\n\n" +
 			"Examples:\n" +
-			"  goosefs worker -Dgoosefs.master.hostname=m1\n" +
-			"  goosefs worker -Dgoosefs.worker.tieredstore.level0.alias=SSD -Dgoosefs.worker.tieredstore.level0.dirs.path=/mnt/ssd \\\n" +
-			"      -Dgoosefs.worker.tieredstore.level0.dirs.quota=200GB",
+			"  goosefs worker --masters m1,m2,m3 --tier HDD:/mnt/disk1:2G --high 0.8 --low 0.7\n" +
+			"  goosefs worker --masters m1,m2,m3 --tier SSD:/mnt/ssd:200G --tier HDD:/mnt/disk1:4T --tier HDD:/mnt/disk2:4T",
 		Action: func(c *cli.Context) error {
 			if err := noArguments(c); err != nil {
 				return err
@@ -44,7 +44,7 @@ func (e Env) runWorker(ctx context.Context) error {
 		}
 		w, err := worker.Start(o)
 		if err != nil {
-			return service{}, err
+			return service{}, explainStart(err, conf.RoleWorker, cfg)
 		}
 		return service{
 			ready:  e.logReady(log, "worker", "host", o.Host, "port", o.Port, "id", w.ID(), "masters", o.Masters, "tiers", len(o.Cache.Tiers)),

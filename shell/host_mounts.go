@@ -118,9 +118,7 @@ func (s *session) pathWithin(m HostMount, path string) (string, error) {
 // namesCluster reports whether the configuration says where masters are. One that cannot be read counts as such: the command reports it.
 func (s *session) namesCluster() bool {
 	c, err := s.conf()
-	return err != nil || slices.ContainsFunc([]string{
-		"goosefs.master.rpc.addresses", "goosefs.master.embedded.journal.addresses", "goosefs.master.hostname", "goosefs.network.socket.folder",
-	}, c.Set)
+	return err != nil || c.NamesCluster()
 }
 
 // defaultClusterHas reports whether a master listens at the default address, as that of goosefs local does, and may have a path.
@@ -128,6 +126,9 @@ func (s *session) defaultClusterHas(ctx context.Context, path string) bool {
 	cfg, err := s.conf()
 	if err != nil {
 		return true
+	}
+	if cfg.IsDetected("goosefs.master.rpc.addresses") {
+		return false
 	}
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", cfg.MasterAddresses()[0])
 	if err != nil {

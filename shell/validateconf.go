@@ -5,12 +5,13 @@ import (
 	"errors"
 
 	"goosefs/conf"
+	"goosefs/hostcheck"
 )
 
 func validateConfVerb() verb {
 	return verb{
 		name: "validateConf", summary: "check the configuration of this host",
-		about: "It is read as a master, a worker, a mount and a command would read it. Unknown properties are warnings, " +
+		about: "It is read as a master, a worker, a mount and a command would read it. Unknown properties and likely mistakes in tiers are warnings, " +
 			"values that cannot be are errors.",
 		examples: []string{"goosefs validateConf"},
 		flags:    onlyJSON,
@@ -31,9 +32,14 @@ func validateConfVerb() verb {
 			}
 			failed := false
 			for _, role := range []conf.Role{conf.RoleUser, conf.RoleMaster, conf.RoleWorker, conf.RoleFuse} {
-				_, warnings, err := s.env.load(role)
+				c, warnings, err := s.env.load(role)
 				for _, w := range warnings {
 					once("WARNING", w.String())
+				}
+				if err == nil && role == conf.RoleWorker {
+					for _, f := range hostcheck.OversizedQuotas(c) {
+						once("WARNING", f.Problem+". "+f.Remedy)
+					}
 				}
 				for _, e := range split(err) {
 					failed = true

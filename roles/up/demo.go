@@ -204,6 +204,22 @@ func (p pass) origin(fetched int64) string {
 	return strings.Join(parts, ", ")
 }
 
+// firstPath is where the dataset's first source is in the namespace.
+func (u *session) firstPath() string {
+	if len(u.plan.Dataset) == 0 {
+		return "/"
+	}
+	return u.plan.Dataset[0].AlluxioPath()
+}
+
+// explainNoMount takes the place of the demonstration on a host that cannot mount.
+func (u *session) explainNoMount() {
+	u.say("The cluster runs without a mount, so nothing was read: %v.\n"+
+		"While it runs, read by S3 (--proxy), or in this folder by\n"+
+		"  %s fs cat PATH\n"+
+		"  %[2]s fs copyToLocal %s ./copy", u.noMount, invocation(), u.firstPath())
+}
+
 // suggest says how to go on.
 func (u *session) suggest() {
 	command := invocation()
@@ -212,19 +228,17 @@ func (u *session) suggest() {
 	if dir != defaultDir {
 		options = " --dir " + dir
 	}
-	path := "/"
-	if len(u.plan.Dataset) > 0 {
-		path = u.plan.Dataset[0].AlluxioPath()
-	}
+	path := u.firstPath()
 	pod := u.plan.Pods[0].Name
 	if consoles := u.plan.consoles(); len(consoles) > 0 {
 		u.say("\nEach master serves the console:\n  %s", strings.Join(consoles, "\n  "))
 	}
-	u.say("\nIt runs until Ctrl-C. In another terminal, try\n"+
-		"  ls -lR %s\n"+
-		"  GOOSEFS_CONF_DIR=%s %s fs ls -R %s\n"+
-		"  kill -9 $(cat %s); sleep 2; %s get pod%s",
-		short(filepath.Join(u.layout.Mount, path)), short(u.layout.conf()), command, path, short(u.layout.pid(pod)), command, options)
+	u.say("\nIt runs until Ctrl-C. In another terminal, try")
+	if u.noMount == nil {
+		u.say("  ls -lR %s", short(filepath.Join(u.layout.Mount, path)))
+	}
+	u.say("  %s fs ls -R %s\n  kill -9 $(cat %s); sleep 2; %[1]s get pod%[4]s", command, path, short(u.layout.pid(pod)), options)
+	u.say("In other folders, commands need GOOSEFS_CONF_DIR=%s", u.layout.conf())
 	for _, p := range u.plan.of(RoleProxy) {
 		u.say("S3 is served on %s:%d. For a key, run\n  GOOSEFS_CONF_DIR=%s %s accesskey issue $USER", p.Address, p.Port, short(u.layout.conf()), command)
 	}

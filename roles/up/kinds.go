@@ -112,7 +112,7 @@ func runtimeRows(v view) []row {
 		name:  v.record.Name,
 		cells: []string{v.record.Name, v.masterPhase(), v.workerPhase(), v.fusePhase(), v.age(v.record.Created)},
 		wide: []string{
-			n(v.readyMasters()), n(v.record.Runtime.Masters), n(v.readyWorkers()), n(v.record.Runtime.Workers), n(v.ready(RoleFuse)), n(1),
+			n(v.readyMasters()), n(v.record.Runtime.Masters), n(v.readyWorkers()), n(v.record.Runtime.Workers), n(v.ready(RoleFuse)), n(v.desiredFuses()),
 		},
 		object: runtimeObject(v),
 	}}

@@ -84,7 +84,7 @@ func runtimeObject(v view) object {
 			"masterPhase": v.masterPhase(), "workerPhase": v.workerPhase(), "fusePhase": v.fusePhase(),
 			"masterNumberReady": v.readyMasters(), "desiredMasterNumberScheduled": v.record.Runtime.Masters,
 			"workerNumberReady": v.readyWorkers(), "desiredWorkerNumberScheduled": v.record.Runtime.Workers,
-			"fuseNumberReady": v.ready(RoleFuse), "desiredFuseNumberScheduled": 1,
+			"fuseNumberReady": v.ready(RoleFuse), "desiredFuseNumberScheduled": v.desiredFuses(),
 			"leader": v.masters.Leader, "cacheStates": cacheStates(v),
 		},
 	}

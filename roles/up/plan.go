@@ -19,6 +19,7 @@ type settings struct {
 	subnet   netip.Prefix
 	root     bool                    // `up` runs as root
 	sample   bool                    // the dataset is the quick start's: all tiers lie under --dir
+	noMount  bool                    // this host cannot mount
 	writable func(path string) error // whether a tier may lie there; asked of each path once
 }
 
@@ -46,7 +47,9 @@ func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) 
 	for i := range r.Replicas {
 		b.plan.Pods = append(b.plan.Pods, b.worker(i))
 	}
-	b.plan.Pods = append(b.plan.Pods, b.fuse())
+	if !s.noMount {
+		b.plan.Pods = append(b.plan.Pods, b.fuse())
+	}
 	if r.Proxy.Enabled {
 		b.plan.Pods = append(b.plan.Pods, b.proxy())
 	}

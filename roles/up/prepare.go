@@ -38,8 +38,8 @@ func (u *session) prepare() error {
 		}
 	}
 	if u.o.seams.probe == nil {
-		if err := mountable(); err != nil {
-			return err
+		if u.noMount = mountable(); u.noMount != nil && u.o.Mount != "" {
+			return fmt.Errorf("%w; without --mount, goosefs up runs without a mount", u.noMount)
 		}
 	}
 	if err := u.decide(); err != nil {
@@ -50,7 +50,7 @@ func (u *session) prepare() error {
 	} else if cleared {
 		u.say("unmounted what an earlier process left at %s", short(u.layout.Mount))
 	}
-	if u.o.seams.probe == nil { // pods of tests only pretend to mount
+	if u.o.seams.probe == nil && u.noMount == nil { // pods of tests only pretend to mount
 		if err := checkMountPoint(u.layout.Mount); err != nil {
 			return err
 		}
@@ -174,6 +174,10 @@ func mountable() error {
 		return fmt.Errorf("the dataset cannot be mounted: %w; run as root, or let this user open /dev/fuse", err)
 	}
 	if os.Geteuid() == 0 {
+		var held [2]unix.CapUserData
+		if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &held[0]) == nil && held[0].Effective&(1<<unix.CAP_SYS_ADMIN) == 0 {
+			return errors.New("this process may not mount; start the container with --cap-add SYS_ADMIN")
+		}
 		return nil
 	}
 	if _, err := exec.LookPath("fusermount3"); err != nil {
@@ -202,7 +206,7 @@ func (u *session) decide() error {
 			d.Mounts = append([]manifest.Mount{}, d.Mounts...)
 			d.Mounts[0].MountPoint = sampleURL(hostIn(subnet, hostSample))
 		}
-		return makePlan(d, u.runtime, settings{layout: u.layout, subnet: subnet, root: os.Geteuid() == 0, sample: u.quickStart(), writable: writable})
+		return makePlan(d, u.runtime, settings{layout: u.layout, subnet: subnet, root: os.Geteuid() == 0, sample: u.quickStart(), noMount: u.noMount != nil, writable: writable})
 	}
 	subnet, err := chooseSubnet(u.layout.Dir, kept, func(subnet netip.Prefix) ([]string, error) {
 		p, err := plan(subnet)
@@ -296,7 +300,7 @@ func (u *session) open() error {
 func (u *session) newRecord(me ProcessID, now time.Time) Record {
 	r := Record{
 		Name: u.plan.Name, Namespace: u.plan.Namespace, Network: u.network, Created: now, Started: now, Up: &me,
-		Sample: u.quickStart(), Mount: u.plan.Mount, Hosts: u.plan.Hosts, Masters: u.plan.Masters,
+		Sample: u.quickStart(), Mount: u.plan.Mount, NoMount: u.noMount != nil, Hosts: u.plan.Hosts, Masters: u.plan.Masters,
 		Runtime: RuntimeRecord{Masters: u.runtime.Master.Replicas, Workers: u.runtime.Replicas, Levels: u.plan.Levels},
 	}
 	if u.previous != nil {

@@ -27,6 +27,7 @@ type Record struct {
 
 	Sample  bool              `json:"sample"` // the dataset is the quick start's
 	Mount   string            `json:"mount"`
+	NoMount bool              `json:"noMount,omitempty"` // the host cannot mount, so nothing is at Mount
 	Hosts   map[string]string `json:"hosts"`
 	Masters []string          `json:"masters"`
 	Pods    []PodRecord       `json:"pods"`

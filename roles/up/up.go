@@ -7,12 +7,15 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
 
 	"goosefs/client"
+	"goosefs/conf"
 	"goosefs/manifest"
+	"goosefs/roles/internal/discovery"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 )
@@ -29,6 +32,7 @@ type session struct {
 	runtime  manifest.Runtime
 	loads    []manifest.DataLoad
 	plan     Plan
+	noMount  error // why this host cannot mount; nil if it can
 	network  string
 	width    int           // of the longest name of a pod
 	sample   *sampleServer // nil unless quick start
@@ -72,6 +76,7 @@ func run(ctx context.Context, o options) (err error) {
 	if err := u.prepare(); err != nil {
 		return err
 	}
+	defer u.publish()()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer u.listen(cancel)()
@@ -88,11 +93,28 @@ func run(ctx context.Context, o options) (err error) {
 	return nil
 }
 
+// publish lets the commands in this folder find the cluster, until stop is called.
+func (u *session) publish() (stop func()) {
+	stop, err := discovery.Host.Publish(discovery.Record{
+		Role: "up", Masters: u.plan.Masters, Hosts: u.plan.Hosts, File: filepath.Join(u.layout.conf(), conf.SiteFile),
+		StateDir: discovery.RealPath(u.layout.Dir), WorkDir: discovery.RealPath("."),
+	})
+	if err != nil {
+		u.warn("commands need GOOSEFS_CONF_DIR=%s to find this cluster: %v", u.layout.conf(), err)
+		return func() {}
+	}
+	return stop
+}
+
 // show starts everything and demonstrates it. A demonstration that fails is no reason to stop a cluster that runs, unless
 // it is all that was asked for.
 func (u *session) show(ctx context.Context) error {
 	if err := u.bringUp(ctx); err != nil {
 		return err
+	}
+	if u.noMount != nil {
+		u.explainNoMount()
+		return nil
 	}
 	err := u.demonstrate(ctx)
 	if err != nil && !u.o.Once {

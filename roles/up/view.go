@@ -128,7 +128,20 @@ func (v view) readyWorkers() int { return min(v.live, v.ready(RoleWorker)) }
 
 func (v view) masterPhase() string { return phase(v.readyMasters(), v.record.Runtime.Masters) }
 func (v view) workerPhase() string { return phase(v.readyWorkers(), v.record.Runtime.Workers) }
-func (v view) fusePhase() string   { return phase(v.ready(RoleFuse), 1) }
+
+func (v view) fusePhase() string {
+	if v.record.NoMount {
+		return "<none>"
+	}
+	return phase(v.ready(RoleFuse), 1)
+}
+
+func (v view) desiredFuses() int {
+	if v.record.NoMount {
+		return 0
+	}
+	return 1
+}
 
 func (v view) datasetPhase() string {
 	if v.bound && v.masterPhase() != phaseNot && v.workerPhase() != phaseNot {
@@ -165,6 +178,9 @@ func (v view) sources() string {
 
 // paths lists where in the mount the dataset is.
 func (v view) paths() string {
+	if v.record.NoMount {
+		return "<none>"
+	}
 	var paths []string
 	for _, m := range v.record.Dataset.Mounts {
 		paths = append(paths, strings.TrimSuffix(v.record.Mount+m.Path, "/"))

@@ -1,0 +1,147 @@
+package conf
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A Flag is a short form of properties. [Input.Args] takes it as --name=value. It overrides files and variables, and -D overrides it.
+type Flag struct {
+	Name     string
+	Argument string // the placeholder of its value
+	Usage    string
+	Env      string // the variable that stands for it, if any
+
+	sets   string // the properties, for docs/config.md
+	expand func(flagUse) ([]Pair, error)
+}
+
+// Flags returns the table of flags.
+func Flags() []Flag {
+	return []Flag{
+		{Name: "masters", Argument: "HOSTS", Env: "GOOSEFS_MASTERS", expand: expandMasters,
+			Usage: "all masters, as HOST[:PORT] separated by commas; PORT is the one for clients",
+			sets:  code(rpcAddresses) + ", " + code(journalAddresses)},
+		{Name: "dir", Argument: "DIR", expand: expandDir,
+			Usage: "the folder for the journal and other state (default: /opt/goosefs)",
+			sets:  "`goosefs.work.dir`"},
+		{Name: "tier", Argument: "MEDIUM:DIR:QUOTA", expand: expandTiers,
+			Usage: "a cache folder on MEM, SSD or HDD; repeat it for more (default: MEM:/dev/shm/goosefs:1G)",
+			sets:  code(tierLevels) + ", and each tier's `alias`, `dirs.path`, `dirs.mediumtype` and `dirs.quota`"},
+		{Name: "high", Argument: "RATIO", expand: expandWatermark("high"),
+			Usage: "the high watermark: eviction starts above this share of a quota (default: 0.95)",
+			sets:  "each tier's `watermark.high.ratio`"},
+		{Name: "low", Argument: "RATIO", expand: expandWatermark("low"),
+			Usage: "the low watermark: eviction stops at this share of a quota (default: 0.7)",
+			sets:  "each tier's `watermark.low.ratio`"},
+		{Name: "hostname", Argument: "NAME", expand: expandHostname,
+			Usage: "the name or address by which other hosts reach this one (default: detected)",
+			sets:  "`goosefs.master.hostname`, `goosefs.worker.hostname` or `goosefs.user.hostname`, by role"},
+		{Name: "config", Argument: "FILE", expand: func(flagUse) ([]Pair, error) { return nil, nil }, // see candidates
+			Usage: "read properties from this file instead of " + SiteFile,
+			sets:  "those in the file"},
+	}
+}
+
+// flagUse is a flag as it was given, with what its meaning depends on.
+type flagUse struct {
+	values []string // at least one
+	role   Role
+	home   string
+	levels int // the number of tiers that other settings mention
+}
+
+func (u flagUse) last() string { return u.values[len(u.values)-1] }
+
+// flagValues returns the values of all --name=value among args.
+func flagValues(args []string, name string) (values []string) {
+	for _, arg := range args {
+		if value, ok := strings.CutPrefix(arg, "--"+name+"="); ok {
+			values = append(values, strings.TrimSpace(value))
+		}
+	}
+	return values
+}
+
+// flagSettings expands the flags, and the variables of those that were not given. others are the settings from all other places.
+func flagSettings(in Input, others []setting) (fromEnv, fromArgs []setting, err error) {
+	for _, f := range Flags() {
+		use := flagUse{values: flagValues(in.Args, f.Name), role: in.Role, home: in.Env("HOME"), levels: levelsMentioned(slices.Concat(others, fromArgs))}
+		list, origin, source := &fromArgs, "--"+f.Name, "SYSTEM_PROPERTY"
+		if len(use.values) == 0 {
+			if f.Env == "" || strings.TrimSpace(in.Env(f.Env)) == "" {
+				continue
+			}
+			use.values, list, origin, source = []string{in.Env(f.Env)}, &fromEnv, f.Env, "ENVIRONMENT"
+		}
+		pairs, bad := f.expand(use)
+		if slices.Contains(use.values, "") {
+			bad = invalidf("the value is empty; write --%s %s", f.Name, f.Argument)
+		}
+		if bad != nil {
+			err = errors.Join(err, &Error{Source: origin, Reason: bad.Error()})
+		}
+		for _, p := range pairs {
+			*list = append(*list, setting{key: p.Key, raw: p.Value, origin: origin, source: source + " (" + origin + ")"})
+		}
+	}
+	return fromEnv, fromArgs, err
+}
+
+func expandMasters(u flagUse) ([]Pair, error) {
+	var rpc, journal []string
+	for _, item := range SplitWords(strings.Join(u.values, ",")) {
+		host, port, err := net.SplitHostPort(item)
+		if err != nil {
+			host, port = strings.Trim(item, "[]"), "${goosefs.master.rpc.port}"
+		}
+		if !isHost(host) || err == nil && checkPort(port) != nil {
+			return nil, invalidf("%q is not HOST or HOST:PORT; write e.g. m1,m2,m3", item)
+		}
+		peer := net.JoinHostPort(host, "${goosefs.master.embedded.journal.port}")
+		if u.role == RoleMaster && slices.ContainsFunc(journal, func(other string) bool { return strings.EqualFold(other, peer) }) {
+			return nil, invalidf("%s is listed twice; each master needs a name or an address of its own", host)
+		}
+		rpc, journal = append(rpc, net.JoinHostPort(host, port)), append(journal, peer)
+	}
+	if len(rpc) == 0 {
+		return nil, invalidf("no master is named; write e.g. m1,m2,m3")
+	}
+	return []Pair{{Key: rpcAddresses, Value: strings.Join(rpc, ",")}, {Key: journalAddresses, Value: strings.Join(journal, ",")}}, nil
+}
+
+// isHost reports whether text can be the name or address of one host.
+func isHost(text string) bool {
+	if ip, err := netip.ParseAddr(text); err == nil {
+		return !ip.IsUnspecified()
+	}
+	return text != "" && !strings.ContainsAny(text, ":/=@,\"' ")
+}
+
+func expandHostname(u flagUse) ([]Pair, error) {
+	if !isHost(u.last()) {
+		return nil, invalidf("%q is not the name or address of one host; write e.g. m1, without a port", u.last())
+	}
+	owner := RoleUser
+	if u.role == RoleMaster || u.role == RoleWorker {
+		owner = u.role
+	}
+	return []Pair{{Key: "goosefs." + string(owner) + ".hostname", Value: u.last()}}, nil
+}
+
+func expandDir(u flagUse) ([]Pair, error) {
+	dir, err := u.absolute(u.last())
+	return []Pair{{Key: "goosefs.work.dir", Value: dir}}, err
+}
+
+// absolute resolves a relative path, and a ~, which shells leave alone in the middle of a word.
+func (u flagUse) absolute(path string) (string, error) {
+	if rest, ok := strings.CutPrefix(path+"/", "~/"); ok && u.home != "" {
+		path = filepath.Join(u.home, rest)
+	}
+	return filepath.Abs(path)
+}

@@ -1,0 +1,150 @@
+// Package discovery lets a command without configuration find the cluster of the processes that run on its host.
+//
+// A process serves its [Record] on an abstract Unix socket. Such a socket needs no writable folder, disappears with its process, and is
+// visible exactly in the network namespace in which the record's addresses are valid. The kernel tells a command which user listens, so
+// nothing is read from a user whom the command does not trust. Anyone on the host can read a record: it holds no secrets.
+package discovery
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// A Record says how a process reaches its cluster.
+type Record struct {
+	Role       string            `json:"role"`
+	Masters    []string          `json:"masters"`
+	Hosts      map[string]string `json:"hosts,omitempty"`      // addresses that take precedence over DNS
+	Properties map[string]string `json:"properties,omitempty"` // what else a client needs
+	File       string            `json:"file,omitempty"`       // its properties file; for goosefs up, that of its clients
+
+	// Only goosefs up has these.
+	StateDir string `json:"stateDir,omitempty"`
+	WorkDir  string `json:"workDir,omitempty"`
+}
+
+// A Registry is the prefix of the sockets' names. A full name is PREFIX/CHECKSUM OF THE MASTERS/RANDOM.
+type Registry string
+
+// Host is the registry of all goosefs processes.
+const Host Registry = "@goosefs-cluster"
+
+const (
+	timeout   = 3 * time.Second
+	maxRecord = 1 << 20
+)
+
+// Publish serves a record until stop is called.
+func (reg Registry) Publish(r Record) (stop func(), err error) {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	l, err := net.Listen("unix", reg.socketName(r))
+	if err != nil {
+		return nil, err
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			if err != nil { // out of descriptors
+				time.Sleep(100 * time.Millisecond)
+				continue
+			}
+			conn.SetDeadline(time.Now().Add(timeout))
+			conn.Write(data)
+			conn.Close()
+		}
+	})
+	return func() {
+		l.Close()
+		serving.Wait()
+	}, nil
+}
+
+func (reg Registry) socketName(r Record) string {
+	return fmt.Sprintf("%s/%08x/%s", reg, crc32.ChecksumIEEE(fmt.Append(nil, r.Masters, r.Hosts)), rand.Text())
+}
+
+// List returns the records of the trusted users' processes. It also returns an error if one of those hangs, and no other has the same
+// masters: the list may then lack a cluster.
+func (reg Registry) List(trusted func(uid int) bool) (records []Record, err error) {
+	names := reg.sockets()
+	read, errs := make([]Record, len(names)), make([]error, len(names))
+	var reading sync.WaitGroup
+	for i, name := range names {
+		reading.Go(func() { read[i], errs[i] = fetch(name, trusted) })
+	}
+	reading.Wait()
+	answered := map[string]bool{}
+	for i, r := range read {
+		if errs[i] == nil && len(r.Masters) > 0 {
+			records, answered[path.Dir(names[i])] = append(records, r), true
+		}
+	}
+	for i, failed := range errs {
+		if errors.Is(failed, errSilent) && !answered[path.Dir(names[i])] {
+			return records, failed
+		}
+	}
+	return records, nil
+}
+
+// sockets returns the names in the registry. Without /proc there are none.
+func (reg Registry) sockets() (names []string) {
+	table, _ := os.ReadFile("/proc/net/unix")
+	for word := range strings.FieldsSeq(string(table)) {
+		if strings.HasPrefix(word, string(reg)+"/") {
+			names = append(names, word)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+var errSilent = errors.New("does not answer")
+
+func fetch(name string, trusted func(uid int) bool) (r Record, err error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: name})
+	if err != nil {
+		return r, err
+	}
+	defer conn.Close()
+	peer, err := peerOf(conn)
+	if err != nil || !trusted(int(peer.Uid)) {
+		return r, os.ErrPermission
+	}
+	conn.SetDeadline(time.Now().Add(timeout))
+	err = json.NewDecoder(io.LimitReader(conn, maxRecord)).Decode(&r)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = fmt.Errorf("no cluster is configured, and the goosefs process %d on this host %w; name the cluster with --masters", peer.Pid, errSilent)
+	}
+	return r, err
+}
+
+func peerOf(conn *net.UnixConn) (peer *syscall.Ucred, err error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	failed := raw.Control(func(fd uintptr) {
+		peer, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	})
+	return peer, errors.Join(failed, err)
+}

@@ -48,6 +48,9 @@ func splitPropertyFlags(args []string) (rest, flags []string, err error) {
 			return append(rest, args[i:]...), flags, nil
 		}
 		f, value, joined := matchFlag(known, args[i])
+		if f == nil && i > 0 && i < at {
+			return nil, nil, fmt.Errorf("goosefs %s does not take %s before its name; see goosefs %[1]s --help", args[at], args[i])
+		}
 		if f == nil {
 			rest = append(rest, args[i])
 			continue
@@ -57,6 +60,9 @@ func splitPropertyFlags(args []string) (rest, flags []string, err error) {
 				return nil, nil, fmt.Errorf("goosefs %s: flag --%s needs a value: %s", args[at], f.Name, f.Argument)
 			}
 			value = args[i]
+		}
+		if strings.HasSuffix(value, ",") && i+1 < len(args) && strings.IndexAny(args[i+1], "-/") != 0 {
+			return nil, nil, fmt.Errorf("--%s %s %s: write the list without spaces", f.Name, value, args[i+1])
 		}
 		flags = append(flags, "--"+f.Name+"="+value)
 	}

@@ -18,6 +18,8 @@ func TestPropertyFlags(t *testing.T) {
 		{"getConf -Dgoosefs.work.dir=/y --dir /x goosefs.work.dir", "/y\n", 0},
 		{"getConf -- --masters", "--masters is not a valid configuration key", 255},
 		{"master --masters --dir /x", "flag --masters needs a value", 2},
+		{"fuse --masters a, b /x", "write the list without spaces", 2},
+		{"--masters a version", "goosefs version does not take --masters", 2},
 		{"master --dir", "flag --dir needs a value", 2},
 		{"master --tier HDD:/x:1G", "unknown flag --tier", 2},
 		{"worker --master a", "did you mean --masters?", 2},

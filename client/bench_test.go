@@ -3,6 +3,7 @@ package client
 import (
 	"testing"
 
+	"goosefs/client/internal/reader"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -32,36 +33,10 @@ func BenchmarkFrame(b *testing.B) {
 		b.ReportAllocs()
 		data := receive()
 		for b.Loop() {
-			f := frame{to: &readBuffer{p}}
+			f := frame{Sink: new(reader.Slice(p))}
 			if err := codec.Unmarshal(data, &f); err != nil || f.err != nil {
 				b.Fatal(err, f.err)
 			}
 		}
 	})
-	b.Run("pages", func(b *testing.B) {
-		b.SetBytes(wire.MaxFrame)
-		b.ReportAllocs()
-		data := receive()
-		for b.Loop() {
-			pg := &page{missing: wire.MaxFrame, done: make(chan struct{})}
-			f := frame{to: &pageRange{pages: []*page{pg}}}
-			if err := codec.Unmarshal(data, &f); err != nil || f.err != nil {
-				b.Fatal(err, f.err)
-			}
-			copyFrom(pg.data, 0, p)
-			pg.data.Free()
-		}
-	})
-}
-
-// BenchmarkWindow is what a read of 128 KiB in order costs to plan.
-func BenchmarkWindow(b *testing.B) {
-	const piece, length = 128 << 10, 1 << 40
-	w := newWindow(length, 16<<20)
-	off := int64(0)
-	b.ReportAllocs()
-	for b.Loop() {
-		w.read(off, piece)
-		off = (off + piece) % length
-	}
 }

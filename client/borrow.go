@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"os"
-	"time"
 
 	"goosefs/internal/pack"
 	"goosefs/wire/clusterpb"
@@ -16,17 +15,17 @@ type Borrowed struct {
 }
 
 const (
-	borrowFirst = 4 << 20  // bytes that a worker fetches before it lends
+	borrowAgain = 4 << 20  // bytes after a miss, from which on the worker is asked again
 	borrowWhole = 16 << 20 // from so many on the whole file is asked for
 	// largestPage is the most that the kernel caches as one. A worker that evicts a smaller block may zero a page which a socket still sends.
 	largestPage = 2 << 20
 )
 
-// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. A worker on this host fetches them if it is to have them.
+// Borrow gets a descriptor for the first of n bytes from off on, for sendfile. A worker on this host lends what it has cached.
 // What is not lent is read by [File.ReadAt]. So are the small files in packs, whose bytes only a checksum proves.
 func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 	n = min(n, x.info.Length-off)
-	if x.checked || x.fs.cfg.NoShortCircuit || !x.cached() {
+	if !x.readsLocally() {
 		return Borrowed{Length: n}
 	}
 	if x.info.Patched {
@@ -44,29 +43,26 @@ func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 				return Borrowed{f, off, n}
 			}
 		}
-		if b := x.borrowRange(ctx, block, off, inBlock, n); b.File != nil {
+		if b := x.borrowRange(ctx, block, off, inBlock); b.Length > 0 {
 			return b
 		}
 	}
 	return x.borrowWritten(ctx, block, off, inBlock)
 }
 
-// borrowRange borrows bytes of a file that came from an under file system. The first inBlock of them are in one block.
-func (x *File) borrowRange(ctx context.Context, block Block, off, inBlock, n int64) Borrowed {
-	at, socket, near := x.lender(ctx, block)
-	req := &clusterpb.HandoutRequest{ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: min(inBlock, borrowFirst), Near: near}
-	req.Ahead = max(0, min(n-req.Length, x.fs.cfg.ReadAhead))
-	for end := time.Now().Add(shortCircuitWait); socket != "" && time.Now().Before(end); {
-		reply, f, err := x.fs.sockets.request(ctx, x.fs, socket, shortCircuitTimeout, req)
-		switch {
-		case f != nil && reply.GetReady() <= 0:
-			f.Close()
-		case f != nil && checkSize(f, x.info) == nil:
-			return Borrowed{f, off, min(n, reply.GetReady())}
-		}
-		if err != nil || !reply.GetLater() {
-			break
-		}
+// borrowRange borrows bytes of one block of a file that came from an under file system. The length is 0 if no worker here would lend them.
+func (x *File) borrowRange(ctx context.Context, block Block, off, n int64) Borrowed {
+	at := x.localWorker(ctx, block)
+	if at.socket == "" {
+		return Borrowed{}
+	}
+	reply, f := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: min(n, borrowAgain)})
+	switch {
+	case f != nil:
+		x.reader.Note(off, min(n, reply.GetReady()))
+		return Borrowed{f, off, min(n, reply.GetReady())}
+	case reply.GetPartial():
+		return Borrowed{Length: min(n, borrowAgain)}
 	}
 	return Borrowed{}
 }

@@ -2,9 +2,8 @@ package client
 
 import (
 	"errors"
-	"io"
 
-	"goosefs/wire"
+	"goosefs/client/internal/reader"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/encoding"
@@ -16,31 +15,8 @@ import (
 // frame is the answer of a block stream as a reader takes it: the bytes of a [pb.ReadResponse] go where they are wanted,
 // without a copy of their own in between.
 type frame struct {
-	to      receiver
-	buffers mem.BufferPool
-	err     error // of the worker's making: gRPC would call it ours
-}
-
-// lanePiece is the size of the buffers for a short frame amid a range. One for all of it could be four times too large, and may be kept for long.
-const lanePiece = 64 << 10
-
-// Fill implements [lane.Sink].
-func (f *frame) Fill(r io.Reader, n int) error {
-	piece := lanePiece
-	if n == wire.MaxFrame || n == f.to.missing() {
-		piece = n
-	}
-	var data mem.BufferSlice
-	defer func() { data.Free() }()
-	for ; n > 0; n -= piece {
-		buf := f.buffers.Get(min(n, piece))
-		data = append(data, mem.NewBuffer(buf, f.buffers))
-		if _, err := io.ReadFull(r, *buf); err != nil {
-			return err
-		}
-	}
-	f.to.receive(data, 0)
-	return nil
+	reader.Sink       // also the [lane.Sink]
+	err         error // of the worker's making: gRPC would call it ours
 }
 
 var errTooMuch = errors.New("the worker sent more bytes than requested")
@@ -86,11 +62,10 @@ func (f *frame) decode(data mem.BufferSlice) error {
 		data = mem.BufferSlice{mem.SliceBuffer(resp.GetChunk().GetData())}
 		r.Reset(data)
 	}
-	if r.Remaining() > f.to.missing() {
+	if r.Remaining() > f.Missing() {
 		return errTooMuch
 	}
-	f.to.receive(data, data.Len()-r.Remaining())
-	return nil
+	return f.Fill(r, r.Remaining())
 }
 
 // enterField1 reads the tag and the length of a field 1 that holds bytes or a message. It is true if that is all there is.

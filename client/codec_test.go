@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"goosefs/client/internal/reader"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
@@ -33,53 +34,20 @@ func FuzzFrames(f *testing.F) {
 			slices = append(slices, mem.SliceBuffer(rest[:min(cut, len(rest))]))
 		}
 		buf := make([]byte, 100_000)
-		for _, to := range []receiver{&readBuffer{buf}, pageRangeOf(60_000, len(buf)-60_000)} {
-			f := frame{to: to}
-			if err := newFrames().Unmarshal(slices, &f); err != nil {
-				t.Fatal(err)
-			}
-			got := buf[:len(buf)-to.missing()]
-			if s, ok := to.(*testPageRange); ok {
-				got = s.bytes()
-			}
-			if (f.err != nil) != (wantErr != nil) || f.err == nil && !bytes.Equal(got, want.GetChunk().GetData()) {
-				t.Fatalf("%x: %d bytes, %v; want %d, %v", message[:min(20, len(message))], len(got), f.err, len(want.GetChunk().GetData()), wantErr)
-			}
+		f := frame{Sink: new(reader.Slice(buf))}
+		if err := newFrames().Unmarshal(slices, &f); err != nil {
+			t.Fatal(err)
+		}
+		if got := buf[:len(buf)-f.Missing()]; (f.err != nil) != (wantErr != nil) || f.err == nil && !bytes.Equal(got, want.GetChunk().GetData()) {
+			t.Fatalf("%x: %d bytes, %v; want %d, %v", message[:min(20, len(message))], len(got), f.err, len(want.GetChunk().GetData()), wantErr)
 		}
 		if n := len(want.GetChunk().GetData()); wantErr == nil && n > 0 {
-			for _, to := range []receiver{&readBuffer{buf[:n-1]}, pageRangeOf(n/2, n-1-n/2)} {
-				f := frame{to: to}
-				if err := newFrames().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || to.missing() != n-1 {
-					t.Fatalf("%d bytes into %d: %v, %v", n, n-1, err, f.err)
-				}
+			f := frame{Sink: new(reader.Slice(buf[:n-1]))}
+			if err := newFrames().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || f.Missing() != n-1 {
+				t.Fatalf("%d bytes into %d: %v, %v", n, n-1, err, f.err)
 			}
 		}
 	})
-}
-
-// testPageRange remembers the pages that are here.
-type testPageRange struct {
-	pageRange
-	all []*page
-}
-
-// pageRangeOf is pages of these sizes.
-func pageRangeOf(sizes ...int) *testPageRange {
-	s := new(testPageRange)
-	for _, n := range sizes {
-		if n > 0 {
-			s.all = append(s.all, &page{missing: n, done: make(chan struct{})})
-		}
-	}
-	s.pages = s.all
-	return s
-}
-
-func (s *testPageRange) bytes() (got []byte) {
-	for _, pg := range s.all {
-		got = append(got, pg.data.Materialize()...)
-	}
-	return got
 }
 
 // What is written is on the wire what protobuf makes of it.

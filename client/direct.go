@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -34,37 +35,39 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	if x.info.Patched {
 		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was changed in part, and is not persisted yet")}
 	}
-	var last error
-	asked := make(map[string]bool)
-	keeper, found := nearKeeper(x.fs.workers.here(ctx), x.info.ID)
-	for _, block := range x.info.Blocks {
-		for _, at := range block.Locations {
-			if at.Socket == "" || asked[at.Socket] || x.fs.workers.isElsewhere(at) { // whether it holds any of it may have changed since it was told
-				continue
-			}
-			asked[at.Socket] = true
-			if x.fs.workers.failedLately(at) {
-				continue
-			}
-			f, err := x.fs.sockets.requestFile(ctx, x.fs, at.Socket, x.info)
-			if err == nil {
-				return f, nil
-			}
-			last = x.noteRefusal(err)
-		}
-		break // a worker that holds the whole file holds its first block
+	var holders []Location
+	if len(x.info.Blocks) > 0 {
+		holders = x.info.Blocks[0].Locations // a worker that holds the whole file holds its first block
 	}
-	if found && !asked[keeper.Socket] && !x.fs.workers.failedLately(keeper) {
-		f, err := x.fs.sockets.requestFile(ctx, x.fs, keeper.Socket, x.info)
+	keeper, _ := nearKeeper(x.fs.workers.here(ctx), x.info.ID)
+	last, asked := errors.New("no worker on this host holds the file"), map[string]bool{"": true}
+	for _, at := range append(slices.Clip(holders), keeper) {
+		if asked[at.Socket] || x.fs.workers.isElsewhere(at) || x.fs.workers.failedLately(at) {
+			continue
+		}
+		f, err := x.fs.sockets.requestFile(ctx, x.fs, at.Socket, x.info)
 		if err == nil {
 			return f, nil
 		}
-		last = x.noteRefusal(err)
-	}
-	if last == nil {
-		last = errors.New("no worker on this host holds the file")
+		last, asked[at.Socket] = x.explainRefusal(err, keeper), true
 	}
 	return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: last}
+}
+
+// explainRefusal adds why a worker that lacks a part of the file is never going to have all of it.
+func (x *File) explainRefusal(err error, keeper Location) error {
+	var r *refusal
+	if !errors.As(err, &r) || !r.partial || r.worker == keeper.WorkerID {
+		return err
+	}
+	own := slices.DeleteFunc(slices.Clone(x.info.Blocks), func(b Block) bool { return !slices.ContainsFunc(b.Locations, Location{WorkerID: r.worker}.is) })
+	switch len(own) {
+	case len(x.info.Blocks):
+		return err
+	case 0:
+		return fmt.Errorf("the file belongs to a worker on another host: %w", err)
+	}
+	return fmt.Errorf("the file is spread over several workers: %d of its %d blocks belong to the worker on this host: %w", len(own), len(x.info.Blocks), err)
 }
 
 // Directly says whether a worker on this host holds all of the file that info describes, so that programs here read it
@@ -88,7 +91,7 @@ type sockets struct {
 	}
 }
 
-// socketConns is how many questions one worker is asked at a time: each takes a connection of its own.
+// socketConns is how many questions one worker is asked at a time: each takes a connection of its own. None waits for a source.
 const socketConns = 8
 
 // socket is a worker's.
@@ -144,19 +147,23 @@ func (s *sockets) requestFile(ctx context.Context, f *FS, path string, info Info
 	case err != nil:
 		return nil, err
 	case file == nil:
-		return nil, &refusal{reply.GetRefused(), path, reply.GetWorkerId(), reply.GetPartial() || reply.GetLater()}
+		return nil, &refusal{reply.GetRefused(), reply.GetWorkerId(), reply.GetPartial() || reply.GetLater()}
 	}
-	if err := checkSize(file, info); err != nil {
+	if err := checkDescriptor(file, info); err != nil {
 		return nil, err
 	}
 	return file, nil
 }
 
-// checkSize closes a file that is not what it should be.
-func checkSize(file *os.File, info Info) error {
+// checkDescriptor closes a file that is not what it should be, or that would leave the process too few descriptors. A new one has the lowest
+// free number, which tells how many are in use.
+func checkDescriptor(file *os.File, info Info) error {
 	st, err := file.Stat()
 	if err == nil && (!st.Mode().IsRegular() || st.Size() != info.Length) {
 		err = fmt.Errorf("the worker's file has %d bytes, expected %d: %w", st.Size(), info.Length, syscall.EIO)
+	}
+	if limit := new(syscall.Rlimit); syscall.Getrlimit(syscall.RLIMIT_NOFILE, limit) == nil && uint64(file.Fd()) > limit.Cur/3 {
+		err = fmt.Errorf("a third of the process's %d descriptors are in use: %w", limit.Cur, syscall.EMFILE)
 	}
 	if err != nil {
 		err = errors.Join(err, file.Close())
@@ -306,7 +313,6 @@ func (s *socket) close() {
 // refusal is a worker's answer that there is no descriptor.
 type refusal struct {
 	text    string
-	socket  string
 	worker  int64
 	partial bool // for it does not hold all of the file, or does not know yet if what it holds is right
 }

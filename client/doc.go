@@ -12,17 +12,11 @@
 //
 // # Reading
 //
-// A [File] is one version of a file. read.go serves a read from, in this order: the disk of a worker on this host
-// (short_circuit.go), the pages that were fetched ahead (window.go decides which, page_range.go fetches them), and a
-// stream from a worker (fetch.go). Several threads that read one file have a window each. When a worker fails, the next
+// A [File] is one version of a file. Package internal/reader decides what is read ahead and where a read is served from. It reaches the workers
+// by hints.go, by short_circuit.go for the disks of this host, and by fetch.go for streams. When a worker fails, the next
 // one continues at the same byte, and the failed worker is asked last until it has recovered (suspects.go). A late read is
 // sent to a second worker (hedge.go), and one that reaches none to the leader (read_through.go). When the source no longer
 // has this version, reads fail with ESTALE, and the masters check the source again.
-//
-// Two streams fetch ahead of a sequential reader, over two connections to each worker. Measured against a bare gRPC
-// server, with one reader and with four: one stream gives 0.71 and 0.94 of its rate, two give 1.0 and 0.89, four give
-// 0.92 and 0.80. One connection gives 0.86 and 0.85, two give 0.97 and 0.89, and four give no more than two. Buffers in
-// gRPC larger than 256 KiB gain nothing.
 //
 // # Writing
 //

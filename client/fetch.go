@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/client/internal/reader"
 	"goosefs/internal/history"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
@@ -21,21 +22,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// pattern is what a worker is told about a read: it decides how much is fetched from the source.
-type pattern int
-
-const (
-	exact pattern = iota // just these bytes
-	ahead                // and the reader goes on behind them
-)
-
 // fetch brings the bytes of the file from off on, which lie in one block. It goes from worker to worker until
 // one gives all of them; what was got before one failed is kept.
-func (x *File) fetch(ctx context.Context, to receiver, off int64, how pattern) error {
+func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 	block := x.block(off)
-	end := off - block.Offset + int64(to.missing())
+	end := off - block.Offset + int64(to.Missing())
 	return x.callWorker(ctx, "read", block, func(ctx context.Context, conn *grpc.ClientConn) error {
-		return x.fetchHedged(ctx, conn, block, end, to, how)
+		return x.fetchHedged(ctx, conn, block, end, to)
 	})
 }
 
@@ -76,6 +69,9 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, call func
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EBADF}
 			case ctx.Err() != nil:
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: ctx.Err()}
+			case err == errOvertaken:
+				last = err
+				continue
 			case foreign || wire.Unreached(err):
 				f.cfg.Log.Debug("worker failed", "worker", at.Host, "path", x.info.Path, "err", err)
 				f.workers.markFailed(at)
@@ -150,13 +146,8 @@ func (x *File) noWorker(op string, last error) error {
 // errSilentWorker is why a stream to a worker was given up.
 var errSilentWorker = errors.New("the worker stopped responding")
 
-// fetchFrom asks one worker for the bytes from off in the block.
-func (x *File) fetchFrom(ctx context.Context, conn *grpc.ClientConn, blockID, off int64, to receiver, how pattern) error {
-	return x.fs.receive(ctx, conn, x.request(blockID, off, int64(to.missing()), how), to, x.fs.cfg.StreamTimeout)
-}
-
 // receive reads from one worker, until there is no room in to. The worker may not be silent for longer than patience.
-func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadRequest, to receiver, patience time.Duration) (err error) {
+func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadRequest, to reader.Sink, patience time.Duration) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(patience, func() { cancel(errSilentWorker) })
@@ -168,7 +159,7 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 	}()
 	desc := grpc.StreamDesc{StreamName: "ReadBlock", ClientStreams: true, ServerStreams: true}
 	options := []grpc.CallOption{grpc.ForceCodecV2(newFrames())}
-	if _, passes := to.(flusher); !passes && to.missing() > 0 {
+	if _, passes := to.(*forwarder); !passes && to.Missing() > 0 {
 		options = append(options, lane.Preferred{})
 	}
 	stream, err := conn.NewStream(ctx, &desc, pb.BlockWorker_ReadBlock_FullMethodName, options...)
@@ -181,13 +172,13 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 	if err := stream.CloseSend(); err != nil {
 		return err
 	}
-	for to.missing() > 0 {
-		msg := frame{to: to, buffers: f.workers.buffers}
+	for to.Missing() > 0 {
+		msg := frame{Sink: to}
 		err := stream.RecvMsg(&msg)
 		if err == nil {
 			err = msg.err
 		}
-		if p, able := to.(flusher); able && err == nil {
+		if p, able := to.(*forwarder); able && err == nil {
 			silence.Stop() // whoever they are passed to may take his time
 			err = p.flush()
 		}
@@ -202,14 +193,10 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 	return nil
 }
 
-func (x *File) request(blockID, off, n int64, how pattern) *pb.ReadRequest {
-	req := &pb.ReadRequest{BlockId: &blockID, Offset: &off, Length: &n, ChunkSize: proto.Int64(wire.MaxFrame), Capability: x.info.capability}
-	if how == ahead {
-		req.PrefetchWindow = proto.Int32(int32(max(1, x.fs.cfg.ReadAhead/pageSize)))
-	} else {
-		req.PositionShort = proto.Bool(true)
-	}
-	if !x.cached() {
+// request asks for exactly a range of a block: readahead is asked for by hints.
+func (x *File) request(blockID, off, n int64, cache bool) *pb.ReadRequest {
+	req := &pb.ReadRequest{BlockId: &blockID, Offset: &off, Length: &n, ChunkSize: proto.Int64(wire.MaxFrame), PositionShort: new(true), Capability: x.info.capability}
+	if !cache || !x.cached() {
 		req.OpenUfsBlockOptions = &pb.OpenUfsBlockOptions{NoCache: proto.Bool(true)}
 	}
 	return req

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"io/fs"
+	"path"
 	"sync"
 	"syscall"
+
+	"goosefs/client/internal/reader"
 )
 
 // File is an open file: one version of it, for reading. It is safe for concurrent use.
@@ -14,6 +17,7 @@ type File struct {
 	info         Info
 	ctx          context.Context // ends with Close
 	cancel       context.CancelFunc
+	reader       *reader.Reader
 	shortCircuit shortCircuit // what workers of this host lent
 	checked      bool         // it borrows nothing, see [FS.OpenChecked]
 	readOnce     bool         // see [File.ReadOnce]
@@ -22,11 +26,7 @@ type File struct {
 
 	mu struct {
 		sync.Mutex
-		window
-		jumps    jumps
-		pages    map[int64]*page // by index
-		fetching sync.WaitGroup  // pages
-		partial  *refusal        // of the worker that would hand the file out if it held all of it
+		reserved []string // addresses of the workers that may keep room for its readahead
 	}
 }
 
@@ -51,8 +51,7 @@ func (f *FS) OpenInfo(info Info) *File {
 	info.ClusterID = cmp.Or(info.ClusterID, f.binding.Name().Cluster())
 	x := &File{fs: f.unbound(), info: info}
 	x.ctx, x.cancel = context.WithCancel(f.ctx)
-	x.mu.window = newWindow(info.Length, f.cfg.ReadAhead)
-	x.mu.pages = make(map[int64]*page)
+	x.reader = f.readers.Open(x.ctx, reader.File{Dir: path.Dir(info.Path), Length: info.Length, BlockSize: info.blockSize(), Cached: x.cached()}, workerSource{x})
 	return x
 }
 
@@ -71,25 +70,12 @@ func (x *File) ReadOnce() { x.readOnce = true }
 // Info is what the file was opened with.
 func (x *File) Info() Info { return x.info }
 
-// Close ends what is being fetched. Reads that run, and those that follow, fail with EBADF. What is missing of the file
-// may come to a worker on this host afterwards, see [File.shouldFillLocked].
+// Close ends what is being fetched. Reads that run, and those that follow, fail with EBADF.
 func (x *File) Close() error {
-	x.mu.Lock()
 	x.cancel()
-	for _, pg := range x.mu.pages {
-		x.dropLocked(pg)
-	}
-	clear(x.mu.pages)
-	x.fs.ahead.remove(x)
-	from, wanted := x.shouldFillLocked()
-	x.mu.partial = nil
-	x.mu.Unlock()
-	x.mu.fetching.Wait()
+	x.sendLastHints(x.reader.Close())
 	x.shortCircuit.close()
 	x.parts.close()
-	if wanted {
-		x.fs.background(func(ctx context.Context) { x.requestFill(ctx, from) })
-	}
 	return nil
 }
 

@@ -92,8 +92,7 @@ func TestManyReaders(t *testing.T) {
 	group.Wait()
 }
 
-// What a worker is asked for: a first look at a file costs a page, reads here and there what they ask for, and who
-// reads in order has the worker told.
+// What a worker is asked for: reads here and there cost what they ask for, and so does a range that is announced.
 func TestWhatIsAsked(t *testing.T) {
 	p := newPlay(t, 1, 1)
 	p.lead(0)
@@ -102,7 +101,7 @@ func TestWhatIsAsked(t *testing.T) {
 	mustRead(t, x, data, 0, 4096)
 	mustRead(t, x, data, 30<<20, 64<<10)
 	w.set(func(w *prompter) {
-		if got := strings.Join(w.mu.reads, " "); got != "0+1048576 31457280+65536" {
+		if got := strings.Join(w.mu.reads, " "); got != "0+4096 31457280+65536" {
 			t.Errorf("asked for %s", got)
 		}
 		for _, r := range w.mu.asked {
@@ -112,25 +111,13 @@ func TestWhatIsAsked(t *testing.T) {
 		}
 		w.mu.asked, w.mu.reads = nil, nil
 	})
-	for off := int64(4096); off < 8<<20; off += 128 << 10 {
-		mustRead(t, x, data, off, 128<<10)
+	x.WillRead(40<<20+5, 3_000_000)
+	for off := int64(0); off < 3_000_000; off += 100_000 {
+		mustRead(t, x, data, 40<<20+5+off, 100_000)
 	}
-	wait.Until(t, "pages far ahead are fetched", func() bool { return pagesAsked(w) >= 16 })
-	w.set(func(w *prompter) {
-		seen := make(map[int64]bool)
-		for _, r := range w.mu.asked {
-			at := (r.GetBlockId()&wire.BlockMask)*playBlock + r.GetOffset()
-			if r.GetPositionShort() || r.GetPrefetchWindow() == 0 || at%pageSize != 0 || r.GetLength()%pageSize != 0 || r.GetLength() > 16/streamsAhead*pageSize {
-				t.Errorf("asked %v", r)
-			}
-			for end := at + r.GetLength(); at < end; at += pageSize {
-				if seen[at] {
-					t.Errorf("asked twice for %d", at)
-				}
-				seen[at] = true
-			}
-		}
-	})
+	if got := strings.Join(w.did(), " "); got != "41943045+3000000" {
+		t.Errorf("asked for %s", got)
+	}
 	_, y := p.file(p.client(func(c *Config) { c.NoCache = true }), 1000)
 	if _, err := y.ReadAt(t.Context(), make([]byte, 10), 0); err != nil {
 		t.Fatal(err)
@@ -328,67 +315,6 @@ func TestCloseDuringReads(t *testing.T) {
 	x.Close() // again: nothing happens
 }
 
-// Who reads elsewhere has what is fetched ahead given up, but not what others wait for.
-func TestSeek(t *testing.T) {
-	p := newPlay(t, 1, 1)
-	p.lead(0)
-	data, x := p.file(p.client(), 96<<20)
-	w := p.workers[0]
-	for off := int64(0); off < 8<<20; off += 1 << 20 {
-		mustRead(t, x, data, off, 1<<20)
-	}
-	wait.Until(t, "all pages are here", func() bool {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		for _, pg := range x.mu.pages {
-			select {
-			case <-pg.done:
-			default:
-				return false
-			}
-		}
-		return true
-	})
-	given := make(chan struct{}, 100)
-	goOn := make(chan struct{})
-	w.set(func(w *prompter) {
-		w.mu.do = func(req *pb.ReadRequest, s readStream) error {
-			off := (req.GetBlockId()&wire.BlockMask)*playBlock + req.GetOffset()
-			select {
-			case <-goOn:
-			case <-s.Context().Done():
-				given <- struct{}{}
-				return nil
-			}
-			return say(s, data[off:off+req.GetLength()])
-		}
-	})
-	late := make(chan error, 1)
-	before := len(w.did())
-	go func() { // waits for a page that is not here yet
-		buf := make([]byte, 20<<20)
-		n, err := x.ReadAt(context.Background(), buf[:4<<20], 24<<20)
-		if err == nil && !bytes.Equal(buf[:n], data[24<<20:28<<20]) {
-			err = errors.New("wrong bytes")
-		}
-		late <- err
-	}()
-	wait.Until(t, "more is fetched", func() bool { return len(w.did()) > before })
-	for i := range int64(2 * runsKept) { // the other runs are forgotten
-		go x.ReadAt(t.Context(), make([]byte, 1), 40<<20+i*6<<20)
-	}
-	wait.Until(t, "the window is forgotten", func() bool {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		return len(x.mu.pages) == 0
-	})
-	close(goOn)
-	if err := <-late; err != nil {
-		t.Error(err)
-	}
-	x.Close()
-}
-
 // Loading asks the workers for every piece, tells progress, and passes over those that fail.
 func TestLoad(t *testing.T) {
 	p := newPlay(t, 1, 2)
@@ -466,5 +392,25 @@ func TestCandidates(t *testing.T) {
 	f.workers.markFailed(named[0])
 	if got := order(nil); got != "w2 w1 w0" && got != "w2 w0 w1" {
 		t.Errorf("without masters, what was known: %s", got)
+	}
+}
+
+// A worker that has no room says so. No other is asked then: what it holds would not be looked for there.
+func TestLoadWithoutRoom(t *testing.T) {
+	p := newPlay(t, 1, 2)
+	f := p.client()
+	_, x := p.file(f, 1<<20)
+	for _, w := range p.workers {
+		w.set(func(w *prompter) {
+			w.mu.load = func(*pb.SyncCacheRequest) error {
+				return &fs.PathError{Op: "read", Path: "/f", Err: syscall.ENOSPC}
+			}
+		})
+	}
+	if err := f.Load(t.Context(), x.Info(), nil); errnoOf(err) != syscall.ENOSPC {
+		t.Error(err)
+	}
+	if n := len(p.workers[0].did()) + len(p.workers[1].did()); n != 1 {
+		t.Errorf("%d workers were asked", n)
 	}
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"goosefs/internal/limits"
 	"goosefs/wire"
@@ -26,43 +27,34 @@ func (f *FS) ForwardRead(ctx context.Context, from Location, req *pb.ReadRequest
 	conn, err := f.workers.conn(from)
 	if err == nil {
 		err = limits.Wait(ctx, f.cfg.Log, func() error {
-			return f.receive(wire.Relaying(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take}, f.cfg.StreamTimeout)
+			return f.receive(wire.Relaying(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take, buffers: f.workers.buffers}, f.cfg.StreamTimeout)
 		})
 	}
 	return wire.FromStatus("read", fmt.Sprint("block ", req.GetBlockId()), err)
 }
 
-// forwarder passes bytes on as they come.
+// forwarder is a [reader.Sink] that passes each frame on before the next is received.
 type forwarder struct {
 	left    int
 	next    func(mem.Buffer) error
-	pending mem.BufferSlice // and were not passed on yet
+	buffers mem.BufferPool
+	pending *[]byte // not passed on yet
 }
 
-// missing implements [receiver].
-func (p *forwarder) missing() int { return p.left }
+func (p *forwarder) Missing() int { return p.left }
 
-// receive implements [receiver].
-func (p *forwarder) receive(data mem.BufferSlice, skip int) {
-	for _, b := range data {
-		at := min(skip, b.Len())
-		skip -= at
-		if at < b.Len() {
-			p.pending = append(p.pending, b.Slice(at, b.Len()))
-			p.left -= b.Len() - at
-		}
+func (p *forwarder) Fill(r io.Reader, n int) (err error) {
+	if n > 0 {
+		p.pending, p.left = p.buffers.Get(n), p.left-n
+		_, err = io.ReadFull(r, *p.pending)
 	}
+	return err
 }
 
-// flush implements [flusher].
 func (p *forwarder) flush() error {
-	came := p.pending
-	p.pending = nil
-	for i, b := range came {
-		if err := p.next(b); err != nil {
-			came[i+1:].Free()
-			return err
-		}
+	frame := p.pending
+	if p.pending = nil; frame == nil {
+		return nil
 	}
-	return nil
+	return p.next(mem.NewBuffer(frame, p.buffers))
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"goosefs/client/internal/reader"
 	"goosefs/internal/history"
 	"goosefs/wire/pb"
 
@@ -28,7 +29,7 @@ type FS struct {
 	reserved reserved
 	leases   nameLeases
 	claims   claims
-	ahead    *sharedAhead
+	readers  *reader.Group
 
 	cluster struct {
 		sync.Mutex
@@ -58,7 +59,8 @@ func New(cfg Config) (*FS, error) {
 		return nil, fmt.Errorf("no master address is configured: set goosefs.master.rpc.addresses, such as m1:9200,m2:9200,m3:9200")
 	}
 	f := newFS(cfg.WithDefaults())
-	f.sockets, f.packs, f.ahead = newSockets(), &packs{}, &sharedAhead{most: (cfg.ReadAheadTotal + pageSize - 1) / pageSize}
+	f.sockets, f.packs = newSockets(), &packs{}
+	f.readers = &reader.Group{Buffer: f.cfg.ReadAhead, Memory: cfg.ReadAheadTotal, NoWhole: cfg.NoFill, Pool: f.workers.buffers}
 	return f, nil
 }
 
@@ -75,7 +77,7 @@ func (f *FS) For(user string) *FS {
 	cfg := f.cfg
 	cfg.Login.For = user
 	other := newFS(cfg)
-	other.sockets, other.packs, other.ahead, other.parent = f.sockets, f.packs, f.ahead, f
+	other.sockets, other.packs, other.readers, other.parent = f.sockets, f.packs, f.readers, f
 	return other
 }
 

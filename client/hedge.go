@@ -1,96 +1,131 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"goosefs/client/internal/reader"
 	"goosefs/wire"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
 )
 
-// hedgeWorkers is how many other workers one late read is sent to, one after the other.
-const hedgeWorkers = 2
+const (
+	hedgeWorkers = 2                // other workers that one late read is sent to, one after the other
+	hedgeBudget  = 16               // hedges of reads from workers that are only busy
+	hedgePeriod  = 4 * time.Second  // of that budget
+	standInFor   = 30 * time.Second // how long a suspect may just be restarting
+)
 
 // errOvertaken is why a read of a worker was given up.
 var errOvertaken = errors.New("the worker was silent, and another one answered")
 
 // hedgedRead is a read from one worker that is also sent to another one if the first is silent for [Config.HedgeAfter]. A worker that waits
-// for its source is not silent: it sends an empty message every second.
+// for its source is not silent: it sends an empty message every second. One that still answers a ping is busy, or waits for a disk: it becomes
+// no suspect, and its reads are hedged only within a budget. No hedge is cached.
 //
 // The second worker is asked for the next frame only, into a buffer of its own. The first read goes on until that has come, so a
-// second worker that cannot help costs nothing. Only the goroutine of the first read touches the receiver.
+// second worker that cannot help costs nothing. Only the goroutine of the first read touches the sink.
 type hedgedRead struct {
-	receiver
+	reader.Sink
 	after time.Duration
 	late  *time.Timer
-	left  atomic.Int64 // bytes that the receiver misses
+	left  atomic.Int64 // bytes that the sink misses
 
 	mu    sync.Mutex // held while the second worker is asked
-	ended bool
-	spare []byte // from the second worker
-	from  int64  // what the receiver missed when spare was asked for
+	spare []byte     // from the second worker
+	from  int64      // what the sink missed when spare was asked for
 }
 
-// receive implements [receiver].
-func (h *hedgedRead) receive(data mem.BufferSlice, skip int) {
-	h.receiver.receive(data, skip)
-	h.left.Store(int64(h.missing()))
+// Fill implements [reader.Sink].
+func (h *hedgedRead) Fill(r io.Reader, n int) error {
+	err := h.Sink.Fill(r, n)
+	h.left.Store(int64(h.Missing()))
 	h.late.Reset(h.after)
+	return err
 }
 
-// fetchHedged is [File.fetchFrom] of the bytes that to misses before end, which counts within the block. It fails with [errOvertaken]
+// mayHedge takes one hedge from the budget.
+func (w *workers) mayHedge() bool {
+	if !w.hedges.TryAcquire(1) {
+		return false
+	}
+	time.AfterFunc(hedgePeriod, func() { w.hedges.Release(1) })
+	return true
+}
+
+// standsIn reports whether a worker is asked in the place of a block's owner that may be back at once. It then makes no second copy.
+func (w *workers) standsIn(address string, block Block) bool {
+	if len(block.Locations) == 0 || block.Locations[0].address() == address {
+		return false
+	}
+	if slices.ContainsFunc(block.Locations, func(l Location) bool { return l.Cached() && l.address() == address }) {
+		return false
+	}
+	age, suspect := w.suspects.age(block.Locations[0].address())
+	return suspect && age < standInFor || !w.failedLately(block.Locations[0])
+}
+
+// fetchHedged asks one worker for the bytes that to misses before end, which counts within the block. It fails with [errOvertaken]
 // if the read is to go on at another worker.
-func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Block, end int64, to receiver, how pattern) error {
-	f, off, began := x.fs, end-int64(to.missing()), time.Now()
-	if _, passes := to.(flusher); passes || f.cfg.HedgeAfter < 0 || addressOf(conn) == f.masters.leader() {
-		return x.fetchFrom(ctx, conn, block.ID, off, to, how)
+func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Block, end int64, to reader.Sink) error {
+	f, address, n, began := x.fs, addressOf(conn), int64(to.Missing()), time.Now()
+	req := x.request(block.ID, end-n, n, !f.workers.standsIn(address, block))
+	if f.cfg.HedgeAfter < 0 || address == f.masters.leader() {
+		return f.receive(ctx, conn, req, to, f.cfg.StreamTimeout)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	h := &hedgedRead{receiver: to, after: f.cfg.HedgeAfter}
-	h.left.Store(end - off)
+	h := &hedgedRead{Sink: to, after: f.cfg.HedgeAfter * 3 / 4} // the rest is for the ping
+	h.left.Store(n)
+	h.mu.Lock()
 	h.late = time.AfterFunc(h.after, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		left := h.left.Load()
-		if h.ended || left == 0 {
+		if left == 0 || ctx.Err() != nil {
 			return
 		}
-		spare := x.fetchSpare(ctx, addressOf(conn), block, end-left, min(left, wire.MaxFrame), how)
-		if spare != nil && h.left.Load() == left {
-			h.spare, h.from, h.ended = spare, left, true
+		ping, stop := context.WithTimeout(ctx, f.cfg.HedgeAfter/4)
+		defer stop()
+		_, busy := f.workers.suspects.ping(ping, address, 0)
+		if h.left.Load() != left || busy && !f.workers.mayHedge() {
+			h.late.Reset(h.after)
+			return
+		}
+		if spare := x.fetchSpare(ctx, address, block, end-left, min(left, wire.MaxFrame)); spare != nil && h.left.Load() == left {
+			if h.spare, h.from = spare, left; !busy {
+				f.workers.suspects.add(address)
+			}
 			cancel()
 		}
 	})
-	err := x.fetchFrom(ctx, conn, block.ID, off, h, how)
-	h.late.Stop()
+	h.mu.Unlock()
+	err := f.receive(ctx, conn, req, h, f.cfg.StreamTimeout)
 	cancel()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ended = true
-	if err == nil {
-		f.workers.suspects.noteRead(addressOf(conn), time.Since(began))
+	if h.late.Stop(); err == nil {
+		f.workers.suspects.noteRead(address, time.Since(began))
 	}
 	if err == nil || h.spare == nil {
 		return err
 	}
-	if skip := int(h.from) - to.missing(); skip < len(h.spare) {
-		to.receive(mem.BufferSlice{mem.SliceBuffer(h.spare)}, skip)
+	f.cfg.Log.Debug("another worker answered a late read", "worker", address, "path", x.info.Path)
+	rest := h.spare[min(int(h.from)-to.Missing(), len(h.spare)):]
+	if err := to.Fill(bytes.NewReader(rest), len(rest)); err != nil || to.Missing() == 0 {
+		return err
 	}
-	f.cfg.Log.Debug("another worker answered a late read", "worker", addressOf(conn), "path", x.info.Path)
-	if to.missing() > 0 {
-		return errOvertaken
-	}
-	f.workers.suspects.add(addressOf(conn))
-	return nil
+	return errOvertaken
 }
 
 // fetchSpare reads n bytes from off in a block from another worker than the late one. It returns nil if none gives them.
-func (x *File) fetchSpare(ctx context.Context, late string, block Block, off, n int64, how pattern) []byte {
+func (x *File) fetchSpare(ctx context.Context, late string, block Block, off, n int64) []byte {
 	w, asked := x.fs.workers, 0
 	for at := range w.candidatesFor(ctx, block.Locations, block.ID) {
 		if at.address() == late {
@@ -103,7 +138,7 @@ func (x *File) fetchSpare(ctx context.Context, late string, block Block, off, n 
 		asked++
 		spare := make([]byte, n)
 		patience := max(2*x.fs.cfg.HedgeAfter, defaultHedgeAfter)
-		if x.fs.receive(ctx, conn, x.request(block.ID, off, n, how), &readBuffer{spare}, patience) == nil {
+		if x.fs.receive(ctx, conn, x.request(block.ID, off, n, false), new(reader.Slice(spare)), patience) == nil {
 			return spare
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func (f *FS) Bind(b *history.Binding) *FS {
 	bound := &FS{
 		cfg: f.cfg, id: rand.Text(), parent: f, binding: b, ctx: f.ctx,
-		masters: f.masters, workers: f.workers, sockets: f.sockets, packs: f.packs, ahead: f.ahead,
+		masters: f.masters, workers: f.workers, sockets: f.sockets, packs: f.packs, readers: f.readers,
 	}
 	bound.stats = &statBatcher{fs: bound}
 	return bound

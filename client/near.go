@@ -3,7 +3,10 @@ package client
 import (
 	"context"
 	"slices"
+	"time"
 
+	"goosefs/client/internal/reader"
+	"goosefs/internal/history"
 	"goosefs/wire"
 	"goosefs/wire/ring"
 )
@@ -11,38 +14,51 @@ import (
 // A worker on this host keeps copies of what is read here from workers on other hosts, near copies. The client asks it for such
 // bytes, and it takes what it lacks from their owner. So the next reader finds them on the disk of this host.
 
-// lender is the worker on this host to ask for a block, by its address, and the socket where it lends descriptors. near says that
-// it is to take what it lacks and others own from them.
-func (x *File) lender(ctx context.Context, block Block) (address, socket string, near bool) {
+// nearWait is how long a near copy is waited for. Then the owner is asked, with hedges and all other workers behind it.
+const nearWait = 3 * time.Second
+
+// localWorker is a worker on this host.
+type localWorker struct {
+	address, socket string // empty: there is none to ask
+	near            bool   // another worker owns the block
+}
+
+// localWorker returns the worker on this host to ask for a block.
+func (x *File) localWorker(ctx context.Context, block Block) (l localWorker) {
 	w := x.fs.workers
-	if len(block.Locations) == 0 {
-		return "", "", false
+	if len(block.Locations) == 0 || !x.readsLocally() {
+		return l
 	}
 	here := w.here(ctx)
 	named := w.nearest(block.Locations)
 	lender := chooseLender(named, here, x.info.ID)
-	if w.failedLately(lender) {
-		return "", "", false
+	if l.address, l.socket = w.socketOf(lender); w.failedLately(lender) || x.shortCircuit.backedOff(l.address) {
+		return localWorker{}
 	}
-	address, socket = w.socketOf(lender)
-	return address, socket, len(here) > 0 && (lender.is(named[0]) || !w.failedLately(named[0])) // it stands in for a suspect
+	l.near = !lender.is(named[0]) && !w.failedLately(named[0])
+	return l
 }
 
-// readNearCopy reads by a stream from the worker on this host that has the bytes and lends no descriptor, as of a file that takes more than
-// half of its cache. From the owner they would cross the network again. 0 says to read from the owner, for a while.
-func (x *File) readNearCopy(ctx context.Context, address string, block Block, p []byte, off int64) int {
-	w := x.fs.workers
-	named := w.nearest(block.Locations)
-	if keeper := chooseLender(named, w.here(ctx), x.info.ID); !keeper.is(named[0]) {
-		conn, err := w.conn(keeper)
-		if err == nil && x.fetchFrom(wire.OnlyHeld(ctx), conn, block.ID, off-block.Offset, &readBuffer{p}, exact) == nil {
-			return len(p)
+func (x *File) readsLocally() bool { return !x.checked && x.cached() && !x.fs.cfg.NoShortCircuit }
+
+// Stream implements [reader.Source].
+func (x workerSource) Stream(ctx context.Context, to reader.Sink, off int64) error {
+	f, block, end := x.fs, x.block(off), off+int64(to.Missing())
+	if local := x.localWorker(ctx, block); local.near {
+		near, cancel := context.WithTimeout(wire.Near(history.Pin(ctx, x.info.ClusterID)), nearWait)
+		defer cancel()
+		began := time.Now()
+		conn, err := f.workers.connTo(local.address)
+		if err == nil {
+			err = f.receive(near, conn, x.request(block.ID, off-block.Offset, end-off, true), to, nearWait)
 		}
+		if f.workers.suspects.noteRead(block.Locations[0].address(), time.Since(began)); err == nil || ctx.Err() != nil {
+			return err
+		}
+		f.cfg.Log.Debug("cannot make a near copy, reading from the owner", "path", x.info.Path, "err", err)
+		x.shortCircuit.backOff(local.address)
 	}
-	x.shortCircuit.mu.Lock()
-	defer x.shortCircuit.mu.Unlock()
-	x.shortCircuit.backOffLocked(address)
-	return 0
+	return x.fetch(ctx, to, end-int64(to.Missing()))
 }
 
 // chooseLender decides which worker is asked to lend a block: the first that the masters named for it, if that is here, or else

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/internal/history"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
@@ -157,8 +158,8 @@ func (x *File) readLayout(ctx context.Context, l *layout, p []byte, off int64) (
 		f, err := x.openPart(l, piece.GetSource())
 		if err == nil {
 			n, err = f.ReadAt(ctx, p, piece.GetAt()+within)
-			if f.info.Length > pageSize && piece.GetAt()+within+int64(n) == f.info.Length {
-				f.dropPages() // a file may have thousands of such parts, which all stay open
+			if f.info.Length > wire.MaxFrame && piece.GetAt()+within+int64(n) == f.info.Length {
+				f.reader.Drop() // a file may have thousands of such parts, which all stay open
 			}
 		}
 		if errors.Is(err, io.EOF) {

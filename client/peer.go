@@ -43,7 +43,7 @@ func (f *FS) ChoosePeer(ctx context.Context, owner Location, req *clusterpb.Peer
 func (f *FS) ReadHeld(ctx context.Context, from Location, req *pb.ReadRequest, take func(mem.Buffer) error) error {
 	conn, err := f.workers.conn(from)
 	if err == nil {
-		err = f.receive(wire.OnlyHeld(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take}, peerSilent)
+		err = f.receive(wire.OnlyHeld(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take, buffers: f.workers.buffers}, peerSilent)
 	}
 	return wire.FromStatus("read", fmt.Sprint("block ", req.GetBlockId()), err)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"syscall"
 
@@ -15,10 +16,10 @@ import (
 )
 
 // PrefetchWorker is the id of the worker to ask for a file with [FS.Prefetch]. It is false if this client's reads of the file are not
-// cached, or if the file is not one plain block.
+// cached, if the file is not one plain block, or if only small parts of its neighbors were read.
 func (f *FS) PrefetchWorker(info Info) (worker int64, ok bool) {
 	x := File{fs: f, info: info}
-	if !x.cached() || info.Patched || len(info.Blocks) != 1 || len(info.Blocks[0].Locations) == 0 {
+	if !x.cached() || info.Patched || len(info.Blocks) != 1 || len(info.Blocks[0].Locations) == 0 || f.readers.TakesParts(path.Dir(info.Path), info.Length) {
 		return 0, false
 	}
 	return info.Blocks[0].Locations[0].WorkerID, true

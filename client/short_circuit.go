@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -16,8 +17,7 @@ import (
 )
 
 const (
-	shortCircuitTimeout = 5 * time.Second // how long a worker on this host may take to answer that it needs longer
-	shortCircuitWait    = 3 * time.Second // how long bytes are waited for before a stream, which knows what is wrong, waits for them
+	shortCircuitTimeout = 5 * time.Second // how long a worker on this host may take to answer
 	shortCircuitBackoff = time.Second     // after a refusal, before it is asked about this file again
 	packTries           = 2               // how often a file is looked for in the pack that the worker names; then a file of its own is asked for
 	maxExtents          = 4096            // pieces that are known to be ready; then all are forgotten
@@ -37,151 +37,112 @@ type shortCircuit struct {
 	}
 }
 
-// borrowedFile is a descriptor from one worker. Its fields are guarded by the local's lock, but for reading from f.
+// borrowedFile is a descriptor from one worker. It may be closed while it is read: that read fails, or ends first.
 type borrowedFile struct {
-	f       *os.File
-	once    *pagecache.Reader // of f
-	id      uint64
-	ready   byteRanges
-	readers int
-	dropped bool // to be closed by the last reader
+	f     *os.File
+	once  *pagecache.Reader // of f
+	id    uint64
+	ready byteRanges
 }
 
-// readShortCircuit reads into p from off, one byte at least, from what a worker on this host lends. 0 says that the bytes are to
-// be got by a stream.
-func (x *File) readShortCircuit(ctx context.Context, p []byte, off int64) int {
-	if x.checked || !x.cached() || x.fs.cfg.NoShortCircuit {
-		return 0
+// ReadLocal implements [reader.Source].
+func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int, local bool) {
+	if !x.readsLocally() {
+		return 0, false
 	}
-	block := x.block(off)
-	at, socket, near := x.lender(ctx, block)
-	if socket == "" {
-		return 0
-	}
-	l, ahead := &x.shortCircuit, x.readAheadBytes(off, int64(len(p)))
-	p = p[:min(int64(len(p)), block.Offset+block.Length-off)]
-	tries := 0
-	if pack.Fits(x.info.Length) {
-		tries = packTries
-	}
-	for end := time.Now().Add(shortCircuitWait); time.Now().Before(end); {
-		if n := l.readReady(at, p, off, x.readOnce); n > 0 {
+	l, small := &x.shortCircuit, pack.Fits(x.info.Length)
+	for try := 0; ; try++ {
+		if small && x.readPacked(p, off) {
+			n = len(p)
+		} else {
+			n = l.readReady(p, off, x.readOnce)
+		}
+		if n > 0 {
 			x.fs.CountLocalRead(int64(n))
+			return n, true
+		}
+		at := x.localWorker(ctx, x.block(off))
+		if at.socket == "" || try > packTries {
+			return 0, false
+		}
+		reply, file := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: int64(len(p)), Lent: l.lent(at.address), ReadsPacks: small && try < packTries})
+		switch {
+		case reply.GetReady() > 0:
+			l.record(at.address, off, reply, file)
+		case reply.GetPack() != 0:
+			l.told.Store(true)
+			if err := x.fs.borrowPack(ctx, x.info.ClusterID, at.address, at.socket, reply.GetPack()); err != nil {
+				x.fs.cfg.Log.Debug("cannot borrow the worker's pack", "worker", at.address, "reason", err)
+			}
+		default:
+			return 0, reply.GetPartial()
+		}
+	}
+}
+
+// requestRange asks a worker on this host what it has cached of a range. There is a file only if bytes are ready. A worker that refuses
+// is left alone for a while.
+func (x *File) requestRange(ctx context.Context, at localWorker, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+	req.ClusterId, req.FileId, req.Worker, req.Near, req.CachedOnly = x.info.ClusterID, x.info.ID, at.address, at.near, true
+	reply, file, err := x.fs.sockets.request(ctx, x.fs, at.socket, shortCircuitTimeout, req)
+	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
+		x.fs.workers.suspects.add(at.address)
+	}
+	if err == nil && file != nil {
+		err = checkDescriptor(file, x.info)
+	}
+	if err == nil && (reply.GetReady() > 0 || file == nil && (reply.GetPack() != 0 || reply.GetPartial() || reply.GetHeld())) {
+		return reply, file
+	}
+	if file.Close(); ctx.Err() == nil { // nil is fine
+		x.fs.cfg.Log.Debug("cannot read from the worker's disk, reading from its stream", "path", x.info.Path, "worker", at.address, "reason", reply.GetRefused(), "err", err)
+		x.shortCircuit.backOff(at.address)
+	}
+	return nil, nil
+}
+
+// readReady reads what is known to be ready.
+func (l *shortCircuit) readReady(p []byte, off int64, once bool) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for at, d := range l.mu.files {
+		ready := p[:min(int64(len(p)), d.ready.from(off))]
+		if len(ready) == 0 {
+			continue
+		}
+		var from io.ReaderAt = d.f
+		if once {
+			from = d.once
+		}
+		l.mu.Unlock()
+		n, err := from.ReadAt(ready, off)
+		if n < len(ready) && !errors.Is(err, os.ErrClosed) { // the file is not what the worker made it: nothing of it is to be trusted
+			l.backOff(at)
+		}
+		if l.mu.Lock(); n == len(ready) {
 			return n
 		}
-		if pack.Fits(x.info.Length) && x.readPacked(at, p, off) {
-			return len(p)
-		}
-		req := &clusterpb.HandoutRequest{
-			ClusterId: x.info.ClusterID, FileId: x.info.ID, Worker: at, Offset: off, Length: int64(len(p)), Ahead: ahead, Near: near, ReadsPacks: tries > 0,
-		}
-		began := time.Now()
-		how, packID := l.request(ctx, x, socket, req)
-		x.fs.workers.suspects.noteRead(block.Locations[0].address(), time.Since(began))
-		switch how {
-		case inPack:
-			tries--
-			l.told.Store(true)
-			if err := x.fs.borrowPack(ctx, x.info.ClusterID, at, socket, packID); err != nil {
-				x.fs.cfg.Log.Debug("cannot borrow the worker's pack", "worker", at, "reason", err)
-			}
-		case refused:
-			return 0
-		case heldOnly:
-			return x.readNearCopy(ctx, at, block, p, off)
-		}
+		break
 	}
 	return 0
 }
 
-// readReady reads what is known to be ready.
-func (l *shortCircuit) readReady(at string, p []byte, off int64, once bool) int {
-	l.mu.Lock()
-	d := l.mu.files[at]
-	if d != nil {
-		p = p[:min(int64(len(p)), d.ready.from(off))]
-	}
-	if d == nil || len(p) == 0 {
-		l.mu.Unlock()
-		return 0
-	}
-	d.readers++
-	l.mu.Unlock()
-	var from io.ReaderAt = d.f
-	if once {
-		from = d.once
-	}
-	n, _ := from.ReadAt(p, off)
+// lent returns which descriptor the file has of a worker, or 0.
+func (l *shortCircuit) lent(at string) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d.readers--
-	if n < len(p) { // the file is not what the worker made it: nothing of it is to be trusted
-		n = 0
-		l.backOffLocked(at)
-	}
-	d.closeLocked()
-	return n
+	return cmp.Or(l.mu.files[at], &borrowedFile{}).id
 }
 
-// lending is what came of a request to a worker on this host.
-type lending int
-
-const (
-	lent     lending = iota // the bytes are ready, or on their way
-	inPack                  // it has the file in a pack
-	heldOnly                // it has them, and lends no descriptor
-	refused
-)
-
-// request has the worker fetch what is missing, and tell what is ready.
-func (l *shortCircuit) request(ctx context.Context, x *File, socket string, req *clusterpb.HandoutRequest) (how lending, packID uint64) {
-	at := req.GetWorker()
-	l.mu.Lock()
-	if l.mu.closed || time.Since(l.mu.refused[at]) < shortCircuitBackoff {
-		l.mu.Unlock()
-		return refused, 0
-	}
-	if d := l.mu.files[at]; d != nil {
-		req.Lent = d.id
-	}
-	l.mu.Unlock()
-	reply, file, err := x.fs.sockets.request(ctx, x.fs, socket, shortCircuitTimeout, req)
-	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
-		x.fs.workers.suspects.add(at)
-	}
-	if err == nil && file != nil {
-		err = checkSize(file, x.info)
-	}
+// record notes what a worker has ready, and takes over the file. What is ready in a descriptor that another request has replaced or lost
+// meanwhile is asked for again.
+func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutReply, file *os.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case err == nil && (reply.GetLater() || reply.GetReady() > 0) && !l.mu.closed:
-		l.recordLocked(at, req.GetOffset(), reply, file)
-		return lent, 0
-	case err == nil && reply.GetPack() != 0 && file == nil && req.GetReadsPacks():
-		return inPack, reply.GetPack()
-	case err == nil && reply.GetHeld() && file == nil:
-		return heldOnly, 0
-	case err == nil && reply.GetRefused() != "":
-		err = errors.New(reply.GetRefused())
-	}
-	if err == nil && file != nil {
-		file.Close()
-	}
-	if ctx.Err() == nil {
-		x.fs.cfg.Log.Debug("cannot read from the worker's disk, reading from its stream", "path", x.info.Path, "worker", at, "reason", err)
-		l.backOffLocked(at)
-	}
-	return refused, 0
-}
-
-// recordLocked takes note of what a worker told, and takes over the file. What is ready in a descriptor that another
-// question has replaced or lost meanwhile is asked for again.
-func (l *shortCircuit) recordLocked(at string, off int64, reply *clusterpb.HandoutReply, file *os.File) {
 	d := l.mu.files[at]
 	switch {
 	case file == nil:
-	case d != nil && d.id == reply.GetLent(): // two asked at once
+	case l.mu.closed, d != nil && d.id == reply.GetLent(): // or two asked at once
 		file.Close()
 	default:
 		l.dropLocked(at)
@@ -196,8 +157,16 @@ func (l *shortCircuit) recordLocked(at string, off int64, reply *clusterpb.Hando
 	}
 }
 
-// backOffLocked gives up on a worker for a while.
-func (l *shortCircuit) backOffLocked(at string) {
+func (l *shortCircuit) backedOff(at string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.mu.refused[at]) < shortCircuitBackoff
+}
+
+// backOff gives up on a worker for a while.
+func (l *shortCircuit) backOff(at string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.mu.refused == nil {
 		l.mu.refused = make(map[string]time.Time)
 	}
@@ -208,20 +177,12 @@ func (l *shortCircuit) backOffLocked(at string) {
 func (l *shortCircuit) dropLocked(at string) {
 	if d := l.mu.files[at]; d != nil {
 		delete(l.mu.files, at)
-		d.dropped = true
-		d.closeLocked()
-	}
-}
-
-func (d *borrowedFile) closeLocked() {
-	if d.dropped && d.readers == 0 && d.f != nil {
 		d.once.Close()
 		d.f.Close()
-		d.f = nil
 	}
 }
 
-// close gives all descriptors back. Reads that run keep theirs until they end.
+// close gives all descriptors back.
 func (l *shortCircuit) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -32,7 +31,7 @@ type packs struct {
 	borrowing sync.Mutex // one at a time asks for descriptors; taken before mu
 	mu        struct {
 		sync.Mutex
-		byWorker map[string][]*borrowedPack // by address; a list is replaced, never changed
+		all []*borrowedPack // replaced, never changed
 	}
 }
 
@@ -53,12 +52,9 @@ type borrowedPack struct {
 	}
 }
 
-// readPacked fills p from a borrowed pack of a worker, or returns false.
-func (x *File) readPacked(worker string, p []byte, off int64) bool {
-	if x.ctx.Err() != nil {
-		return false
-	}
-	for _, b := range x.fs.packs.of(worker) {
+// readPacked fills p from a borrowed pack, or returns false.
+func (x *File) readPacked(p []byte, off int64) bool {
+	for _, b := range x.fs.packs.list() {
 		reader := b.reader
 		if x.readOnce {
 			reader = b.once
@@ -70,7 +66,6 @@ func (x *File) readPacked(worker string, p []byte, off int64) bool {
 		if !x.shortCircuit.told.Swap(true) {
 			b.use(x.info.ID)
 		}
-		x.fs.CountLocalRead(int64(len(p)))
 		return true
 	}
 	return false
@@ -78,10 +73,7 @@ func (x *File) readPacked(worker string, p []byte, off int64) bool {
 
 // Packed says whether a worker on this host is known to have the file in a pack. It asks nobody.
 func (x *File) Packed() bool {
-	x.fs.packs.mu.Lock()
-	all := slices.Concat(slices.Collect(maps.Values(x.fs.packs.mu.byWorker))...)
-	x.fs.packs.mu.Unlock()
-	return slices.ContainsFunc(all, func(b *borrowedPack) bool {
+	return slices.ContainsFunc(x.fs.packs.list(), func(b *borrowedPack) bool {
 		at, err := b.findFile(x.info)
 		return err == nil && at != 0
 	})
@@ -126,18 +118,18 @@ func (b *borrowedPack) takeUses() (used []int64) {
 	return used
 }
 
-func (s *packs) of(worker string) []*borrowedPack {
+func (s *packs) list() []*borrowedPack {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.byWorker[worker]
+	return s.mu.all
 }
 
 // borrowPack gets a pack from a worker, unless the client has it and can use it.
 func (f *FS) borrowPack(ctx context.Context, cluster, worker, socket string, id uint64) error {
 	f.packs.borrowing.Lock()
 	defer f.packs.borrowing.Unlock()
-	for _, b := range f.packs.of(worker) {
-		if b.id != id {
+	for _, b := range f.packs.list() {
+		if b.id != id || b.worker != worker {
 			continue
 		}
 		if _, err := b.find(0); err == nil && b.cluster == cluster {
@@ -206,7 +198,7 @@ func (f *FS) keepPack(ctx context.Context, b *borrowedPack) {
 			return
 		case <-tick.C:
 		}
-		kept, used := slices.Contains(f.packs.of(b.worker), b), b.takeUses()
+		kept, used := slices.Contains(f.packs.list(), b), b.takeUses()
 		if len(used) > 0 {
 			idle = -1
 		}
@@ -229,13 +221,7 @@ func (f *FS) reportUses(ctx context.Context, b *borrowedPack, used []int64) erro
 
 // reportLastUses is for a client that is about to be closed.
 func (f *FS) reportLastUses() {
-	var all []*borrowedPack
-	f.packs.mu.Lock()
-	for _, list := range f.packs.mu.byWorker {
-		all = append(all, list...)
-	}
-	f.packs.mu.Unlock()
-	for _, b := range all {
+	for _, b := range f.packs.list() {
 		if used := b.takeUses(); len(used) > 0 {
 			ctx, cancel := context.WithTimeout(f.ctx, directFor)
 			_ = f.reportUses(ctx, b, used) // they are only evicted a little sooner
@@ -247,19 +233,13 @@ func (f *FS) reportLastUses() {
 func (s *packs) add(b *borrowedPack) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.byWorker == nil {
-		s.mu.byWorker = map[string][]*borrowedPack{}
-	}
-	s.mu.byWorker[b.worker] = append(slices.Clone(s.mu.byWorker[b.worker]), b)
+	s.mu.all = append(slices.Clone(s.mu.all), b)
 }
 
 // remove gives a pack back. It may be called twice.
 func (s *packs) remove(b *borrowedPack) {
 	s.mu.Lock()
-	left := slices.DeleteFunc(slices.Clone(s.mu.byWorker[b.worker]), func(other *borrowedPack) bool { return other == b })
-	if s.mu.byWorker[b.worker] = left; len(left) == 0 {
-		delete(s.mu.byWorker, b.worker)
-	}
+	s.mu.all = slices.DeleteFunc(slices.Clone(s.mu.all), func(other *borrowedPack) bool { return other == b })
 	s.mu.Unlock()
 	b.close()
 }

@@ -85,7 +85,7 @@ func (l *packLender) counts() (used []int64, parts, own int) {
 }
 
 func (l *packLender) borrowed() []*borrowedPack {
-	return l.x.fs.packs.of(l.play.workers[0].name + ":9203")
+	return l.x.fs.packs.list()
 }
 
 func TestReadsFromAPack(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"goosefs/test/wait"
 	"goosefs/wire"
@@ -134,11 +133,7 @@ func wantRead(t *testing.T, x *File, data []byte, off, n int64) {
 func TestReadsWhatIsLent(t *testing.T) {
 	p, l, data, x := lentFile(t, 6<<20)
 	file := l.file(t, "one", data)
-	later := true // guarded by there being one question at a time
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
-		if later = !later; !later {
-			return &clusterpb.HandoutReply{Later: true}, nil
-		}
 		reply := &clusterpb.HandoutReply{Ready: min(1<<20, 6<<20-req.GetOffset()), Lent: 7, Here: req.GetLent() != 7}
 		if reply.Here {
 			return reply, file
@@ -149,7 +144,7 @@ func TestReadsWhatIsLent(t *testing.T) {
 		wantRead(t, x, data, off, 256<<10)
 	}
 	wantRead(t, x, data, 5<<20+1, 77)
-	if asked := l.did(); len(asked) != 12 || asked[0] != "0+262144 0" || asked[3] != fmt.Sprintf("%d+262144 7", 1<<20) {
+	if asked := l.did(); len(asked) != 6 || asked[0] != "0+262144 0" || asked[1] != fmt.Sprintf("%d+262144 7", 1<<20) {
 		t.Errorf("asked %d times: %v", len(asked), asked)
 	}
 	if reads := p.workers[0].did(); len(reads) != 0 {
@@ -299,15 +294,15 @@ func TestExtents(t *testing.T) {
 	}
 }
 
-// A worker whose source is silent does not keep the reader from the stream that will say so.
-func TestBytesThatDoNotCome(t *testing.T) {
+// A miss goes to a stream at once, and the worker's disk is tried again for the next read.
+func TestMissesAreStreamed(t *testing.T) {
 	p, l, data, x := lentFile(t, 2<<20)
-	l.says(func(*clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
-		time.Sleep(shortCircuitWait / 4)
-		return &clusterpb.HandoutReply{Later: true}, nil
+	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
+		return &clusterpb.HandoutReply{Partial: req.GetCachedOnly()}, nil
 	})
 	wantRead(t, x, data, 0, 4096)
-	if n := len(l.did()); n < 2 || len(p.workers[0].did()) == 0 {
+	wantRead(t, x, data, 1<<20, 4096)
+	if n := len(l.did()); n != 2 || len(p.workers[0].did()) != 2 {
 		t.Errorf("asked %d times, streams %v", n, p.workers[0].did())
 	}
 }

@@ -41,6 +41,7 @@ type suspects struct {
 
 	mu        sync.Mutex
 	lastAsked map[string]time.Time // of each suspect, by address
+	since     map[string]time.Time // the same
 	speeds    map[string]*speed    // of workers whose last read was slow, by address
 	comparing bool
 }
@@ -57,9 +58,11 @@ func (s *suspects) add(address string) {
 	s.mu.Lock()
 	_, known := s.lastAsked[address]
 	if s.lastAsked == nil {
-		s.lastAsked = make(map[string]time.Time)
+		s.lastAsked, s.since = make(map[string]time.Time), make(map[string]time.Time)
 	}
-	s.lastAsked[address] = time.Now()
+	if s.lastAsked[address] = time.Now(); !known {
+		s.since[address] = time.Now()
+	}
 	s.mu.Unlock()
 	if !known {
 		s.workers.fs.background(func(ctx context.Context) { s.watch(ctx, address) })
@@ -95,6 +98,15 @@ func (s *suspects) watch(ctx context.Context, address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.lastAsked, address)
+	delete(s.since, address)
+}
+
+// age returns how long a worker has been a suspect.
+func (s *suspects) age(address string) (age time.Duration, suspect bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	since, suspect := s.since[address]
+	return time.Since(since), suspect
 }
 
 func (s *suspects) wanted(address string) bool {

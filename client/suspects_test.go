@@ -5,6 +5,7 @@ import (
 	"context"
 	"io/fs"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -155,4 +156,50 @@ func TestLateWorkerStillServes(t *testing.T) {
 		f.workers.suspects.add("w0:9203")
 		epoch(t, x, data)
 	})
+}
+
+// A worker that answers pings is busy. Few of its late reads go to others, which cache none of them.
+func TestHedgesOfABusyWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		f := p.client()
+		data, x := p.file(f, playBlock)
+		workers[0].set(func(w *prompter) {
+			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
+				sleep(stream.Context(), 5*time.Second)
+				return say(stream, data[req.GetOffset():][:req.GetLength()])
+			}
+		})
+		var readers sync.WaitGroup
+		for i := range int64(96) {
+			readers.Go(func() { wantRead(t, x, data, 5000+i*40_000, 1000) })
+		}
+		readers.Wait()
+		if n := len(workers[1].did()); n != hedgeBudget || f.workers.suspects.has("w0:9203") || cachedReads(workers[1]) > 0 {
+			t.Errorf("%d hedges, of which %d are cached", n, cachedReads(workers[1]))
+		}
+	})
+}
+
+// Another worker caches the blocks of one that is gone only when that is no restart.
+func TestRestartMakesNoSecondCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		data, x := p.file(p.client(), playBlock)
+		p.net.Cut("client", "w0")
+		if epoch(t, x, data); cachedReads(workers[1]) > 0 {
+			t.Error("a second copy is made at once")
+		}
+		time.Sleep(standInFor)
+		if epoch(t, x, data); cachedReads(workers[1]) == 0 {
+			t.Error("no worker takes over")
+		}
+	})
+}
+
+func cachedReads(l *laggard) (n int) {
+	l.set(func(w *prompter) {
+		n = len(slices.DeleteFunc(slices.Clone(w.mu.asked), func(r *pb.ReadRequest) bool { return r.GetOpenUfsBlockOptions().GetNoCache() }))
+	})
+	return n
 }

@@ -10,6 +10,7 @@ import (
 
 	"goosefs/wire"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/experimental"
@@ -32,6 +33,7 @@ type workers struct {
 
 	suspects suspects
 	through  readThrough
+	hedges   *semaphore.Weighted // see [workers.mayHedge]
 
 	mu struct {
 		sync.Mutex
@@ -52,7 +54,7 @@ type workers struct {
 }
 
 func newWorkers(cfg Config, f *FS) *workers {
-	w := &workers{cfg: cfg, fs: f, buffers: new(wire.Buffers)}
+	w := &workers{cfg: cfg, fs: f, buffers: new(wire.Buffers), hedges: semaphore.NewWeighted(hedgeBudget)}
 	w.mu.pools = make(map[string]*connPool)
 	w.suspects.workers = w
 	w.mu.sockets = make(map[string]string)

@@ -35,10 +35,10 @@ func workerProcess() []Property {
 			Meaning: "How often a worker reports to every master."},
 		{Name: "goosefs.worker.ufs.timeout", Type: Duration, Default: "12s", Scope: Worker,
 			Meaning: "Not in GooseFS. A read from an under file system fails after it has received no data for this long. The kernel repeats a failed read once, so a program waits up to twice as long."},
-		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "32", Scope: Worker,
-			Meaning: "Not in GooseFS. The number of ranges that a worker fetches from under file systems concurrently."},
+		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "1024", Scope: Worker,
+			Meaning: "Not in GooseFS. The most requests that a worker has in flight to under file systems; one of them gets half. Below that, the number follows the throughput."},
 		{Name: "goosefs.worker.fill.range.bytes", Type: Size, Default: "8MB", Scope: Worker,
-			Meaning: "Not in GooseFS. The size of one request to an under file system when a file is read sequentially."},
+			Meaning: "Not in GooseFS. The largest request to an under file system."},
 		{Name: "goosefs.worker.data.server.domain.socket.address", Default: "${goosefs.worker.data.folder}/socket", Scope: Worker,
 			Meaning: "The unix socket where a worker passes descriptors of cached files to mounts on its own host, which then read them from the disk. Both must see this path. Only root and the worker's own user are served. Empty: no descriptors are passed."},
 	}

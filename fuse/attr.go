@@ -12,9 +12,10 @@ import (
 
 const (
 	rootIno = 1
-	// preferredIO is what programs are told to read at once.
-	preferredIO = 1 << 20
-	modeBits    = 0o7777
+	// Programs size their buffers by st_blksize, and fill them after each seek. An empty file is about to be written.
+	preferredIO   = 1 << 20
+	preferredRead = 128 << 10
+	modeBits      = 0o7777
 )
 
 // inoOf is the inode number of a file or directory: its number. Numbers that mean something else to the kernel or to
@@ -57,7 +58,9 @@ func (n node) fillAttr(info client.Info, out *gofuse.Attr) {
 		out.Size = uint64(max(info.Length, 0))
 	}
 	out.Blocks = (out.Size + 511) / 512
-	out.Blksize = blksize(info.BlockSize)
+	if out.Blksize = blksize(info.BlockSize); out.Size > 0 {
+		out.Blksize = min(out.Blksize, preferredRead)
+	}
 	out.Uid, out.Gid = n.m.owners.ids(info.Owner, info.Group)
 	out.Mode, out.Gid = n.m.writers.show(out.Mode, out.Gid)
 	modified := orEpoch(info.Modified)

@@ -201,9 +201,10 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 	if !n.m.wantsDirect(info) || n.draft() != nil {
 		h.direct = mode.stream()
 	} else {
-		h.openFile(h.opened)
+		file := n.m.tree.OpenInfo(info)
+		defer file.Close()
 		var err error
-		h.direct, err = mode.open(ctx, h.file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
+		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
 			n.m.inodes.giveUp(n.id)
@@ -216,6 +217,7 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 	}
 	if h.direct != nil {
 		n.m.stats.direct.Add(1)
+		n.m.prefetcher.opened(n)
 	}
 	return nil
 }
@@ -265,10 +267,8 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 	switch {
 	case n.draft() != nil:
 		return "mount: it was written through this mount"
-	case n.m.opts.NoOpen:
-		return "mount: the mount option no_open is set"
 	case n.m.withoutOpen():
-		return "mount: small files were read so often that the kernel opens all files by itself, see goosefs.fuse.no.open.after.files"
+		return "mount: the mount option no_open is set"
 	case n.m.opts.Passthrough < 0 || n.m.opts.DirectIO:
 		return "mount: passthrough is disabled"
 	case info.Length < n.m.opts.Passthrough:

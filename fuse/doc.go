@@ -5,13 +5,13 @@
 // # Where to look
 //
 //   - Read-ahead. The kernel reads ahead up to Options.MaxReadAhead (mount.go sets it). The client fetches further ahead
-//     from the workers; client/window.go decides how far. Small files of a tree can be prefetched before they are
+//     from the workers; client/internal/reader decides how far. Small files of a tree can be prefetched before they are
 //     opened: internal/prefetch decides, prefetch.go asks the workers.
 //   - Changes. The masters push the paths that changed, in the directories of subscriptions.go. invalidate.go drops what the mount knows of them,
 //     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of
 //     the worker's file, and the kernel reads it without the mount. All other reads go through read.go to [File] ReadAt,
-//     which is client/read.go. With the option no_open files are read without an open request: no_open.go.
+//     which is client/read.go. With the option no_open files are read without an open request: readers.go.
 //   - The death of the process. connection.go has one process after the other serve a mount. What they share is in kept.go,
 //     open_files.go and node_table.go.
 //   - Requests of the kernel. router.go passes each to a view, whose fileSystem answers it in a file of its own, such as getattr.go.
@@ -74,5 +74,5 @@
 // the worker has just fetched.
 //
 // For a small file the two requests OPEN and RELEASE cost more than its bytes. For such files the pages that the kernel
-// cached are faster than passthrough, and a mount without open requests is faster still: see open_switch.go.
+// cached are faster than passthrough, and a mount without open requests is faster still: see readers.go.
 package fuse

@@ -29,7 +29,6 @@ func (m *view) forgotten(id uint64) {
 	if m.changes != nil && m.inodes.current(id) { // or another inode stands for the file
 		m.changes.files.Forget(int64(m.inodes.number(id)))
 	}
-	node{m, id}.releaseForgotten()
 	m.inodes.forget(id)
 	node{m, id}.releaseInherited(true)
 	m.answers.drop(id)

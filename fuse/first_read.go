@@ -16,16 +16,6 @@ import (
 type firstReads struct {
 	mu    sync.Mutex
 	nodes map[uint64]int64 // Unix nanoseconds
-
-	buffers sync.Pool // of *[]byte, for bytes that nobody looks at
-}
-
-// buffer returns at least n bytes.
-func (r *firstReads) buffer(n int64) *[]byte {
-	if buf, ok := r.buffers.Get().(*[]byte); ok && int64(len(*buf)) >= n {
-		return buf
-	}
-	return new(make([]byte, n))
 }
 
 func (r *firstReads) note(node uint64) {
@@ -55,10 +45,7 @@ func firstBlockCached(info client.Info) bool {
 	return len(info.Blocks) > 0 && slices.ContainsFunc(info.Blocks[0].Locations, client.Location.Cached)
 }
 
-const (
-	smallFile = 1 << 20 // is read at once when it is opened for the first time
-	firstLook = 64 << 10
-)
+const smallFile = 1 << 20 // is read at once when it is opened for the first time
 
 // firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
 // only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
@@ -68,20 +55,15 @@ func (h *handle) firstRead(ctx context.Context) error {
 	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
 		return nil
 	}
-	if h.file == nil {
-		h.openFile(info)
-	}
-	if file, able := h.file.(interface{ Packed() bool }); able && file.Packed() { // the answer about it is older than that
-		h.n.m.firstReads.note(h.n.id)
-		return nil
-	}
-	h.looked = true
+	k := h.use(info)
+	defer h.n.m.readers.release(k, true)
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
-	m, p := h.n.m, h.n.path()
-	err := h.look(ctx)
+	m, began := h.n.m, time.Now()
+	err := prepareFile(ctx, k.file)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.note(h.n.id)
+		m.prefetcher.waited(time.Since(began))
 		return nil
 	}
 	if errnoOf(err) != syscall.ESTALE {
@@ -92,7 +74,7 @@ func (h *handle) firstRead(ctx context.Context) error {
 			return nil // a client has written it, and reads follow that
 		}
 	}
-	if p != "" {
+	if p := h.n.path(); p != "" {
 		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
 			m.dirs.forget(p)
 			m.inodes.giveUp(h.n.id)
@@ -101,22 +83,11 @@ func (h *handle) firstRead(ctx context.Context) error {
 	return err
 }
 
-// prober is the ability of a [File] to check its version without reading ahead.
-type prober interface {
-	Probe(ctx context.Context) error
-}
-
-// look reads the beginning of the file, or all of a small one. If its reader is expected to take only a part, it reads the least.
-func (h *handle) look(ctx context.Context) error {
-	m, look := h.n.m, h.opened.Length
-	if file, able := h.file.(prober); able && m.prefetcher.takesParts(h.n, look) {
-		return file.Probe(ctx)
+// prepareFile is [client.File.Prepare], or else a read of one byte.
+func prepareFile(ctx context.Context, file File) error {
+	if file, able := file.(interface{ Prepare(context.Context) error }); able {
+		return file.Prepare(ctx)
 	}
-	if look > smallFile {
-		look = firstLook
-	}
-	buf := m.firstReads.buffer(look)
-	defer m.firstReads.buffers.Put(buf)
-	_, err := h.file.ReadAt(ctx, (*buf)[:look], 0)
+	_, err := file.ReadAt(ctx, make([]byte, 1), 0)
 	return err
 }

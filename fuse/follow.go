@@ -157,7 +157,7 @@ func (n node) outlivesName(thread uint32) bool {
 func (n node) show(info client.Info) client.Info {
 	o := n.m.openNodes.find(n.id)
 	if o == nil && n.m.withoutOpen() && info.Revision > 0 {
-		o = &n.m.unopened.any
+		o = &n.m.readers.any
 	}
 	if o == nil {
 		return info // its pages are looked at when it is opened
@@ -189,7 +189,7 @@ func (n node) showOpen(o *openNode, info *client.Info) *client.Info {
 		return info
 	}
 	first := o.version.Load() == nil && f == nil // so nothing is being written
-	if o != &n.m.unopened.any {
+	if o != &n.m.readers.any {
 		n.use(o, info, false)
 	}
 	if o.misplaced.Swap(false) || outdated {

@@ -63,18 +63,6 @@ func (h *handles) removeFile(number uint64) *handle {
 	return f
 }
 
-func (h *handles) removeFilesOf(n node) (removed []*handle) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for number, f := range h.files {
-		if f.n == n {
-			removed = append(removed, f)
-			delete(h.files, number)
-		}
-	}
-	return removed
-}
-
 func (h *handles) addDir(d *dirHandle) (number uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

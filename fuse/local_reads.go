@@ -37,7 +37,7 @@ type useNoter interface{ NoteUse(info client.Info) }
 
 // noteUse is for a file that is being closed.
 func (h *handle) noteUse() {
-	if h.n.m.uses != nil && h.warm() {
+	if h.n.m.uses != nil && h.direct == nil && h.reader.Load() == nil { // all bytes came from the kernel's pages
 		h.n.m.uses.NoteUse(*h.opened)
 	}
 }

@@ -34,7 +34,7 @@ type Mounted struct {
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation
 	passthrough passthrough
-	opens       openSwitch
+	openEnded   bool // see [kept].noOpen
 	views       views
 	outlives    bool // the mount outlives this process
 
@@ -118,7 +118,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		kept: k, open: newOpenFiles(k, uint64(process)), nodes: nodes,
 	}
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
-	m.prepareOpenSwitch(process)
+	m.openEnded = k.noOpen.Load()
 	m.views.source = tree
 	m.views.current.Store(m.newView(process))
 	return m, nil

@@ -102,13 +102,13 @@ func TestWithoutOpenAFileStaysWithItsVersion(t *testing.T) {
 func TestIdleUnopenedFiles(t *testing.T) {
 	tree := newMemTree()
 	m := &view{Mounted: &Mounted{}, tree: tree}
-	s := &m.unopened
-	var nodes []*unopenedFile
+	s := &m.readers
+	var nodes []*nodeReader
 	for i := range maxIdleFiles + 10 {
 		info := client.Info{Path: fmt.Sprintf("/%d", i)}
-		nodes = append(nodes, s.acquire(node{m, uint64(i + 2)}, 1, func() File { return tree.OpenInfo(info) }))
+		nodes = append(nodes, s.acquire(node{m, uint64(i + 2)}, readVersion{}, true, func() File { return tree.OpenInfo(info) }))
 	}
-	again := s.acquire(nodes[0].n, 1, func() File { t.Error("opened twice"); return nil })
+	again := s.acquire(nodes[0].n, readVersion{}, true, func() File { t.Error("opened twice"); return nil })
 	for _, n := range nodes {
 		s.release(n, false)
 	}

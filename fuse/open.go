@@ -2,11 +2,11 @@ package fuse
 
 import (
 	"context"
-	"goosefs/client"
 	"os"
-	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"goosefs/client"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -17,22 +17,24 @@ type handle struct {
 	inode  *openNode
 	direct *os.File // of the inode; nil: it has none
 	opened *client.Info
-	looked bool            // see [handle.firstRead]
-	closed func(warm bool) // see [node.admitOpen]
-	taken  atomic.Int64    // bytes that the kernel has asked for
 
-	mu      sync.RWMutex // held for reading while file is read
-	version *client.Info // of file
-	file    File         // nil until bytes are needed, which is never while the kernel has the pages
+	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
 }
 
-// openFile has the handle read a version from now on. The caller holds its lock, or is its only user.
-func (h *handle) openFile(version *client.Info) {
-	if h.file == nil {
-		h.n.m.prefetcher.opened(h.n)
+// use returns the inode's reader of a version, which the caller releases. The handle keeps it open, too.
+func (h *handle) use(version *client.Info) *nodeReader {
+	k := h.n.reader(version, false)
+	if h.reader.Load() != k {
+		h.keep(h.n.reader(version, false))
 	}
-	h.closeFile()
-	h.version, h.file = version, h.n.m.openVersion(*version)
+	return k
+}
+
+// keep replaces the reader that the handle keeps open.
+func (h *handle) keep(k *nodeReader) {
+	if old := h.reader.Swap(k); old != nil {
+		h.n.m.readers.release(old, true)
+	}
 }
 
 // openVersion opens a file to read it for the kernel.
@@ -49,37 +51,23 @@ func (m *view) kernelKeeps(info client.Info) bool {
 	return !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load())
 }
 
-// closeFile reports no error: what was read is right.
-func (h *handle) closeFile() {
-	if h.file == nil {
-		return
-	}
-	if err := h.file.Close(); err != nil {
-		h.n.m.log.Debug("close failed", "path", h.n.path(), "err", err)
-	}
-}
-
 // Open opens the file that a node stands for. If the name means another one by now, or the inode is stale, it says
 // ESTALE, and the kernel looks the name up and opens that.
 func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	n := node{s.m, in.NodeId}
-	done, admitted := n.admitOpen()
-	if !admitted {
+	if s.m.withoutOpen() {
 		return gofuse.ENOSYS // the kernel does not ask again, on this mount
 	}
 	const writing = syscall.O_TRUNC | syscall.O_APPEND | syscall.O_CREAT
 	if in.Flags&syscall.O_ACCMODE != syscall.O_RDONLY || in.Flags&writing != 0 {
-		done(false)
 		ctx, stop := s.m.change(cancel, &in.InHeader)
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}
 	h, err := n.open(request(cancel, &in.InHeader), in)
 	if err != nil {
-		done(false)
 		return status(n.refuse("open", in.Pid, err))
 	}
-	h.closed = done
 	s.m.retries.end(in.Pid)
 	// Nothing is ever written, so close needs no FLUSH request.
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
@@ -146,7 +134,6 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 	n.m.nodes.use(n.id)
 	h := &handle{n: n, inode: o, opened: o.version.Load()}
 	if h.begin(ctx, in.Flags) != nil {
-		h.closeFile()
 		h.end()
 		return nil, syscall.ESTALE
 	}
@@ -158,7 +145,6 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 	}
 	if err != nil {
 		h.inode.mode.close(h.direct != nil)
-		h.closeFile()
 		h.end()
 		return nil, err
 	}
@@ -173,11 +159,9 @@ func (n node) givenUp() bool {
 	return !n.m.inodes.current(n.id)
 }
 
-// warm reports whether neither a worker nor the mount has given any bytes, so that they came from the kernel's pages.
-func (h *handle) warm() bool { return h.direct == nil && !h.looked && h.taken.Load() == 0 }
-
-// end is for a handle that is closed, but for its file.
+// end is for a handle that is closed.
 func (h *handle) end() {
+	h.keep(nil)
 	h.n.release()
 	h.n.m.stats.openNow.Add(-1)
 }
@@ -198,8 +182,6 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 			h.countPassthrough()
 		}
 		h.noteUse()
-		s.m.prefetcher.noteTaken(h.n, h.opened.Length, h.taken.Load())
-		h.closeFile()
 	}
 	if unused := s.m.open.released(in.NodeId, in.Unique, passed); unused != 0 {
 		s.m.notifier.UnregisterBackingFd(unused)
@@ -207,6 +189,5 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 	if h != nil {
 		h.inode.mode.close(h.direct != nil)
 		h.end() // now the next open is the first
-		h.closed(h.warm())
 	}
 }

@@ -205,4 +205,4 @@ func (n node) releaseInherited(forgotten bool) {
 }
 
 // isOpen says whether somebody has the file open, as far as it can be known.
-func (n node) isOpen() bool { return n.m.openNodes.find(n.id) != nil || n.m.unopened.holds(n.id) }
+func (n node) isOpen() bool { return n.m.openNodes.find(n.id) != nil || n.m.readers.holds(n.id) }

@@ -27,14 +27,13 @@ type Options struct {
 	Writable   bool // takes writes, if the tree does
 	ReadOnly   bool // the opposite: programs look at the mount's flags
 	DirectIO   bool // keep no pages in the kernel
-	NoOpen     bool // the kernel opens and closes files without asking, see no_open.go; implies ReadOnly and no Passthrough
+	NoOpen     bool // the kernel opens and closes files without asking, see readers.go; implies ReadOnly and no Passthrough
 	NonEmpty   bool // hide what the mount point holds
 	NoExec     bool // programs on the mount cannot be run
 	ACL        bool // the kernel obeys access control lists; costs a request for each file that not its owner uses
 	XAttrs     bool // show user.goosefs.* attributes; costs ls -l a request per file
 
-	// NoOpenAfter, if above 0, lets a read-only mount go on as with NoOpen when so many small files in a row were read from the kernel's pages.
-	// Its locks hold on this host only. See open_switch.go.
+	// Deprecated: NoOpenAfter has no effect. A mount behaves the same all its life; see NoOpen.
 	NoOpenAfter int
 
 	UID, GID int    // the shown owner and group; -1: those of this host with the same name, else root
@@ -54,7 +53,7 @@ type Options struct {
 
 	MaxRead       int // bytes asked of the tree at once; 1 MiB by default
 	MaxReadAhead  int // bytes that the kernel reads ahead; 1 MiB by default, negative for none
-	MaxBackground int // requests that the kernel has under way by itself; 64 by default
+	MaxBackground int // requests that the kernel has under way by itself; 256 by default
 
 	Memory int64 // bytes that names and listings are a part of; 256 MiB by default
 
@@ -95,7 +94,7 @@ const (
 	defaultLifetime = 5 * time.Minute
 	maxRequest      = 1 << 20
 	unmountWait     = time.Minute
-	background      = 64
+	background      = 256 // each buffered read is one: hits would queue behind the misses of 96 readers
 	passthroughFrom = 1 << 20
 	memory          = 256 << 20
 )

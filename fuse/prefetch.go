@@ -15,7 +15,7 @@ import (
 
 const (
 	prefetchBatch   = 64                    // files that are asked for together, at most
-	prefetchBatches = 6                     // under way
+	prefetchBatches = 12                    // under way
 	prefetchGather  = 20 * time.Millisecond // between two batches that are not full
 	prefetchTimeout = time.Minute           // of a batch, and of a listing
 	prefetchPause   = 30 * time.Second      // after a failure
@@ -35,7 +35,6 @@ type prefetcher struct {
 	active  atomic.Bool   // the plan is not empty
 	batches chan struct{} // holds one for each batch under way
 	wg      sync.WaitGroup
-	habits  prefetch.Habits // also if nothing is prefetched
 
 	walks struct {
 		sync.Mutex              // no other lock is taken while it is held
@@ -84,9 +83,6 @@ func (p *prefetcher) opened(n node) {
 	if !counts || f.Cached && !p.active.Load() {
 		return
 	}
-	if p.takesParts(n, f.Size) {
-		return
-	}
 	dir, now := strings.TrimPrefix(path.Dir(n.path()), n.m.opts.Root), time.Now()
 	if dir == "." { // it has no name any more
 		return
@@ -100,16 +96,11 @@ func (p *prefetcher) opened(n node) {
 	}
 }
 
-// noteTaken is told how many bytes a reader has taken of a file.
-func (p *prefetcher) noteTaken(n node, size, taken int64) {
-	if size > prefetch.PartLeast && taken > 0 { // spares the path
-		p.habits.Note(path.Dir(n.path()), size, taken)
-	}
-}
-
-// takesParts reports whether only a small part of a file is expected to be read.
-func (p *prefetcher) takesParts(n node, size int64) bool {
-	return size > prefetch.PartLeast && p.habits.TakesParts(path.Dir(n.path()), size)
+// waited is told how long the first bytes of a file took.
+func (p *prefetcher) waited(d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.plan.Waited(d)
 }
 
 func (p *prefetcher) wakeLocked(m *view) {

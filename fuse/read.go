@@ -104,28 +104,21 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 	if len(want) > 0 && h.direct != nil && h.inode.mode.has(version.Revision) {
 		return h.readDirect(want, off)
 	}
-	h.taken.Add(int64(len(want)))
-	for h.mu.RLock(); h.version != version; h.mu.RLock() {
-		h.mu.RUnlock()
-		h.mu.Lock()
-		if h.version != version {
-			h.openFile(version)
-		}
-		h.mu.Unlock()
-	}
-	defer h.mu.RUnlock()
-	return h.n.fill(ctx, h.file, want, off)
+	k := h.use(version)
+	defer h.n.m.readers.release(k, true)
+	return k.fill(ctx, want, off)
 }
 
 // fill reads all of want.
-func (n node) fill(ctx context.Context, file File, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+	n := k.n
 	if len(want) == 0 {
 		return gofuse.ReadResultData(nil), 0
 	}
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
 	for done := 0; done < len(want); {
-		got, err := file.ReadAt(ctx, want[done:], off+int64(done))
+		got, err := k.file.ReadAt(ctx, want[done:], off+int64(done))
 		done += got
 		if done == len(want) {
 			break
@@ -135,6 +128,7 @@ func (n node) fill(ctx context.Context, file File, want []byte, off int64) (gofu
 		}
 		if err != nil {
 			n.m.prefetcher.failed()
+			n.m.readers.retire(k)
 			return nil, n.m.failed("read", n.path(), err)
 		}
 	}

@@ -180,7 +180,7 @@ func TestAttributes(t *testing.T) {
 		}
 	}
 	modified := time.Unix(f.Mtim.Unix())
-	if f.Ino != uint64(id) || f.Size != 1000 || f.Blocks != 2 || f.Blksize != 1<<20 || f.Nlink != 1 || f.Mode != syscall.S_IFREG|0o640 || f.Gid != 12345 || !modified.Equal(somewhen) {
+	if f.Ino != uint64(id) || f.Size != 1000 || f.Blocks != 2 || f.Blksize != 128<<10 || f.Nlink != 1 || f.Mode != syscall.S_IFREG|0o640 || f.Gid != 12345 || !modified.Equal(somewhen) {
 		t.Errorf("file: %+v", f)
 	}
 	if d.Nlink != 1 || d.Mode != syscall.S_IFDIR|0o751 || d.Size != 0 {

@@ -39,7 +39,7 @@ type view struct {
 	absent      absentNames
 	sharer      sharer          // nil: the tree is none
 	session     *client.Session // the same
-	unopened    unopenedFiles
+	readers     readers
 	changes     *changes   // nil: the mount takes no writes
 	locks       *fileLocks // nil: the kernel has them
 	prefetcher  *prefetcher
@@ -69,7 +69,7 @@ func (m *Mounted) newView(process uint32) *view {
 	v.quotas.tree, _ = tree.(quotaTeller)
 	v.sharer, _ = tree.(sharer)
 	v.prefetcher = newPrefetcher(tree, m.opts)
-	if masters, able := tree.(locker); able && !m.opts.NoOpen && m.opens.after == 0 { // without OPEN there is no RELEASE either, which ends a lock
+	if masters, able := tree.(locker); able && !m.opts.NoOpen && m.kept.noOpenAfter.Load() == 0 { // without OPEN there is no RELEASE either, which ends a lock
 		v.locks = newFileLocks(v, masters)
 	}
 	if !m.opts.ReadOnly {
@@ -152,7 +152,7 @@ func (m *view) awaitEnd() {
 
 // stop publishes what it can of the files that are still open, and ends the goroutines of the view.
 func (m *view) stop() {
-	m.unopened.close()
+	m.readers.close()
 	m.publishOpen(m.unpublished)
 	m.cancel()
 	m.prefetcher.end()

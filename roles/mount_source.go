@@ -158,8 +158,8 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		return err
 	}
 	holder := e
-	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source), "-D" + noOpenProperty + "=5000"} // no other host shares its files or locks
-	for _, p := range slices.Concat(common, s.Properties) {                                                       // every user can read the child's arguments
+	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source)}
+	for _, p := range slices.Concat(common, s.Properties) { // every user can read the child's arguments
 		p = strings.TrimPrefix(p, "-D")
 		if name, _, _ := strings.Cut(p, "="); strings.HasPrefix(name, "goosefs.") && !strings.HasPrefix(name, "goosefs.underfs.") && !conf.IsSecret(name) {
 			holder.Properties = append(holder.Properties, "-D"+p)

@@ -82,6 +82,7 @@ type cluster interface {
 type file interface {
 	Info() client.Info
 	ReadAt(ctx context.Context, p []byte, off int64) (int, error)
+	WillRead(off, n int64)
 	Close() error
 }
 

@@ -245,6 +245,8 @@ type fakeFile struct {
 func (f *fakeFile) Info() client.Info { return f.info }
 func (f *fakeFile) Close() error      { return nil }
 
+func (*fakeFile) WillRead(_, _ int64) {}
+
 func (f *fakeFile) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	if f.fail != nil {
 		return 0, f.fail

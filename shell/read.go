@@ -61,6 +61,7 @@ const readChunk = 1 << 20
 
 // copyRange writes the bytes of f from off to end, a buffer of so many bytes at a time.
 func copyRange(ctx context.Context, to io.Writer, f file, off, end int64, buffer int) error {
+	f.WillRead(off, end-off)
 	_, err := io.CopyBuffer(onlyWriter{to}, &reader{ctx: ctx, f: f, off: off, end: end}, make([]byte, buffer))
 	return err
 }

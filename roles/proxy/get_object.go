@@ -147,6 +147,7 @@ func (q *request) beginObject(info client.Info, d *clusterpb.ObjectDescription, 
 
 // sendBytes sends a span of a file. It calls begin before each piece, so a failure before the first one can still be told.
 func (q *request) sendBytes(file *client.File, s span, begin func()) error {
+	file.WillRead(s.offset, s.length)
 	for s.length > 0 {
 		b := client.Borrowed{Length: s.length}
 		if q.conn.sendsFiles() {

@@ -107,6 +107,7 @@ func admitted() map[string]string {
 		{"Paths", owners, "ChangeSettings GetQuota"},
 		{"Peers", workers, "ChoosePeer TakeBlock"},
 		{"Prefetch", users, "PrefetchFiles NoteUses"},
+		{"Hints", owners, "Hint"},
 		{"Probe", users, "Ping"},
 		{"Health", users, "CheckHealth"},
 		{"Health", workers, "ReportProxy"},
@@ -134,7 +135,7 @@ func serversOf(service protoreflect.Name) []int {
 	switch service {
 	case "Raft", "Standby":
 		return []int{1}
-	case "BlockWorker", "Peers", "Prefetch", "Probe":
+	case "BlockWorker", "Peers", "Prefetch", "Hints", "Probe":
 		return []int{2}
 	case "Process", "SaslAuthenticationService":
 		return []int{0, 2}

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"syscall"
+	"time"
 
 	"goosefs/client"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/ufs"
 )
 
@@ -15,20 +17,22 @@ func (s *source) patched() bool { return len(s.GetPatched()) > 0 }
 
 // assemble fetches the bytes of a flight from the parts of a patched version, for readers that do not know of those. ESTALE says that the
 // version is gone, or is plain by now.
-func (f *fills) assemble(ctx context.Context, src *source, fl *flight, alive func()) error {
+func (f *fetcher) assemble(ctx context.Context, src *source, fl *fill.Flight, silence *time.Timer) error {
 	info, err := client.InfoOfPatched(src.FileSource)
 	if err != nil {
 		return err
 	}
 	file := f.assembler.OpenChecked(info)
 	defer file.Close()
-	for fl.progress() < fl.size() {
-		part := fl.rest()[:min(chunk, fl.size()-fl.progress())]
-		if err := file.ReadParts(ctx, part, fl.off+fl.progress()); err != nil {
+	for off, n := fl.Rest(); n > 0; off, n = fl.Rest() {
+		buf, err := f.buffer(ctx, fl, silence)
+		if err == nil {
+			err = file.ReadParts(ctx, buf, off)
+		}
+		if err != nil {
 			return err
 		}
-		fl.advance(fl.progress() + int64(len(part)))
-		alive()
+		fl.Advance(len(buf), true)
 	}
 	return nil
 }

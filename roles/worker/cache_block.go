@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -41,9 +42,9 @@ func (s *blockService) SyncCache(ctx context.Context, req *pb.SyncCacheRequest) 
 	if err != nil {
 		return nil, err
 	}
-	defer at.cached.Release()
-	at.cached.Want(at.off, at.n)
-	if err := s.fills.ensure(ctx, at.file, at.off, at.n); err != nil {
+	defer at.Cached.Release()
+	at.Cached.Want(at.off, at.n)
+	if err := s.fills.ensure(ctx, at.file, at.off, at.n, fill.Load); err != nil {
 		return nil, err
 	}
 	s.reports.flush(ctx)
@@ -64,15 +65,15 @@ func (s *blockService) AsyncCache(ctx context.Context, req *pb.AsyncCacheRequest
 		s.async.Release(1)
 		return nil, err
 	}
-	at.near = req.GetSourceHost() != "" && wire.HostPort(req.GetSourceHost(), int(req.GetSourcePort())) != s.address()
+	at.Near = req.GetSourceHost() != "" && wire.HostPort(req.GetSourceHost(), int(req.GetSourcePort())) != s.address()
 	if req.GetSourceHost() == "" { // a mount expects all of it to be read; official clients ask for whatever they have read of
-		at.cached.Want(at.off, at.n)
+		at.Cached.Want(at.off, at.n)
 	}
 	go func() {
 		defer s.async.Release(1)
-		defer at.cached.Release()
-		if err := s.fills.ensureInTurn(s.ctx, at.file, at.off, at.n); err != nil {
-			s.log.Warn("cannot cache a block", "file", at.info.ID, "err", err)
+		defer at.Cached.Release()
+		if err := s.fills.ensure(s.ctx, at.file, at.off, at.n, fill.Load); err != nil {
+			s.log.Warn("cannot cache a block", "file", at.Info.ID, "err", err)
 		}
 		s.reports.reportNow()
 	}()

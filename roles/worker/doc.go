@@ -5,10 +5,8 @@
 //
 // The worker that a client asks for a block fetches it; package wire/ring says which one that is. read_block.go serves
 // cached bytes and does not ask the masters for them. For missing bytes, the masters name the file's source and its version,
-// and the worker fetches a range of the file (fetch.go). Concurrent readers share one fetch, a flight
-// (flight.go). They get the bytes as soon as the source has verified their version, and the cache stores them at the same
-// time: a slow or full disk costs the cached copy, not the read. extent.go decides how large the range is, fill.go limits
-// the memory of all flights. If the file is not in an under file system, relay.go forwards the read to a worker that has
+// and the worker fetches ranges of it. Package internal/fill schedules all fetches, and fetcher.go says where each goes. hints.go takes
+// what readers expect to need. If the file is not in an under file system, relay.go forwards the read to a worker that has
 // the block.
 //
 // # Writes
@@ -28,7 +26,6 @@
 //
 //	write_block.go, write_file.go  data that clients write, to the cache or to an under file system
 //	short_circuit.go               file descriptors for programs on this host, which then read from the disk
-//	background_fill.go             completes cached files, so that short-circuit reads can use them
 //	persist.go                     copies a file that is only cached to its under file system
 //	report.go, master_acks.go      tell every master what is cached, and run the masters' commands
 //	switch_cluster.go              drops the cache when the masters belong to another cluster

@@ -9,23 +9,17 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
-// Reasons why a flight ends or data is not cached, other than an error of the source.
+// Reasons why a flight ends, other than an error of the source.
 var (
-	errStopping  = status.Error(codes.Unavailable, "the worker is stopping") // for its clients the same as nobody there
-	errAbandoned = errors.New("no reader waits for the data")                // never seen by a reader: it asks anew
-	errNotKept   = errors.New("the cache has no room, or its disk is too slow")
-	errSilent    = errors.New("the under file system stopped responding")
-	errRetired   = errors.New("its mount point was changed")
-	errLarge     = errors.New("the file would take too much of the cache")
-	errTight     = errors.New("the cache refused bytes a moment ago")
+	errStopping = fill.ErrStopping
+	errSilent   = errors.New("the under file system stopped responding")
+	errRetired  = errors.New("its mount point was changed")
 )
 
 // readError has a message for users, and operation, path and errno for programs.
@@ -69,16 +63,6 @@ func sourceLeftAlone(src *source, cause error) error {
 func sourceSilent(src *source, err error, patience time.Duration) error {
 	where := placeOf(err, src.GetPath())
 	return readErrorf(where, syscall.EIO, "cannot read from the under file system: %s: no data for %v", where, patience)
-}
-
-// sourceCrowded: too many ranges of the source are being fetched, and this one waited too long.
-func sourceCrowded(src *source, patience time.Duration) error {
-	return readErrorf(src.GetPath(), syscall.EIO, "cannot read from the under file system: %s: too many reads of it are waiting, this one waited %v", src.GetPath(), patience)
-}
-
-// notKept: the cache refused data that the caller asked it to store.
-func notKept(src *source, bytes int64) error {
-	return readErrorf(src.GetPath(), syscall.ENOSPC, "cannot cache %s: the worker's cache has no room for %d bytes, or the file was freed meanwhile", src.GetPath(), bytes)
 }
 
 // placeOf returns the URL or path that an error names.

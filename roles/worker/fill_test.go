@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/test/wait"
 	"goosefs/ufs"
 	"goosefs/wire"
@@ -73,11 +74,8 @@ func TestFreedInFlight(t *testing.T) {
 	x := b.open(1)
 	b.soFar(x, 300*kib)
 	b.cached(1, 256*kib)
-	b.fills.mu.Lock()
-	fl := b.fills.mu.flights[x.info.ID][0]
-	b.fills.mu.Unlock()
-	b.fills.forget([]int64{x.info.ID, 99<<24 | wire.BlockMask})
-	b.cache.Drop(x.info.ID)
+	b.fills.Forget([]int64{x.Info.ID, 99<<24 | wire.BlockMask})
+	b.cache.Drop(x.Info.ID)
 	rest := make(chan []byte, 1)
 	go func() {
 		got, err := b.read(t.Context(), x, 0, mib)
@@ -90,9 +88,8 @@ func TestFreedInFlight(t *testing.T) {
 	if !bytes.Equal(<-rest, data) {
 		t.Error("the reader did not get what it asked for")
 	}
-	<-fl.ended
 	b.cached(1, 0)
-	if err := b.fills.ensure(t.Context(), b.open(1), 0, mib); err != nil {
+	if err := b.fills.ensure(t.Context(), b.open(1), 0, mib, fill.Load); err != nil {
 		t.Errorf("a call that begins afterwards: %v", err)
 	}
 	b.cached(1, mib)
@@ -285,52 +282,6 @@ func TestNothingKept(t *testing.T) {
 	if n := b.fills.counts.fromUFS.Load(); n != 12*mib {
 		t.Errorf("%d bytes were fetched for %d", n, 12*mib)
 	}
-	wait.Until(t, "the refusal is counted", func() bool { return b.fills.refused.Load() != 0 })
-	b.fills.mu.Lock()
-	defer b.fills.mu.Unlock()
-	if b.fills.mu.bytes > b.fills.lingers {
-		t.Errorf("%d bytes linger", b.fills.mu.bytes)
-	}
-}
-
-// While as much waits for slow disks as may, reads go on, and what they bring is not kept.
-func TestDisksBehind(t *testing.T) {
-	b := newTestFills(t, Options{}, blockcache.Options{})
-	data := b.put(1, "f", 2*mib)
-	if err := b.fills.keeping.Acquire(t.Context(), b.fills.all); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := b.read(t.Context(), b.open(1), 0, mib); err != nil || !bytes.Equal(got, data[:mib]) {
-		t.Fatal(err)
-	}
-	if !b.fills.tight() {
-		t.Error("nobody notices that the disks are behind")
-	}
-	b.fills.keeping.Release(b.fills.all)
-	if got, err := b.read(t.Context(), b.open(1), mib, mib); err != nil || !bytes.Equal(got, data[mib:]) {
-		t.Fatal(err)
-	}
-	b.cached(1, mib)
-}
-
-// A mount may have its share under way while as much again waits for the disks: a reader of a source that is far is not
-// told that the disks are behind because of what is fetched for it.
-func TestShareUnderWay(t *testing.T) {
-	b := newTestFills(t, Options{FillRange: mib, FillConcurrency: 8}, blockcache.Options{})
-	b.put(1, "f", 4*mib)
-	if err := b.fills.keeping.Acquire(t.Context(), b.fills.share); err != nil {
-		t.Fatal(err)
-	}
-	goOn := make(chan struct{})
-	b.source.misbehave(b.stalling(0, goOn))
-	if err := b.fills.prepare(t.Context(), b.open(1), 0, 4*mib); err != nil {
-		t.Fatal(err)
-	}
-	close(goOn)
-	b.cached(1, 4*mib)
-	if b.fills.tight() {
-		t.Error("the disks are said to be behind")
-	}
 }
 
 // What the cache refused stays for its readers for a moment, and then goes.
@@ -339,7 +290,7 @@ func TestLinger(t *testing.T) {
 		b := newTestFills(t, Options{FillRange: mib, FillConcurrency: 4}, blockcache.Options{})
 		b.put(1, "f", 4*mib)
 		x := b.open(1)
-		x.keep = false
+		x.Store = false
 		for i := range int64(3) {
 			if _, err := b.read(t.Context(), x, i*mib, 1); err != nil {
 				t.Fatal(err)
@@ -350,10 +301,10 @@ func TestLinger(t *testing.T) {
 		if _, err := b.read(t.Context(), x, 2*mib, 1); err != nil || len(b.source.asked()) != asked {
 			t.Fatalf("it was fetched again, or %v", err)
 		}
-		time.Sleep(retainFor + time.Second)
+		time.Sleep(6 * time.Second)
 		synctest.Wait()
-		if b.fills.mu.bytes != 0 || len(b.fills.mu.flights) != 0 {
-			t.Errorf("%d bytes linger, %d flights", b.fills.mu.bytes, len(b.fills.mu.flights))
+		if n := b.fills.Flights(); n != 0 {
+			t.Errorf("%d flights linger", n)
 		}
 	})
 }
@@ -393,9 +344,9 @@ func TestForsaken(t *testing.T) {
 		if _, err := b.read(ctx, x, 0, mib); err != context.DeadlineExceeded {
 			t.Fatal(err)
 		}
-		time.Sleep(abandonAfter + 3*time.Second)
+		time.Sleep(33 * time.Second)
 		synctest.Wait()
-		if n := len(b.fills.mu.flights); n != 0 {
+		if n := b.fills.Flights(); n != 0 {
 			t.Fatalf("%d flights go on", n)
 		}
 		b.source.misbehave(nil)
@@ -433,7 +384,7 @@ func TestShare(t *testing.T) {
 	for i := range int64(16) {
 		group.Go(func() { b.read(t.Context(), x, i*mib, mib) })
 	}
-	wait.Until(t, "the failing mount's share is used up", func() bool { return !x.src.fetching.TryAcquire(1) })
+	wait.Until(t, "the failing mount's share is used up", func() bool { return b.fills.Flights() == 16 })
 	if got, err := b.read(t.Context(), b.open(2), 0, 4*mib); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the mount that is well: %v", err)
 	}
@@ -470,10 +421,10 @@ func TestEnsure(t *testing.T) {
 	if _, err := b.read(t.Context(), x, 5*mib, 1); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.fills.ensure(t.Context(), x, 0, 12*mib+1); err != nil {
+	if err := b.fills.ensure(t.Context(), x, 0, 12*mib+1, fill.Load); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.cache.CachedBytes(x.info.ID); got != 12*mib+1 {
+	if got := b.cache.CachedBytes(x.Info.ID); got != 12*mib+1 {
 		t.Errorf("%d bytes are cached", got)
 	}
 	if n := b.fills.counts.fromUFS.Load(); n != 12*mib+1 {
@@ -481,35 +432,12 @@ func TestEnsure(t *testing.T) {
 	}
 	b.put(2, "g", mib)
 	b.source.misbehave(breaking(0, &fs.PathError{Op: "read", Path: "mem:/g", Err: syscall.EIO}))
-	mustFail(t, b.fills.ensure(t.Context(), b.open(2), 0, mib), syscall.EIO)
+	mustFail(t, b.fills.ensure(t.Context(), b.open(2), 0, mib, fill.Load), syscall.EIO)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := b.fills.ensure(ctx, b.open(2), 0, mib); err == nil {
+	if err := b.fills.ensure(ctx, b.open(2), 0, mib, fill.Load); err == nil {
 		t.Error("a cancelled call goes well")
 	}
-}
-
-// What the cache refused while its disk was behind, it is offered again by whoever wants it cached, and not fetched again.
-func TestEnsureInsists(t *testing.T) {
-	b := newTestFills(t, Options{FillRange: mib}, blockcache.Options{})
-	b.put(1, "f", 3*mib)
-	if err := b.fills.keeping.Acquire(t.Context(), b.fills.all); err != nil {
-		t.Fatal(err)
-	}
-	x := b.open(1)
-	if err := b.fills.ensure(t.Context(), x, 0, 3*mib); err != nil {
-		t.Fatal(err)
-	}
-	if got := b.cache.CachedBytes(x.info.ID); got != 3*mib {
-		t.Errorf("%d bytes are cached", got)
-	}
-	if n := b.fills.counts.fromUFS.Load(); n != 3*mib {
-		t.Errorf("%d bytes were fetched", n)
-	}
-	if !b.fills.tight() {
-		t.Error("nobody noticed that the disk was behind")
-	}
-	b.fills.keeping.Release(b.fills.all)
 }
 
 // A cache that has no room, and stays so, is an error that says so.
@@ -518,7 +446,7 @@ func TestEnsureWithoutRoom(t *testing.T) {
 		Alias: "MEM", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 2 * mib}},
 	}}})
 	b.put(1, "f", 4*mib)
-	mustFail(t, b.fills.ensure(t.Context(), b.open(1), 0, 4*mib), syscall.ENOSPC, "/f", "has no room")
+	mustFail(t, b.fills.ensure(t.Context(), b.open(1), 0, 4*mib, fill.Load), syscall.ENOSPC, "/f", "has no room")
 }
 
 // Random reads cost the source little more than they ask for.

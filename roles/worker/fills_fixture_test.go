@@ -22,7 +22,9 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// testFills is what the tests of fills testFills on: a source in memory that counts and misbehaves, masters that know its files
+const kib, mib = 1 << 10, 1 << 20
+
+// testFills is what the tests of fills run on: a source in memory that counts and misbehaves, masters that know its files
 // by id, and a true cache.
 type testFills struct {
 	t       testing.TB
@@ -31,7 +33,7 @@ type testFills struct {
 	masters *directory
 	cache   *blockcache.Cache
 	sources *sources
-	fills   *fills
+	fills   *fetcher
 	over    chan struct{} // closed when the test is
 }
 
@@ -51,12 +53,12 @@ func newTestFills(t testing.TB, o Options, cache blockcache.Options) *testFills 
 	}
 	o = o.WithDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
-	b.sources = newSources(ctx, b.masters, o.OpenUFS, newBudget(o).share)
-	b.fills = newFills(ctx, &counts{cache: b.cache}, b.sources, o)
+	b.sources = newSources(ctx, b.masters, o.OpenUFS)
+	b.fills = newFetcher(ctx, &counts{cache: b.cache}, b.sources, o)
 	t.Cleanup(func() {
 		close(b.over)
 		cancel()
-		b.fills.stop()
+		b.fills.Stop()
 		b.sources.close()
 		if err := b.cache.Close(); err != nil {
 			t.Error(err)
@@ -78,15 +80,11 @@ func (b *testFills) put(id int64, name string, size int64) []byte {
 // open is a reader of the file. It is closed with the test.
 func (b *testFills) open(id int64) *file {
 	b.t.Helper()
-	src, err := b.sources.of(b.t.Context(), id<<24|wire.BlockMask)
+	x, err := b.fills.open(b.t.Context(), id<<24, true)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	x := &file{info: src.info(), keep: true, frees: b.fills.frees.Load(), src: src}
-	if x.cached, err = b.cache.Acquire(x.info); err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(x.cached.Release)
+	b.t.Cleanup(x.Cached.Release)
 	return x
 }
 
@@ -96,9 +94,9 @@ func (b *testFills) read(ctx context.Context, x *file, off, n int64) ([]byte, er
 	for int64(len(got)) < n {
 		at := off + int64(len(got))
 		left := off + n - at
-		m, _, err := b.fills.read(ctx, x, got[len(got):len(got)+int(min(left, mib))], want{at, left, false}, func() error { return nil })
+		m, _, err := b.fills.Read(ctx, &x.File, got[len(got):len(got)+int(min(left, mib))], at, at+left, func() error { return nil })
 		if err != nil {
-			return got, err
+			return got, x.explain(err)
 		}
 		got = got[:len(got)+m]
 	}
@@ -111,7 +109,7 @@ func (b *testFills) soFar(x *file, n int64) []byte {
 	got := make([]byte, 0, mib)
 	for int64(len(got)) < n {
 		off := int64(len(got))
-		m, _, err := b.fills.read(b.t.Context(), x, got[off:mib], want{off, mib - off, false}, nil)
+		m, _, err := b.fills.Read(b.t.Context(), &x.File, got[off:mib], off, mib, func() error { return nil })
 		if err != nil {
 			b.t.Fatal(err)
 		}

@@ -57,7 +57,7 @@ func (w *Worker) release(files, blocks, persisted []int64) {
 	_ = w.unlessHung(func() bool { return true }, func() error {
 		if len(files) > 0 {
 			w.retained.forget(files...)
-			w.fills.forget(files)
+			w.fills.Forget(files)
 			for _, id := range files {
 				w.dropFile(id)
 			}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -94,13 +95,13 @@ func (w *Worker) loadPiece(ctx context.Context, mount *clusterpb.FileSource, p *
 		}
 		w.sources.keep(&source{FileSource: src, mounted: m}, epoch)
 	}
-	x, err := w.open(ctx, wire.BlockID(id, 0), true)
+	x, err := w.fills.open(ctx, wire.BlockID(id, 0), true)
 	if err != nil {
 		return err
 	}
-	defer x.cached.Release()
-	x.cached.Want(p.GetOffset(), p.GetLength())
-	return w.fills.ensure(ctx, x, p.GetOffset(), p.GetLength())
+	defer x.Cached.Release()
+	x.Cached.Want(p.GetOffset(), p.GetLength())
+	return w.fills.ensure(ctx, x, p.GetOffset(), p.GetLength(), fill.Load)
 }
 
 // tellLoaded tells the masters what came of the pieces, in batches, until all are over or nobody wants the rest. They know by

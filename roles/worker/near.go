@@ -2,12 +2,14 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sort"
+	"syscall"
 	"time"
 
+	"goosefs/blockcache"
 	"goosefs/client"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -21,9 +23,6 @@ import (
 
 // ownersFor is how long the masters' word is taken for which workers own a file.
 const ownersFor = 10 * time.Second
-
-// errNotNear is why a mount reads a file from its owner, and no copy is made.
-var errNotNear = errors.New("another worker on this host has the file, or there is no room for a copy")
 
 // neighbours is how other workers are read from.
 type neighbours interface {
@@ -43,9 +42,9 @@ func (s *source) owner(off int64) *clusterpb.BlockOwner {
 
 // sourceOf tells where what is missing of x comes from, and for near copies who owns the file now. If the masters do not
 // answer, what they said last has to do.
-func (f *fills) sourceOf(ctx context.Context, x *file) (*source, error) {
+func (f *fetcher) sourceOf(ctx context.Context, x *file) (*source, error) {
 	src, err := f.sources.ofFile(ctx, x)
-	if err != nil || !x.near || time.Since(src.asked) < ownersFor {
+	if err != nil || !x.Near || time.Since(src.asked) < ownersFor {
 		return src, err
 	}
 	fresh, _, err := f.sources.refresh(ctx, src)
@@ -76,39 +75,64 @@ func (s *source) reach(self int64, node string, copies bool, off, n int64) int64
 
 // ownerOf is the worker that has to be asked for the byte at off. It is nil if this one has to ask the under file system. It is
 // this one if a client wrote the block here: then it is a file of its own in the cache.
-func (f *fills) ownerOf(src *source, x *file, off int64) *clusterpb.BlockOwner {
-	if !x.near {
+func (f *fetcher) ownerOf(src *source, x *file, off int64) *clusterpb.BlockOwner {
+	if !x.Near {
 		return nil
 	}
 	owner := src.owner(off)
-	if owner.GetWorkerId() == f.self && f.cache.CachedBytes(wire.BlockID(x.info.ID, off/x.info.BlockSize)) == 0 {
+	if owner.GetWorkerId() == f.self && f.cache.CachedBytes(wire.BlockID(x.Info.ID, off/x.Info.BlockSize)) == 0 {
 		return nil
 	}
 	return owner
 }
 
-// avoids says that a reader must not wait for a flight. Who does not read for this host may be another worker, and what comes from
-// a third may come from that one: each would wait for the other. And a flight caches nothing if its file was freed, so later calls fetch anew.
-func (x *file) avoids(fl *flight) bool {
-	return fl.owner != nil && !x.near || fl.freed != 0 && fl.freed <= x.frees
+// allowNear lets a call copy the missing bytes of ranges from their owners, or says why its client has to read them there.
+func (f *fetcher) allowNear(ctx context.Context, x *file, ranges ...blockcache.Range) error {
+	x.Near = true
+	for _, r := range ranges {
+		if len(x.Cached.Missing(r.Off, r.Len)) == 0 {
+			continue
+		}
+		src, err := f.sourceOf(ctx, x)
+		if err != nil {
+			return err
+		}
+		if src.reach(f.self, f.node, x.Cached.HasNearRoom(), r.Off, r.Len) < r.Len {
+			return readErrorf(src.GetPath(), syscall.ENODATA, "another worker on this host has the file, or there is no room for a copy")
+		}
+	}
+	return nil
 }
 
 // fetchNear fetches a flight's bytes from the worker that owns them, or from others that have copies, if many read the file.
-func (f *fills) fetchNear(src *source, fl *flight) error {
-	owner := client.Location{WorkerID: fl.owner.GetWorkerId(), Host: fl.owner.GetHost(), Port: int(fl.owner.GetRpcPort())}
+func (f *fetcher) fetchNear(ctx context.Context, src *source, of *clusterpb.BlockOwner, fl *fill.Flight) error {
+	owner := client.Location{WorkerID: of.GetWorkerId(), Host: of.GetHost(), Port: int(of.GetRpcPort())}
 	var failed int64
-	for fl.progress() < fl.size() {
-		from, n := f.choosePeer(fl, owner, failed)
-		err := f.copyFrom(src, fl, from, n)
+	for off, left := fl.Rest(); left > 0; off, left = fl.Rest() {
+		from, n := f.choosePeer(ctx, owner, &clusterpb.PeerRequest{WorkerId: f.self, FileId: src.GetFileId(), Offset: off, Length: left, Failed: failed})
+		read := f.neighbours.ForwardRead
+		if from.WorkerID != owner.WorkerID {
+			read = f.neighbours.ReadHeld
+		}
+		req := &pb.ReadRequest{
+			BlockId: new(wire.BlockID(src.GetFileId(), off/src.GetBlockSize())), Offset: new(off % src.GetBlockSize()), Length: &n,
+			ChunkSize: proto.Int64(wire.MaxFrame), PositionShort: proto.Bool(true),
+		}
+		var refusal error
+		err := read(ctx, from, req, func(data mem.Buffer) error {
+			defer data.Free()
+			refusal = fl.Append(ctx, data.ReadOnlyData())
+			return refusal
+		})
 		failed = 0
 		switch {
 		case err == nil:
-		case err == errAbandoned:
-			return err
-		case f.ctx.Err() != nil:
+		case refusal == fill.ErrAbandoned:
+			return refusal
+		case ctx.Err() != nil:
 			return errStopping
 		case from.WorkerID == owner.WorkerID:
-			f.sources.forget([]int64{fl.file}) // another worker may own it by now
+			f.sources.forget([]int64{src.GetFileId()}) // another worker may own it by now
 			return fmt.Errorf("cannot copy from worker %s: %w", wire.HostPort(from.Host, from.Port), err)
 		default:
 			f.log.Debug("cannot copy from another worker's copy", "path", src.GetPath(), "worker", from.Host, "err", err)
@@ -119,43 +143,11 @@ func (f *fills) fetchNear(src *source, fl *flight) error {
 }
 
 // choosePeer has the owner say from where to copy the next n bytes of a flight. An owner that does not answer that sends all.
-func (f *fills) choosePeer(fl *flight, owner client.Location, failed int64) (from client.Location, n int64) {
-	left := fl.size() - fl.progress()
-	if owner.WorkerID == f.self {
-		return owner, left
-	}
-	req := &clusterpb.PeerRequest{WorkerId: f.self, FileId: fl.file, Offset: fl.off + fl.progress(), Length: left, Failed: failed}
-	from, n, err := f.neighbours.ChoosePeer(f.ctx, owner, req)
-	if err != nil || n <= 0 || n > left {
-		return owner, left
-	}
-	return from, n
-}
-
-// copyFrom copies the next n bytes of a flight from a worker.
-func (f *fills) copyFrom(src *source, fl *flight, from client.Location, n int64) error {
-	off := fl.off + fl.progress()
-	index := off / src.GetBlockSize()
-	req := &pb.ReadRequest{
-		BlockId: proto.Int64(wire.BlockID(fl.file, index)), Offset: proto.Int64(off - index*src.GetBlockSize()), Length: &n,
-		ChunkSize: proto.Int64(wire.MaxFrame), PositionShort: proto.Bool(true),
-	}
-	read := f.neighbours.ForwardRead
-	if from.WorkerID != fl.owner.GetWorkerId() {
-		read = f.neighbours.ReadHeld
-	}
-	abandoned := false
-	err := read(f.ctx, from, req, func(data mem.Buffer) error {
-		defer data.Free()
-		src.received.Add(int64(data.Len()))
-		fl.advance(fl.progress() + int64(copy(fl.rest(), data.ReadOnlyData())))
-		if abandoned = fl.abandoned(abandonAfter); abandoned {
-			return errAbandoned
+func (f *fetcher) choosePeer(ctx context.Context, owner client.Location, req *clusterpb.PeerRequest) (from client.Location, n int64) {
+	if owner.WorkerID != f.self {
+		if from, n, err := f.neighbours.ChoosePeer(ctx, owner, req); err == nil && n > 0 && n <= req.GetLength() {
+			return from, n
 		}
-		return nil
-	})
-	if abandoned {
-		return errAbandoned
 	}
-	return err
+	return owner, req.GetLength()
 }

@@ -12,6 +12,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/client"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -99,7 +100,7 @@ func (b *testFills) owned(by int64) {
 
 func (b *testFills) openNear(id int64) *file {
 	x := b.open(id)
-	x.near, x.copies = true, true
+	x.Near = true
 	return x
 }
 
@@ -118,7 +119,7 @@ func TestFetchFromOwners(t *testing.T) {
 	}
 	x := b.openNear(1)
 	done := make(chan error, 1)
-	go func() { done <- b.fills.fetchRange(t.Context(), x, 4*mib, 1000, 0) }()
+	go func() { done <- b.fills.ensure(t.Context(), x, 4*mib, 1000, fill.Demand) }()
 	<-began
 	other := b.open(1)
 	if got, err := b.read(t.Context(), other, 4*mib, 5000); err != nil || !bytes.Equal(got, data[4*mib:][:5000]) {
@@ -128,16 +129,16 @@ func TestFetchFromOwners(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if err := b.fills.fetchRange(t.Context(), x, 0, 16*mib, 0); err != nil {
+	if err := b.fills.ensure(t.Context(), x, 0, 16*mib, fill.Demand); err != nil {
 		t.Fatal(err)
 	}
 	got := make([]byte, len(data))
-	if n, err := x.cached.ReadAt(got, 0); err != nil && err != io.EOF || n != len(data) || !bytes.Equal(got, data) {
+	if n, err := x.Cached.ReadAt(got, 0); err != nil && err != io.EOF || n != len(data) || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes are cached, %v", n, err)
 	}
 	near := ""
 	for i := range int64(4) {
-		near += fmt.Sprint(b.cache.IsNear(x.info.ID, i), " ")
+		near += fmt.Sprint(b.cache.IsNear(x.Info.ID, i), " ")
 	}
 	if near != "false false true true " { // block 1 was wanted of this worker, too
 		t.Errorf("near copies: %s", near)
@@ -159,16 +160,16 @@ func TestOwnersInTrouble(t *testing.T) {
 			b, h, data := newHosts(t)
 			h.reply[3] = h.reply[2]
 			h.reply[2] = func(off, n int64) ([]byte, error) { return failure(data[off : off+n]) }
-			if err := b.fills.fetchRange(t.Context(), b.openNear(1), 12*mib, mib, 0); err == nil {
+			if err := b.fills.ensure(t.Context(), b.openNear(1), 12*mib, mib, fill.Demand); err == nil {
 				t.Error("no error")
 			}
 			b.owned(3)
 			x := b.openNear(1)
-			if err := b.fills.fetchRange(t.Context(), x, 12*mib, mib, 0); err != nil {
+			if err := b.fills.ensure(t.Context(), x, 12*mib, mib, fill.Demand); err != nil {
 				t.Fatal(err)
 			}
 			got := make([]byte, mib)
-			if n, err := x.cached.ReadAt(got, 12*mib); err != nil || !bytes.Equal(got[:n], data[12*mib:][:n]) {
+			if n, err := x.Cached.ReadAt(got, 12*mib); err != nil || !bytes.Equal(got[:n], data[12*mib:][:n]) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 			if len(b.source.asked()) > 0 {
@@ -191,11 +192,11 @@ func TestPeersInTrouble(t *testing.T) {
 			h.peers.choose(3, 1<<24|wire.BlockMask, 8*mib, 8*mib, 0)
 			h.reply[3] = func(off, n int64) ([]byte, error) { return failure(data[off : off+n]) }
 			x := b.openNear(1)
-			if err := b.fills.fetchRange(t.Context(), x, 12*mib, mib, 0); err != nil {
+			if err := b.fills.ensure(t.Context(), x, 12*mib, mib, fill.Demand); err != nil {
 				t.Fatal(err)
 			}
 			got := make([]byte, mib)
-			if n, err := x.cached.ReadAt(got, 12*mib); err != nil || !bytes.Equal(got[:n], data[12*mib:][:n]) {
+			if n, err := x.Cached.ReadAt(got, 12*mib); err != nil || !bytes.Equal(got[:n], data[12*mib:][:n]) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 			if len(h.asked) != 2 || h.asked[0][:2] != "3:" || h.asked[1][:2] != "2:" || len(b.source.asked()) > 0 {

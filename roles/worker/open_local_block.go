@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -76,7 +77,7 @@ func (w *Worker) openBlockFile(ctx context.Context, block int64, anyPlace bool) 
 		return nil, 0, 0, err
 	}
 	defer cached.Release()
-	if f, err = w.openVerified(ctx, &file{info: info, cached: cached}, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
+	if f, err = w.openVerified(ctx, &file{File: fill.File{Info: info, Cached: cached}}, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
 		err = notLocal(block)
 	}
 	if err != nil {
@@ -106,7 +107,7 @@ func (w *Worker) openVerified(ctx context.Context, x *file, from, to int64) (f *
 		}
 	}()
 	for off := from; off < to; {
-		ready, opened, now, err := x.cached.OpenSharedRange(off, to-off, lent)
+		ready, opened, now, err := x.Cached.OpenSharedRange(off, to-off, lent)
 		switch {
 		case err == blockcache.ErrUnverified && ctx.Err() == nil:
 			w.verify(x, off, to-off)

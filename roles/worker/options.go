@@ -30,7 +30,7 @@ type Options struct {
 
 	UFSWait         time.Duration // how long a read waits for a silent under file system; its property's default
 	FillRange       int64         // bytes that one request to an under file system asks for when a file is read in order; its property's default
-	FillConcurrency int           // how many such ranges are fetched at once; its property's default
+	FillConcurrency int           // the most requests at once; its property's default
 	OpenUFS         OpenUFS       // scheme.Open by default
 
 	Auth  auth.Options // how clients say who they are; nobody is asked by default
@@ -61,6 +61,9 @@ func (o Options) WithDefaults() Options {
 	o.Auth.Log, o.Auth.Superuser, o.Auth.Supergroup = o.Log, o.Login.User, o.Supergroup
 	o.Auth.Secured = o.Auth.Secured || wire.RequiresTLS(o.Network)
 	o.Cache.Pack = true
+	if few := descriptorShare(8); few < 1024 { // the cache's defaults would leave too little for connections
+		o.Cache.OpenFiles, o.Cache.SharedFiles = cmp.Or(o.Cache.OpenFiles, few), cmp.Or(o.Cache.SharedFiles, few)
+	}
 	d := fromProperties(conf.Defaults(), nil)
 	o.Limits = cmp.Or(o.Limits, d.Limits)
 	o.Report = cmp.Or(max(o.Report, 0), d.Report)

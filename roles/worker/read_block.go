@@ -30,44 +30,23 @@ type span struct {
 	off, n int64 // in the file
 }
 
-// open finds the file that a block is of. What is cached is known here; only what is not is asked of the masters. The
-// caller releases the file's handle.
-func (w *Worker) open(ctx context.Context, block int64, keep bool) (*file, error) {
-	if block <= 0 {
-		return nil, invalid(block)
-	}
-	x := &file{keep: keep, epoch: w.sources.epoch(), frees: w.fills.frees.Load()}
-	var known bool
-	x.info, known = w.cache.Info(wire.FileID(block))
-	if !known || !w.cache.Has(wire.FileID(block)) { // it may be known only because somebody else asks for it
-		src, err := w.sources.of(ctx, wire.FileID(block))
-		if err != nil {
-			return nil, err
-		}
-		x.src, x.info = src, src.info()
-	}
-	var err error
-	x.cached, err = w.cache.Acquire(x.info)
-	return x, err
-}
-
 // span finds the part of a range that lies in its block, and opens the file that it is in. n < 0 is all from off on.
 func (w *Worker) span(ctx context.Context, block, off, n int64, keep bool) (span, error) {
 	if off < 0 {
 		return span{}, invalid(block)
 	}
-	x, err := w.open(ctx, block, keep)
+	x, err := w.fills.open(ctx, block, keep)
 	if err != nil {
 		return span{}, err
 	}
-	index, size := wire.BlockIndex(block), x.info.BlockSize
-	if index > 0 && index > (x.info.Length-1)/size {
-		x.cached.Release()
+	index, size := wire.BlockIndex(block), x.Info.BlockSize
+	if index > 0 && index > (x.Info.Length-1)/size {
+		x.Cached.Release()
 		return span{}, outside(block)
 	}
-	off, n = within(min(size, x.info.Length-index*size), off, n)
-	if n > 0 && x.src != nil && !x.src.GetPersisted() && len(x.src.GetContent()) == 0 && !x.src.patched() {
-		x.cached.Release()
+	off, n = within(min(size, x.Info.Length-index*size), off, n)
+	if n > 0 && !wire.IsNear(ctx) && x.src != nil && !x.src.GetPersisted() && len(x.src.GetContent()) == 0 && !x.src.patched() {
+		x.Cached.Release()
 		return span{}, notHere(x.src, index)
 	}
 	return span{x, index*size + off, n}, nil
@@ -137,11 +116,16 @@ func (s *blockService) serve(ctx context.Context, stream readStream, req *pb.Rea
 	if err != nil {
 		return err
 	}
-	defer at.cached.Release()
+	defer at.Cached.Release()
 	if wire.Relayed(ctx) { // another worker takes this one for the owner
-		at.cached.Own(at.off, at.n)
+		at.Cached.Own(at.off, at.n)
 	}
-	s.hot.add(at.info.ID, at.n, time.Now())
+	if wire.IsNear(ctx) {
+		if err := s.fills.allowNear(ctx, at.file, blockcache.Range{Off: at.off, Len: at.n}); err != nil {
+			return err
+		}
+	}
+	s.hot.add(at.Info.ID, at.n, time.Now())
 	return s.send(stream, req, at)
 }
 
@@ -191,44 +175,43 @@ func discard(stream readStream) {
 	}
 }
 
-// send sends a span.
+// demandRanges is how many ranges of one long request are fetched at once.
+const demandRanges = 4
+
+// send sends a span. A client that has not called it exact may stop early, so no more is fetched ahead of it than it has taken.
 func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) error {
 	ctx, exact := stream.Context(), req.GetPositionShort()
 	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
-	var sent, prepared int64
-	var missed missed
-	if ahead := s.aheadOf(req, at); ahead > 0 {
-		missed.note(at.cached.Missing(at.off, at.n), at.off+at.n)
-		if err := s.fills.prepare(ctx, at.file, at.off, at.n+ahead); err != nil {
-			return err
-		}
-		prepared = at.n
+	if req.GetPrefetchWindow() > 0 && !exact && req.GetLength() <= rangeReady {
+		s.fills.readAhead(ctx, at.file, at.off+at.n, at.n)
 	}
-	for at.n > 0 {
-		if sent >= prepared && !s.fills.tight() && at.keep {
-			n := lookahead(sent, at.n, s.fills.segment, exact)
-			gaps := at.cached.Missing(at.off, n)
-			missed.note(gaps, at.off+n)
-			if len(gaps) > 0 {
-				if err := s.fills.prepare(ctx, at.file, at.off, n); err != nil {
-					return err
-				}
+	var sent, next int64
+	var missed missed
+	for size := s.options.FillRange; at.n > 0; {
+		if sent >= next && at.Store && !s.fills.Refusing() {
+			n := demandRanges * size
+			if !exact {
+				n = min(n, sent+size)
 			}
-			prepared = sent + max(n/2, s.fills.segment/runway)
+			if n = min(n, at.n); n < at.n {
+				n -= (at.off + n) % size
+			}
+			missed.note(at.Cached.Missing(at.off, n), at.off+n)
+			if err := s.fills.Start(ctx, &at.File, at.off, n); err != nil {
+				return err
+			}
+			next = sent + size/2
 		}
-		w := want{at.off, at.n, req.GetPrefetchWindow() > 0 && !exact}
 		buf, pool := s.frames.lend(at.n)
-		n, fromCache, err := s.fills.read(ctx, at.file, *buf, w, alive)
+		n, hits, err := s.fills.Read(ctx, &at.File, *buf, at.off, at.off+at.n, alive)
 		if n == 0 && err == nil {
 			err = io.ErrNoProgress
 		}
 		if err != nil {
 			pool.Put(buf)
-			return err
+			return at.explain(err)
 		}
-		if fromCache {
-			s.counts.fromCache.Add(missed.cached(at.off, int64(n)))
-		}
+		s.counts.fromCache.Add(min(hits, missed.cached(at.off, int64(n))))
 		*buf = (*buf)[:n]
 		if err := sendFrames(stream, mem.NewBuffer(buf, pool), req.GetChunkSize()); err != nil {
 			return err
@@ -237,16 +220,6 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 		at.off, at.n = at.off+int64(n), at.n-int64(n)
 	}
 	return nil
-}
-
-// aheadOf returns how many bytes behind a span are fetched along with it. A client that reads on in short requests has two of them under way,
-// which is too little for a distant source. Its requests grow with what it has read, and so does this.
-func (s *blockService) aheadOf(req *pb.ReadRequest, at span) int64 {
-	readsOn := req.GetPrefetchWindow() > 0 && !req.GetPositionShort() && req.GetLength() <= aheadMost
-	if !readsOn || !at.keep || at.held || s.fills.tight() || s.sources.peek(at.info.ID) == nil {
-		return 0
-	}
-	return s.fills.readahead(at.file, at.off+at.n, min(4*at.n, aheadMost))
 }
 
 // sendFrames sends data in messages of what the client takes at once, and gives up its reference. A stream takes the next

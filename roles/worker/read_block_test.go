@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -242,7 +243,7 @@ func TestHeartbeat(t *testing.T) {
 			}
 			beats++
 		}
-		if took := time.Since(began); took > 26*time.Second || beats < int(24*time.Second/heartbeat) || beats > int(25*time.Second/heartbeat) {
+		if took := time.Since(began); took > 26*time.Second || beats < int(24*time.Second/fill.Heartbeat) || beats > int(25*time.Second/fill.Heartbeat) {
 			t.Errorf("%d heartbeats in %v", beats, took)
 		}
 	})

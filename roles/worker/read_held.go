@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"context"
 	"io/fs"
 	"syscall"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -13,6 +15,7 @@ var errNotHeld = &fs.PathError{Op: "read", Path: "a near copy", Err: syscall.ENO
 
 // sendHeld sends another worker what this one has, or is getting, of a file that a third one owns.
 func (s *blockService) sendHeld(stream readStream, req *pb.ReadRequest) error {
+	opened := s.fills.Clock()
 	id, index := wire.FileID(req.GetBlockId()), wire.BlockIndex(req.GetBlockId())
 	info, known := s.cache.Info(id)
 	if !known {
@@ -27,19 +30,7 @@ func (s *blockService) sendHeld(stream readStream, req *pb.ReadRequest) error {
 		return err
 	}
 	defer cached.Release()
-	x := &file{info: info, cached: cached, epoch: s.sources.epoch(), held: true}
+	nowhere := func(context.Context, int64) (fill.Origin, error) { return fill.Origin{}, errNotHeld }
+	x := &file{File: fill.File{Info: info, Cached: cached, Opened: opened, Near: true, Origin: nowhere}}
 	return s.send(stream, req, span{x, index*info.BlockSize + off, n})
-}
-
-// underWay is the flight that brings a byte, if one does. The caller releases it.
-func (f *fills) underWay(file, off int64) *flight {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, fl := range f.mu.flights[file] {
-		if fl.off <= off && off < fl.end {
-			fl.hold()
-			return fl
-		}
-	}
-	return nil
 }

@@ -26,9 +26,7 @@ func TestReadHeld(t *testing.T) {
 	}
 	wait.Until(t, "the block is cached", func() bool { return s.worker.cache.CachedBytes(block|wire.BlockMask) == 2*mib })
 	wait.Until(t, "the fetch ends", func() bool { // until then the bytes come from memory, whatever the disk has
-		s.worker.fills.mu.Lock()
-		defer s.worker.fills.mu.Unlock()
-		return len(s.worker.fills.mu.flights) == 0
+		return s.worker.fills.Flights() == 0
 	})
 	asked := fmt.Sprint(s.source.asked())
 	got, _, err := read(wire.OnlyHeld(t.Context()), c, request(block+1, 1000, mib))

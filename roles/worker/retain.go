@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -124,15 +125,15 @@ func (w *Worker) retain(o *clusterpb.RetainOrder) {
 
 func (w *Worker) cacheAndPin(ctx context.Context, one *retention, id int64, blocks []int64) error {
 	w.pin([]int64{id}, true)
-	x, err := w.open(ctx, wire.BlockID(id, 0), true)
+	x, err := w.fills.open(ctx, wire.BlockID(id, 0), true)
 	if err != nil {
 		return err
 	}
-	defer x.cached.Release()
-	size := x.info.BlockSize
+	defer x.Cached.Release()
+	size := x.Info.BlockSize
 	var wanted, room int64
 	for _, i := range blocks {
-		wanted += min(size, x.info.Length-i*size)
+		wanted += min(size, x.Info.Length-i*size)
 	}
 	for _, t := range w.cache.Usage() {
 		room += t.Quota
@@ -141,11 +142,11 @@ func (w *Worker) cacheAndPin(ctx context.Context, one *retention, id int64, bloc
 		return err
 	}
 	blocks = slices.DeleteFunc(slices.Clone(blocks), func(i int64) bool {
-		return w.cachedWritten(wire.BlockID(id, i)) == min(size, x.info.Length-i*size)
+		return w.cachedWritten(wire.BlockID(id, i)) == min(size, x.Info.Length-i*size)
 	})
 	for _, i := range blocks {
-		for _, n := range []int64{1, min(size, x.info.Length-i*size)} { // only what is cached can be pinned
-			if err := w.fills.ensure(ctx, x, i*size, n); err != nil {
+		for _, n := range []int64{1, min(size, x.Info.Length-i*size)} { // only what is cached can be pinned
+			if err := w.fills.ensure(ctx, x, i*size, n, fill.Demand); err != nil {
 				return err
 			}
 			w.cache.Pin(id, true)

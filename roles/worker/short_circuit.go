@@ -146,13 +146,13 @@ func (h *shortCircuit) answer(conn *net.UnixConn, req *clusterpb.HandoutRequest,
 	if req.GetLength() > 0 {
 		return h.openRange(req)
 	}
-	if req.GetFill() {
-		if _, whole := w.oneBlock(req.GetFileId()); !whole {
-			return &clusterpb.HandoutReply{Later: w.backgroundFills.add(req.GetFileId()), WorkerId: w.ID()}, nil
-		}
+	if req.GetFill() { // from an older client
+		ctx, cancel := context.WithTimeout(w.ctx, rangeTimeout)
+		defer cancel()
+		return &clusterpb.HandoutReply{Later: w.complete(ctx, req.GetFileId()) == nil, WorkerId: w.ID()}, nil
 	}
 	f, err := w.cache.OpenShared(req.GetFileId())
-	if errors.Is(err, blockcache.ErrMiss) && !req.GetFill() {
+	if errors.Is(err, blockcache.ErrMiss) {
 		if block, whole := w.oneBlock(req.GetFileId()); whole {
 			f, err = w.cache.OpenShared(block)
 		}

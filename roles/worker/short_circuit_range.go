@@ -7,19 +7,20 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
 const (
-	// rangeTimeout is how long a request waits for data. Then the reply is that the data is not here yet.
+	// rangeTimeout is how long the request of an older client waits for data. Then the reply is that the data is not here yet.
 	rangeTimeout = time.Second
 	// rangeReady is how many bytes after the requested range the reply also reports as ready, if they are.
 	rangeReady = 16 << 20
 )
 
-// openRange fetches the missing bytes of a range and returns a descriptor that has them, or names their pack. If it refuses, the
-// client reads over the network instead and gets the reason from there.
+// openRange returns a descriptor that has a range, or names its pack. If it refuses, the client reads from a stream instead and gets the
+// reason from there.
 func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 	w := h.worker
 	if req.GetWorker() != w.address() {
@@ -33,6 +34,8 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 	reply, f, err := w.openRange(ctx, req)
 	switch {
 	case err == nil:
+	case req.GetCachedOnly() && errors.Is(err, blockcache.ErrMiss):
+		return &clusterpb.HandoutReply{Partial: true}, nil
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, blockcache.ErrMiss):
 		return &clusterpb.HandoutReply{Later: true}, nil
 	default:
@@ -45,54 +48,59 @@ func (h *shortCircuit) openRange(req *clusterpb.HandoutRequest) (*clusterpb.Hand
 }
 
 func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
-	x, err := w.open(ctx, req.GetFileId(), true)
+	if req.GetCachedOnly() && !w.cache.Has(req.GetFileId()) {
+		return nil, nil, blockcache.ErrMiss
+	}
+	x, err := w.fills.open(ctx, req.GetFileId(), true)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer x.cached.Release()
+	defer x.Cached.Release()
 	off, n, ahead := req.GetOffset(), req.GetLength(), req.GetAhead()
-	if off < 0 || off >= x.info.Length || n > x.info.Length-off || ahead < 0 {
+	if off < 0 || off >= x.Info.Length || n > x.Info.Length-off || ahead < 0 {
 		return nil, nil, outside(req.GetFileId())
 	}
-	packs := req.GetReadsPacks() && x.cached.Packs()
-	x.near = req.GetNear()
-	x.copies = x.near && x.cached.HasNearRoom()
-	if x.near && len(x.cached.Missing(off, n)) > 0 {
-		src, err := w.fills.sourceOf(ctx, x)
-		if err != nil {
+	packs := req.GetReadsPacks() && x.Cached.Packs()
+	if !req.GetCachedOnly() {
+		if err := w.fetchRange(ctx, x, req); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			return nil, nil, err
 		}
-		if src.reach(w.ID(), w.options.Node, x.copies, off, n) < n {
-			return nil, nil, errNotNear
-		}
-	}
-	fetched := n
-	if packs && off == 0 && !w.cache.Has(x.info.ID) {
-		fetched = x.info.Length // only what comes at once is packed
-	}
-	err = w.fills.fetchRange(ctx, x, off, fetched, min(ahead, aheadMost, x.info.Length-off-fetched))
-	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return nil, nil, err
 	}
 	for {
 		if packs {
-			if id := x.cached.Packed(); id != 0 {
+			if id := x.Cached.Packed(); id != 0 {
 				return &clusterpb.HandoutReply{Pack: uint64(id)}, nil, nil
 			}
 		}
-		ready, f, lent, err := x.cached.OpenSharedRange(off, n+rangeReady, blockcache.SharedID(req.GetLent()))
+		ready, f, lent, err := x.Cached.OpenSharedRange(off, n+rangeReady, blockcache.SharedID(req.GetLent()))
 		if err == blockcache.ErrUnverified && ctx.Err() == nil {
 			w.verify(x, off, n)
 			continue
 		}
+		w.fills.Consume(x.Info.ID, ready)
 		return &clusterpb.HandoutReply{Here: f != nil, Ready: ready, Lent: uint64(lent)}, f, err
 	}
+}
+
+// fetchRange caches the range of an older client, which waits for its misses on the socket.
+func (w *Worker) fetchRange(ctx context.Context, x *file, req *clusterpb.HandoutRequest) error {
+	r := blockcache.Range{Off: req.GetOffset(), Len: req.GetLength()}
+	if req.GetReadsPacks() && x.Cached.Packs() && r.Off == 0 && !w.cache.Has(x.Info.ID) {
+		r.Len = x.Info.Length // only what comes at once is packed
+	}
+	if req.GetNear() {
+		if err := w.fills.allowNear(ctx, x, r); err != nil {
+			return err
+		}
+	}
+	w.fills.readAhead(ctx, x, r.Off+r.Len, req.GetAhead())
+	return w.fills.ensure(ctx, x, r.Off, r.Len, fill.Demand)
 }
 
 // verify reads cached bytes. The cache drops damaged ones, and the next check finds them missing.
 func (w *Worker) verify(x *file, off, n int64) {
 	off -= off % chunk
-	buf := w.frames.Get(int(min(n, wire.MaxFrame, x.info.Length-off)))
+	buf := w.frames.Get(int(min(n, wire.MaxFrame, x.Info.Length-off)))
 	defer w.frames.Put(buf)
-	_, _ = x.cached.ReadAt(*buf, off)
+	_, _ = x.Cached.ReadAt(*buf, off)
 }

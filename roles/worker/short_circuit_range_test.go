@@ -6,7 +6,6 @@ import (
 	"os"
 	"testing"
 
-	"goosefs/blockcache"
 	"goosefs/test/wait"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -109,22 +108,19 @@ func TestPartsRefused(t *testing.T) {
 	}
 }
 
-// A cache that keeps nothing, or is behind, says so at once.
-func TestPartsThatAreNotKept(t *testing.T) {
-	b := newTestFills(t, Options{}, blockcache.Options{Policy: blockcache.NONE, Tiers: []blockcache.Tier{{
-		Alias: "MEM", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 64 << 10}},
-	}}})
-	b.put(1, "f", 2*mib)
-	if err := b.fills.fetchRange(t.Context(), b.open(1), 0, mib, 0); err != errNotKept {
-		t.Errorf("no room: %v", err)
+// A request for cached bytes asks neither the masters nor the source.
+func TestCachedOnly(t *testing.T) {
+	s, path := handoutSite(t)
+	file, conn := s.put(1, "f", randomBytes(2*mib))|wire.BlockMask, dialHandouts(t, path)
+	ask := func(off int64) *clusterpb.HandoutReply {
+		reply, _ := askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: file, Worker: "worker:9203", Offset: off, Length: 1, Ahead: mib, CachedOnly: true})
+		return reply
 	}
-	b = newTestFills(t, Options{}, blockcache.Options{})
-	b.put(1, "f", 2*mib)
-	if err := b.fills.keeping.Acquire(t.Context(), b.fills.all); err != nil {
-		t.Fatal(err)
+	if reply := ask(0); !reply.GetPartial() || s.files.mu.asked > 0 {
+		t.Errorf("a cold file: %v", reply)
 	}
-	if err := b.fills.fetchRange(t.Context(), b.open(1), 0, mib, mib); err != errNotKept {
-		t.Errorf("behind: %v", err)
+	askPart(t, conn, 0, file, 0, 1, 0)
+	if hit, miss := ask(0), ask(mib); hit.GetReady() != chunk || !miss.GetPartial() || len(s.source.asked()) != 1 {
+		t.Errorf("a hit: %v; a miss: %v; the source was asked for %v", hit, miss, s.source.asked())
 	}
-	b.fills.keeping.Release(b.fills.all)
 }

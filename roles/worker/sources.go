@@ -13,7 +13,6 @@ import (
 	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 )
 
@@ -28,7 +27,6 @@ type sources struct {
 	ctx     context.Context // of the worker: what one call asked for, others may wait for too
 	masters masters
 	open    OpenUFS
-	share   int64 // bytes of one mount that may be fetched at once
 	flights singleflight.Group
 	meters  *limit.Meters
 
@@ -47,21 +45,8 @@ type source struct {
 	asked time.Time // when the masters told it; zero: they told less
 }
 
-// file is one file that a call reads.
-type file struct {
-	info   blockcache.FileInfo
-	cached *blockcache.File
-	keep   bool    // what is fetched is offered to the cache
-	epoch  int     // in which it was opened: later its id may mean something else
-	frees  uint64  // [fills.frees] when it was opened
-	src    *source // nil until something is missing
-	near   bool    // what other workers own is fetched from them, see near.go
-	copies bool    // and there is room for it
-	held   bool    // nothing is fetched for it
-}
-
-func newSources(ctx context.Context, masters masters, open OpenUFS, share int64) *sources {
-	s := &sources{ctx: ctx, masters: masters, open: open, share: share, meters: limit.NewMeters()}
+func newSources(ctx context.Context, masters masters, open OpenUFS) *sources {
+	s := &sources{ctx: ctx, masters: masters, open: open, meters: limit.NewMeters()}
 	s.mu.files = make(map[int64]*source)
 	s.mu.ufs = make(map[int64]*mounted)
 	return s
@@ -98,13 +83,13 @@ func (s *sources) of(ctx context.Context, id int64) (*source, error) {
 // is dropped.
 func (s *sources) ofFile(ctx context.Context, x *file) (*source, error) {
 	if x.src == nil {
-		src, err := s.of(ctx, x.info.ID)
+		src, err := s.of(ctx, x.Info.ID)
 		if err != nil {
 			return nil, err
 		}
-		if src.info() != x.info {
+		if src.info() != x.Info {
 			return nil, sourceGone(src.GetPath(), fmt.Errorf("%d bytes in blocks of %d, not %d in blocks of %d",
-				src.GetLength(), src.GetBlockSize(), x.info.Length, x.info.BlockSize))
+				src.GetLength(), src.GetBlockSize(), x.Info.Length, x.Info.BlockSize))
 		}
 		x.src = src
 	}
@@ -168,10 +153,7 @@ func (s *sources) mount(reply *clusterpb.FileSource) (*mounted, error) {
 	if m := s.mounted(reply); m != nil {
 		return m, nil
 	}
-	m := &mounted{
-		uri: reply.GetUfs(), options: reply.GetOptions(), breaker: newBreaker(),
-		fetching: semaphore.NewWeighted(s.share), copying: semaphore.NewWeighted(s.share),
-	}
+	m := newMounted(reply, s.meters)
 	if reply.GetMountId() == 0 {
 		m.Retire() // the file is outside of every mount: no call may read or write it in an under file system
 		return m, nil

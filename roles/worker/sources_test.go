@@ -93,7 +93,7 @@ func TestOtherShape(t *testing.T) {
 	b := newTestFills(t, Options{}, blockcache.Options{})
 	b.put(1, "f", mib)
 	x := b.open(1)
-	x.src, x.info.Length = nil, 2*mib
+	x.src, x.Info.Length = nil, 2*mib
 	_, err := b.fills.sources.ofFile(t.Context(), x)
 	mustFail(t, err, syscall.ESTALE)
 }

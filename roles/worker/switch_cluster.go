@@ -120,7 +120,7 @@ func (w *Worker) switchCluster(cluster string) error {
 	}
 	w.membership.leaveFor(cluster)
 	var dropped int64
-	err := w.fills.restart(w.ctx, func() (err error) {
+	err := w.fills.Restart(w.ctx, func() (err error) {
 		w.sources.forgetAll()
 		dropped, err = w.cache.SetCluster(cluster)
 		w.writtenBlocks.find(w.cache) // those that were set aside for this cluster

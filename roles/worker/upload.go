@@ -102,7 +102,7 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 		return fileFailed(src, errRetired)
 	}
 	defer src.Release()
-	to, err := fill(ctx, src)
+	to, err := openUpload(ctx, src)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ type uploadSink struct {
 	ended   bool
 }
 
-func fill(ctx context.Context, src *source) (*uploadSink, error) {
+func openUpload(ctx context.Context, src *source) (*uploadSink, error) {
 	to, err := ufs.FillUpload(ctx, src.UFS(), src.GetName(), src.GetUpload())
 	if err != nil {
 		return nil, fillFailed(src, err)

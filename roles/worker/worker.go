@@ -33,37 +33,36 @@ import (
 
 // Worker is one worker process.
 type Worker struct {
-	options         Options
-	conf            atomic.Pointer[conf.Conf] // as it is now, see [Worker.Reload]; nil in tests
-	log             *slog.Logger
-	started         time.Time
-	cache           *blockcache.Cache
-	masters         *client.FS
-	sources         *sources
-	counts          *counts
-	fills           *fills
-	backgroundFills *backgroundFills
-	reports         *reporter
-	calls           metrics.Calls
-	limiter         *limits.Limiter
-	grants          *grants
-	uploads         uploads
-	openWrites      *openWrites
-	writtenBlocks   *writtenBlocks
-	server          *grpc.Server
-	lanes           *lane.Server
-	activeReads     activeStreams
-	activeWrites    activeStreams
-	writesAwaited   atomic.Bool // by [Worker.HandOver]
-	leaving         leaving
-	takes           takes
-	retained        retained
-	hot             hotFiles
-	shares          *cacheShares
-	shortCircuit    *shortCircuit       // nil: no descriptors are handed out
-	async           *semaphore.Weighted // calls to cache something in the background
-	relays          *semaphore.Weighted // reads that are passed on to other workers
-	loading         *semaphore.Weighted // bytes that the masters ordered to load
+	options       Options
+	conf          atomic.Pointer[conf.Conf] // as it is now, see [Worker.Reload]; nil in tests
+	log           *slog.Logger
+	started       time.Time
+	cache         *blockcache.Cache
+	masters       *client.FS
+	sources       *sources
+	counts        *counts
+	fills         *fetcher
+	reports       *reporter
+	calls         metrics.Calls
+	limiter       *limits.Limiter
+	grants        *grants
+	uploads       uploads
+	openWrites    *openWrites
+	writtenBlocks *writtenBlocks
+	server        *grpc.Server
+	lanes         *lane.Server
+	activeReads   activeStreams
+	activeWrites  activeStreams
+	writesAwaited atomic.Bool // by [Worker.HandOver]
+	leaving       leaving
+	takes         takes
+	retained      retained
+	hot           hotFiles
+	shares        *cacheShares
+	shortCircuit  *shortCircuit       // nil: no descriptors are handed out
+	async         *semaphore.Weighted // calls to cache something in the background
+	relays        *semaphore.Weighted // reads that are passed on to other workers
+	loading       *semaphore.Weighted // bytes that the masters ordered to load
 
 	epochs     epochs
 	membership membership
@@ -110,11 +109,11 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	w.openWrites, w.writtenBlocks = newOpenWrites(), newWrittenBlocks(w.cache)
-	w.sources = newSources(w.ctx, w.masters, w.openUFS, newBudget(o).share)
+	w.sources = newSources(w.ctx, w.masters, w.openUFS)
 	w.grants = newGrants(w.masters.CheckFile, w.sources.epoch)
 	w.grants.withoutLeader = o.WithoutLeader
 	w.counts = &counts{cache: w.cache, meters: w.sources.meters}
-	w.fills = newFills(w.ctx, w.counts, w.sources, o)
+	w.fills = newFetcher(w.ctx, w.counts, w.sources, o)
 	w.fills.assembler = w.masters
 	w.shares = newCacheShares(w.cache, w.masters.FindSources, o.Log)
 	w.fills.shares = w.shares
@@ -135,6 +134,7 @@ func (w *Worker) start() (err error) {
 	pb.RegisterBlockWorkerServer(services, &blockService{Worker: w})
 	clusterpb.RegisterPeersServer(services, &peerService{peers: newPeers(w.ID()), worker: w})
 	clusterpb.RegisterPrefetchServer(services, &prefetchService{worker: w})
+	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
 	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
 	w.wg.Go(func() {
@@ -142,7 +142,6 @@ func (w *Worker) start() (err error) {
 			w.log.Error("gRPC server stopped", "err", err)
 		}
 	})
-	w.backgroundFills = w.startBackgroundFills()
 	w.shortCircuit = w.startShortCircuit()
 	w.reports.reportTo(w.masters.Masters())
 	w.wg.Go(w.reports.followMasters)
@@ -189,7 +188,7 @@ func (w *Worker) Close() error {
 	}
 	w.wg.Wait()
 	if w.fills != nil {
-		w.fills.stop()
+		w.fills.Stop()
 		w.async.Acquire(context.Background(), asyncWaiting) // they end with the worker's context
 	}
 	if w.sources != nil {

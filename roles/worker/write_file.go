@@ -45,7 +45,7 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 
 // receiveUpload fills the upload that the masters have begun, and tells them of it. They refuse if the file is gone by now.
 func (s *blockService) receiveUpload(ctx context.Context, stream writeStream, src *source) error {
-	f, err := fill(ctx, src)
+	f, err := openUpload(ctx, src)
 	if err == nil {
 		err = s.copyStream(ctx, stream, f)
 		f.abort()

@@ -22,6 +22,9 @@ const (
 	datasetBucket = "datasets"
 	// connectionPace is the bytes a second that one connection to the bucket brings.
 	connectionPace = 100e6
+	// slowerBy makes requests in flight decide, as on a host with so many times the processors.
+	slowerBy   = 10
+	gateOffset = 8 << 20
 )
 
 // distantBucket is an S3 server that is [bucketDistance] away and takes little processor time from what is measured. It keeps an object as
@@ -32,6 +35,11 @@ type distantBucket struct {
 	full, empty *s3test.Listed
 	near        atomic.Bool // it answers at once, and at any pace
 	objects     sync.Map    // storedObject by /bucket/key
+	slower      atomic.Bool // it is slowerBy times as far away, and as slow
+
+	gets, asked atomic.Int64 // requests for bytes, and their lengths
+	gate        sync.RWMutex // while it is locked, requests for bytes behind gateOffset wait
+	gated       atomic.Int64 // those that have come to it
 }
 
 type storedObject struct {
@@ -55,14 +63,27 @@ func startDistantBucket(t *testing.T, p pattern, files map[string]span) *distant
 	return b
 }
 
-func (b *distantBucket) sleep(d time.Duration) {
+// export names the bucket in the environment.
+func (b *distantBucket) export(t *testing.T) {
+	for name, value := range map[string]string{
+		"AWS_ENDPOINT_URL": b.url, "AWS_ENDPOINT_URL_S3": b.url, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
+		"AWS_EC2_METADATA_DISABLED": "true",
+	} {
+		t.Setenv(name, value)
+	}
+}
+
+func (b *distantBucket) sleep(from time.Time, d time.Duration) {
+	if b.slower.Load() {
+		d *= slowerBy
+	}
 	if !b.near.Load() {
-		time.Sleep(d)
+		time.Sleep(d - time.Since(from))
 	}
 }
 
 func (b *distantBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	b.sleep(bucketDistance)
+	b.sleep(time.Now(), bucketDistance)
 	w.Header().Set("X-Amz-Request-Id", "1")
 	bucket, key, _ := strings.Cut(r.URL.Path[1:], "/")
 	switch query := r.URL.Query(); {
@@ -131,13 +152,19 @@ func (b *distantBucket) get(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return
 	}
+	b.gets.Add(1)
+	if b.asked.Add(last + 1 - first); first >= gateOffset {
+		b.gated.Add(1)
+		b.gate.RLock()
+		defer b.gate.RUnlock()
+	}
 	began := time.Now()
 	for at := first; at <= last; {
 		piece := b.pattern.piece(o.span, at)[:min(maxPiece/2, last+1-at)]
 		if o.other != nil {
 			piece = o.other[at:][:len(piece)]
 		}
-		b.sleep(time.Duration(at-first)*time.Second/connectionPace - time.Since(began))
+		b.sleep(began, time.Duration(at-first)*time.Second/connectionPace)
 		_, err := w.Write(piece)
 		if err != nil {
 			return

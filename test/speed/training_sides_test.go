@@ -27,12 +27,7 @@ type served struct {
 
 // trainingSides are all sides that can run here, or the one that the command line names.
 func (s settings) trainingSides(t *testing.T, b *distantBucket, files map[string]span) []side {
-	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL": b.url, "AWS_ENDPOINT_URL_S3": b.url, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
-		"AWS_EC2_METADATA_DISABLED": "true",
-	} {
-		t.Setenv(name, value)
-	}
+	b.export(t)
 	const source = "s3://" + datasetBucket + "/"
 	asItIs := func(open func(*testing.T) served) func(*testing.T) func(*testing.T) served {
 		return func(*testing.T) func(*testing.T) served { return open }

@@ -15,6 +15,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/address"
+	"goosefs/ufs/internal/spread"
 	"goosefs/ufs/limit"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -61,17 +62,18 @@ type transport struct {
 
 func newTransport(opt Options) *transport {
 	dialer := &net.Dialer{Timeout: opt.DialTimeout, Control: address.Rule{Allow: opt.Allow, Deny: opt.Deny, Configured: true}.Control}
+	var addresses spread.Dialer
 	base := &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {
 			if host, port, err := net.SplitHostPort(to); err == nil && strings.HasSuffix(host, ".localhost") {
 				to = net.JoinHostPort("localhost", port) // RFC 6761; resolvers need not know it
 			}
-			return dialer.DialContext(ctx, network, to)
+			return addresses.Dial(ctx, dialer, network, to)
 		},
 		TLSHandshakeTimeout:    opt.DialTimeout,
 		MaxResponseHeaderBytes: 256 << 10,
-		MaxIdleConnsPerHost:    128,
+		MaxIdleConnsPerHost:    512, // as many as a worker has in flight
 		IdleConnTimeout:        60 * time.Second,
 		DisableCompression:     true, // what is asked for is what is counted
 		ReadBufferSize:         64 << 10,

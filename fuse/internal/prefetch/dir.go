@@ -46,6 +46,31 @@ type dir struct {
 	byID      []int32  // places in files
 	dirs      []string // by name
 	dirStates []byte
+
+	size    size // of the tree, as estimated when reads was sizedAt
+	sizedAt int
+}
+
+type size struct{ files, room int64 }
+
+// estimate returns the size of a tree, if its subdirectories are like those that are listed.
+func (d *dir) estimate() size {
+	if d.sizedAt > 0 && d.reads <= d.sizedAt+d.sizedAt/8 || !d.listed {
+		return d.size
+	}
+	var own, below size
+	var known int64
+	for _, f := range d.files {
+		own = size{own.files + 1, own.room + f.room()}
+	}
+	for _, child := range d.below {
+		if s := child.estimate(); s.files > 0 {
+			below, known = size{below.files + s.files, below.room + s.room}, known+1
+		}
+	}
+	n, known := int64(len(d.dirs)), max(known, 1)
+	d.size, d.sizedAt = size{own.files + below.files*n/known, own.room + below.room/known*n}, d.reads
+	return d.size
 }
 
 type entry struct {

@@ -20,6 +20,7 @@ type step struct {
 	*Plan
 	files int // at most
 	room  int64
+	tree  size // of the present grant; zero: unknown
 	fetch []File
 	list  []Listing
 }
@@ -39,6 +40,15 @@ func (s *step) spend(g *grant) outcome {
 	top := s.top(g)
 	if top == nil || g.dir.gone {
 		return over
+	}
+	if s.latency >= distantFrom {
+		for d := g.dir; d != top.parent; d = d.parent {
+			if !d.listed && d.refused == 0 {
+				return s.await(g, d)
+			}
+		}
+		s.tree = top.estimate()
+		s.beyondSample = top.reads > beginAfter && s.tree.files > 0 && int64(top.reads)*samplePart > s.tree.files
 	}
 	for from, d := (*dir)(nil), g.dir; from != top; from, d = d, d.parent {
 		if from != nil && (g.left == 0 || !s.fits(g)) {
@@ -79,6 +89,9 @@ func (s *step) top(g *grant) (top *dir) {
 // What is left to read is estimated: if one read in ten is of a listed file, a tenth of the files are listed.
 func (s *step) fits(g *grant) bool {
 	left := float64(s.unread) / max(s.known, 1.0/knownOver)
+	if s.tree.files > 0 {
+		left = min(left, float64(s.tree.room))
+	}
 	return left <= float64(s.room)*2/3 && s.ahead < s.room/3 || g.inOrder && s.ahead < s.window()
 }
 

@@ -6,11 +6,15 @@
 // a sample of 1 % of a tree costs at most 3 %. The right is spent as near to
 // the file as possible: on those that follow it in its directory, then in the directories around it, as far up as reads are spread.
 //
+// A distant source allows so few misses a second that this would take most of an epoch. There a read earns more, in proportion to the
+// source's latency, once more than a sample of the tree has been read.
+//
 // A file that is fetched early has to stay in the cache until it is read. So a reader in no order is served only if all that is
 // left to read fits into the cache. A reader in the order of the listing always is, within a window.
 package prefetch
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 	"time"
@@ -20,8 +24,12 @@ import (
 const Largest = 4 << 20
 
 const (
-	beginAfter  = 16              // reads that earn nothing: a few files are not a tree
-	gain        = 4               // files and listings that a read earns, and times its bytes
+	beginAfter  = 16                   // reads that earn nothing: a few files are not a tree
+	gain        = 4                    // files and listings that a read earns, and times its bytes
+	maxGain     = 64                   // of a distant source
+	gainEach    = 3 * time.Millisecond // of its latency
+	distantFrom = 50 * time.Millisecond
+	samplePart  = 80              // of the files of a tree
 	paysFrom    = 0.1             // the share of reads that find a prefetched file, below which a reader may be taking a sample
 	listPerRead = 1024            // entries of a directory that are listed for each read in it: one request to a store
 	turnsLeast  = 8               // between the subdirectories of a directory, before they count as one tree
@@ -61,14 +69,16 @@ type Plan struct {
 	parked int     // grants that wait for listings
 	credit int64   // bytes that may be fetched
 
-	unread  int64   // room that the listed files take which are not read yet
-	ahead   int64   // of unread: fetched
-	guessed int64   // of ahead: in directories of which nothing is read yet
-	known   float64 // share of the recent reads that were of listed files
-	paid    float64 // and of prefetched files
-	order   order
-	swept   time.Time
-	counts  Counts
+	unread       int64   // room that the listed files take which are not read yet
+	ahead        int64   // of unread: fetched
+	guessed      int64   // of ahead: in directories of which nothing is read yet
+	known        float64 // share of the recent reads that were of listed files
+	paid         float64 // and of prefetched files
+	order        order
+	latency      time.Duration // the shortest wait for the first files; 0: unknown
+	beyondSample bool          // of a distant tree
+	swept        time.Time
+	counts       Counts
 }
 
 // grant is what one read has earned.
@@ -118,12 +128,21 @@ func (p *Plan) Read(now time.Time, path string, f File) {
 		}
 	}
 	if p.root.reads > beginAfter && len(p.grants)+p.parked < grantsMost {
-		p.grants = append(p.grants, grant{d, f.ID, gain, p.order.sure()})
-		if p.order.sure() || p.paid >= paysFrom {
-			p.credit += gain * f.Size
-		} else {
-			p.credit += gain / 2 * f.Size
+		files, times := gain, gain
+		if p.beyondSample {
+			files = int(min(p.latency/gainEach, maxGain))
+			times = files
+		} else if !p.order.sure() && p.paid < paysFrom {
+			times /= 2
 		}
+		p.grants, p.credit = append(p.grants, grant{d, f.ID, files, p.order.sure()}), p.credit+int64(times)*f.Size
+	}
+}
+
+// Waited notes how long a file took that was not cached. Only those before the first prefetch count.
+func (p *Plan) Waited(d time.Duration) {
+	if p.root.reads > 0 && p.root.reads <= beginAfter {
+		p.latency = min(d, cmp.Or(p.latency, d))
 	}
 }
 
@@ -232,6 +251,7 @@ func (p *Plan) Expire(now time.Time) {
 	}
 	if p.root.gone {
 		p.root, p.credit, p.known, p.paid, p.order = &dir{}, 0, 0, 0, order{}
+		p.latency, p.beyondSample = 0, false
 	}
 }
 

@@ -40,7 +40,7 @@ func TestNoBufferIsReadAfterItsTime(t *testing.T) {
 			p.lead(0)
 			f := p.client(func(c *Config) { c.ReadAhead = 4 << 20 })
 			pool := new(poisoned)
-			f.workers.buffers = pool
+			f.workers.buffers, f.readers.Pool = pool, pool
 			data, x := p.file(f, 24<<20)
 			p.workers[0].set(func(w *prompter) {
 				w.mu.do = func(req *pb.ReadRequest, stream grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]) error {
@@ -111,14 +111,4 @@ func TestStreamsOfWrongLength(t *testing.T) {
 	})
 	p.workers[1].set(func(w *prompter) { w.mu.do = nil })
 	mustRead(t, x, data, 4<<20, 3<<20)
-}
-
-// pagesAsked is how many pages a worker was asked for.
-func pagesAsked(w *prompter) (n int64) {
-	w.set(func(w *prompter) {
-		for _, r := range w.mu.asked {
-			n += r.GetLength() / pageSize
-		}
-	})
-	return n
 }

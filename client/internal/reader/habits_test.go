@@ -1,37 +1,37 @@
-package prefetch
+package reader
 
 import "testing"
 
 func TestHabits(t *testing.T) {
 	const size = 3 << 20
-	var h Habits
+	var h habits
 	want := func(dir string, parts bool) {
 		t.Helper()
-		if h.TakesParts(dir, size) != parts {
+		if h.of(dir, size).parts != parts {
 			t.Errorf("%s: want parts to be %t", dir, parts)
 		}
 	}
 	want("/table/day=1", false)
-	h.Note("/table/day=1", size, 0)
-	h.Note("/table/day=1", PartLeast, 1)
+	h.note("/table/day=1", size, 0, 0)
+	h.note("/table/day=1", header, 1, 0)
 	want("/table/day=1", false)
 
-	h.Note("/table/day=1", size, 64<<10)
+	h.note("/table/day=1", size, 64<<10, 0)
 	want("/table/day=1", true)
 	want("/table/day=2", true)
-	if h.TakesParts("/table/day=1", PartLeast) {
+	if h.of("/table/day=1", header).parts {
 		t.Error("a small file is taken in parts")
 	}
 
 	for range 10 {
-		h.Note("/table/day=2", size, 64<<10)
-		h.Note("/images/cats", size, size)
+		h.note("/table/day=2", size, 64<<10, 0)
+		h.note("/images/cats", size, size, 0)
 	}
 	want("/images/dogs", false)
 	want("/table/day=3", true)
 
 	for range habitSure {
-		h.Note("/table/day=2", size, size/2)
+		h.note("/table/day=2", size, size/2, 0)
 	}
 	want("/table/day=2", false)
 }

@@ -1,0 +1,271 @@
+package fill
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"goosefs/blockcache"
+)
+
+const mib = 1 << 20
+
+// bench is a scheduler with a real cache and a source of zeros, in simulated time.
+type bench struct {
+	*Scheduler
+	t     *testing.T
+	link  Link
+	delay time.Duration // of each request
+
+	mu            sync.Mutex
+	order         []int64 // the files of the requests
+	running, most int
+	bytes         int64
+}
+
+func simulate(t *testing.T, requests int, test func(*testing.T, *bench)) {
+	synctest.Test(t, func(t *testing.T) {
+		cache, err := blockcache.Open(blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 64 * mib}}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := &bench{t: t, delay: 100 * time.Millisecond}
+		b.Scheduler = New(t.Context(), cache, Options{Range: 2 * mib, Requests: requests, Memory: 256 * mib, Patience: 10 * time.Second})
+		defer cache.Close()
+		defer b.Stop()
+		test(t, b)
+	})
+}
+
+func (b *bench) open(id, length int64) *File {
+	x := &File{Info: blockcache.FileInfo{ID: id, Length: length, BlockSize: 4 * mib}, Opened: b.Clock(), Store: true}
+	x.Cached, _ = b.cache.Acquire(x.Info)
+	x.Origin = func(context.Context, int64) (Origin, error) { return Origin{Link: &b.link, Fetch: b.fetch}, nil }
+	return x
+}
+
+func (b *bench) fetch(ctx context.Context, fl *Flight) error {
+	_, n := fl.Rest()
+	b.mu.Lock()
+	b.running++
+	b.order, b.most, b.bytes = append(b.order, fl.info.ID), max(b.most, b.running), b.bytes+n
+	b.mu.Unlock()
+	time.Sleep(b.delay)
+	b.mu.Lock()
+	b.running--
+	b.mu.Unlock()
+	return fl.Append(ctx, make([]byte, n))
+}
+
+func (b *bench) read(x *File, off, n int64) (hits int64) {
+	for p, end := make([]byte, mib), off+n; off < end; {
+		got, cached, err := b.Read(b.t.Context(), x, p[:min(mib, end-off)], off, end, func() error { return nil })
+		if err != nil {
+			b.t.Error(err)
+			break
+		}
+		off, hits = off+int64(got), hits+cached
+	}
+	return hits
+}
+
+func (b *bench) speculate(x *File, whole bool) int64 {
+	reached, _, err := b.Speculate(b.t.Context(), x, Hint{Ranges: []blockcache.Range{{Len: x.Info.Length}}, Whole: whole})
+	if err != nil {
+		b.t.Error(err)
+	}
+	return reached
+}
+
+func (b *bench) settle() {
+	for synctest.Wait(); b.Flights() > 0; synctest.Wait() {
+		time.Sleep(b.delay)
+	}
+}
+
+func TestPriorities(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, b *bench) {
+		for id, p := range []Priority{Load, Load, Prefetch, Readahead, Demand, Load} {
+			go b.Ensure(t.Context(), b.open(int64(id+1), 1), 0, 1, p)
+			synctest.Wait()
+		}
+		b.read(b.open(6, 1), 0, 1) // is promoted
+		if b.settle(); !slices.Equal(b.order, []int64{1, 5, 6, 4, 3, 2}) {
+			t.Errorf("the order was %v", b.order)
+		}
+	})
+}
+
+func TestSpeculationLeavesRoomForDemand(t *testing.T) {
+	for spare, want := range map[int]int{100: 6, 2: 2, 0: 0} {
+		simulate(t, 16, func(t *testing.T, b *bench) {
+			b.link.Spare = func(Priority, int64) int { return spare }
+			b.speculate(b.open(1, 16*mib), false)
+			began := time.Now()
+			if b.read(b.open(2, 1), 0, 1); time.Since(began) != b.delay {
+				t.Errorf("the read took %v", time.Since(began))
+			}
+			b.Release(1)
+			if b.settle(); b.most != want+1 {
+				t.Errorf("%d requests at once, want %d", b.most, want+1)
+			}
+		})
+	}
+}
+
+func TestSpeculationNeedsRoom(t *testing.T) {
+	simulate(t, 1024, func(t *testing.T, b *bench) {
+		first := b.open(1, 100*mib)
+		if got := []int64{b.speculate(first, false), b.speculate(b.open(2, 100*mib), false), b.speculate(b.open(3, 10*mib), true)}; !slices.Equal(got, []int64{16 * mib, 8 * mib, 0}) {
+			t.Errorf("granted %v", got)
+		}
+		if b.settle(); b.speculate(first, false) != 16*mib {
+			t.Error("a repeated hint is answered otherwise")
+		}
+		if hits := b.read(first, 0, 16*mib); hits != 0 || b.read(first, 0, mib) != mib || b.bytes != 24*mib {
+			t.Errorf("%d bytes of readahead count as hits; %d were fetched", hits, b.bytes)
+		}
+		if got := b.speculate(b.open(3, 10*mib), true); got != 10*mib {
+			t.Errorf("granted %d after the room was used up", got)
+		}
+		if time.Sleep(reservationIdle + time.Second); b.unread.usage(0).total != 0 {
+			t.Error("readers that have left keep their room")
+		}
+	})
+}
+
+func TestReadaheadOutlastsAScan(t *testing.T) {
+	simulate(t, 1024, func(t *testing.T, b *bench) {
+		slow := b.open(1, 8*mib)
+		b.speculate(slow, false)
+		time.Sleep(time.Minute)
+		for id := range int64(24) {
+			x := b.open(2+id, 4*mib)
+			b.read(x, 0, 4*mib)
+			b.settle()
+			b.read(x, 0, 4*mib)
+		}
+		if gaps := slow.Cached.Missing(0, 8*mib); len(gaps) > 0 {
+			t.Errorf("%v were evicted before they were read", gaps)
+		}
+	})
+}
+
+func TestReleaseDropsWhatIsQueued(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, b *bench) {
+		b.speculate(b.open(1, 16*mib), false)
+		b.Release(1)
+		if b.settle(); b.bytes != 2*mib || b.unread.usage(1).total != 0 {
+			t.Errorf("%d bytes were fetched", b.bytes)
+		}
+	})
+}
+
+// While too much waits for the disks, reads go on uncached and nothing is speculated. A load waits for the disk.
+func TestDisksBehind(t *testing.T) {
+	simulate(t, 1024, func(t *testing.T, b *bench) {
+		b.backlog.Add(b.options.Memory)
+		x := b.open(1, 4*mib)
+		if b.read(x, 0, mib); b.cache.CachedBytes(1) != 0 || b.speculate(x, false) > mib {
+			t.Error("bytes were stored or speculated")
+		}
+		if err := b.Ensure(t.Context(), x, 0, 4*mib, Load); err != nil || b.cache.CachedBytes(1) != 4*mib {
+			t.Errorf("%d bytes were loaded, %v", b.cache.CachedBytes(1), err)
+		}
+	})
+}
+
+// A flight of readahead goes no faster than the disk, until a reader waits for it.
+func TestReadaheadTakesLittleMemory(t *testing.T) {
+	simulate(t, 1024, func(t *testing.T, b *bench) {
+		fl := newFlight(b.Scheduler, b.open(1, 2*mib), Origin{Link: &b.link}, blockcache.Range{Len: 2 * mib}) // nothing stores it
+		fl.priority, fl.speculative = Readahead, true
+		go fl.Append(t.Context(), make([]byte, 2*mib))
+		if synctest.Wait(); len(fl.pieces) != unstoredPieces+1 {
+			t.Errorf("%d pieces wait for the disk", len(fl.pieces))
+		}
+		fl.noteStored(pieceSize, true)
+		if fl.enter(want{interest: reading}) || !fl.enter(want{off: mib, interest: reading}) {
+			t.Error("a stored piece is kept, or another is not")
+		}
+		if synctest.Wait(); fl.verified != 2*mib {
+			t.Error("the reader waits for the disk")
+		}
+	})
+}
+
+// A queue that moves is no failure, however long it is. Nor do copies from other workers hold up a source.
+func TestLongQueue(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, b *bench) {
+		near, peers := b.open(2, 1), &Link{Kind: Peer}
+		near.Origin = func(context.Context, int64) (Origin, error) {
+			return Origin{Link: peers, Fetch: func(ctx context.Context, _ *Flight) error { <-ctx.Done(); return ErrStopping }}, nil
+		}
+		b.delay = 4 * time.Second
+		x := b.open(1, 16*mib)
+		if err := errors.Join(b.Start(t.Context(), near, 0, 1), b.Start(t.Context(), x, 0, 16*mib)); err != nil {
+			t.Fatal(err)
+		}
+		b.read(x, 15*mib, mib)
+	})
+}
+
+func TestRestart(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, b *bench) {
+		old := b.open(1, 8*mib)
+		b.speculate(old, false)
+		if err := b.Restart(t.Context(), func() error { return nil }); err != nil || b.Flights() > 0 {
+			t.Fatal(b.Flights(), err)
+		}
+		if err := b.Ensure(t.Context(), old, 0, 8*mib, Load); err != ErrStopping {
+			t.Errorf("a file of the earlier cluster: %v", err)
+		}
+		b.read(b.open(1, 8*mib), 0, 8*mib)
+	})
+}
+
+func TestRangeOf(t *testing.T) {
+	file := blockcache.FileInfo{Length: 100*mib - 3, BlockSize: 64 * mib}
+	for name, c := range map[string]struct {
+		off, end  int64
+		rangeless bool
+		want      [2]int64
+	}{
+		"a byte":            {chunk + 5, chunk + 6, false, [2]int64{chunk, 2 * chunk}},
+		"across a multiple": {7 * mib, 9 * mib, false, [2]int64{7 * mib, 9 * mib}},
+		"long":              {7 * mib, 30 * mib, false, [2]int64{7 * mib, 8 * mib}},
+		"across a block":    {63 * mib, 65 * mib, false, [2]int64{63 * mib, 64 * mib}},
+		"the end":           {99 * mib, 100*mib - 3, false, [2]int64{99 * mib, 100*mib - 3}},
+		"without ranges":    {0, 1, true, [2]int64{0, 64 * mib}},
+	} {
+		if off, end := rangeOf(want{off: c.off, end: c.end, size: 8 * mib}, file, c.rangeless); [2]int64{off, end} != c.want {
+			t.Errorf("%s: %d to %d", name, off, end)
+		}
+	}
+}
+
+// A link carries so many requests a second, each of which takes a second.
+func TestWidthFollowsTheThroughput(t *testing.T) {
+	for _, carries := range []int{4, 40, 150, 1000} {
+		var w width
+		now, need := sample{at: time.Unix(1, 0)}, min(max(carries, minWidth), 384)
+		for i := range 20_000 {
+			now.at, now.received = now.at.Add(time.Second/time.Duration(min(w.limit(), carries))), now.received+mib
+			if w.observe(now, true, 384); i > 2000 && (w.limit() < need/2 || w.limit() > 4*need) {
+				t.Fatalf("%d requests on a link that carries %d", w.limit(), carries)
+			}
+		}
+		before := w.limit()
+		for range 10 {
+			now.refusals++
+			w.observe(now, false, 384)
+		}
+		if w.limit() != before/2 {
+			t.Errorf("a burst of refusals took the width from %d to %d", before, w.limit())
+		}
+	}
+}

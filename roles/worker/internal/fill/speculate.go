@@ -1,0 +1,162 @@
+package fill
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"goosefs/blockcache"
+)
+
+// reservationIdle ends the reservation of a reader that has left without a word.
+const reservationIdle = 5 * time.Minute
+
+// Hint names ranges of a file that a reader is expected to want.
+type Hint struct {
+	Ranges   []blockcache.Range // in order
+	Position int64              // of a sequential reader
+	Whole    bool               // instead, the reader is expected to take all of the file, in any order
+}
+
+// Speculate queues as much of a hint as can stay in the cache until it is read. It returns the offset up to which the ranges are cached
+// or on their way, and whether the file has a reservation, which [Scheduler.Release] ends.
+func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int64, reserved bool, err error) {
+	last := h.Ranges[len(h.Ranges)-1]
+	reached = last.Off + last.Len
+	allowed := allowance(s.unread.usage(x.Info.ID), s.cache.UnreadRoom(), x.Info.Length, h.Whole)
+	if s.Refusing() {
+		allowed = 0
+	}
+	w := want{position: h.Position, size: sizeFor(reached-h.Position, s.options.Range), priority: Readahead, interest: speculating}
+	if h.Whole {
+		w.priority = Prefetch
+	}
+	w.size = sizeFor(rangesPerWindow*allowed, w.size)
+	if reached < x.Info.Length && reached-h.Position > 2*w.size {
+		reached -= reached % w.size
+	}
+	w.admit = func(r blockcache.Range, origin Origin) bool {
+		if r.Len > allowed || origin.Rangeless && r.Off-h.Position >= r.Len { // each further request would send all before it again
+			reached = r.Off
+			return false
+		}
+		allowed -= r.Len
+		return true
+	}
+	for _, r := range h.Ranges {
+		before := allowed
+		w.off, w.end = r.Off, min(r.Off+r.Len, reached)
+		_, err = s.joinAll(ctx, x, w)
+		if allowed < before {
+			s.unread.add(s, x.Info, before-allowed)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return reached, s.unread.usage(x.Info.ID).own > 0, err
+}
+
+// usage is what the reservations take, as seen by one file.
+type usage struct {
+	own, total int64 // bytes
+	others     int64 // files
+}
+
+// allowance decides how many more bytes of a file may be speculated. Sequential readers share room equally. A file that is read in any
+// order has to fit whole. All together get twice room.
+func allowance(u usage, room, length int64, whole bool) int64 {
+	free := 2*room - u.total
+	switch {
+	case !whole:
+		return max(0, min(free, room/(u.others+1)-u.own))
+	case length-u.own <= free:
+		return length
+	}
+	return 0
+}
+
+// Consume notes that a reader got n bytes of a file, and returns how many of them were fetched ahead of it.
+func (s *Scheduler) Consume(file, n int64) int64 { return s.unread.take(file, n) }
+
+// Release ends the reservation of a file whose reader has left, and drops its speculation that has not started.
+func (s *Scheduler) Release(file int64) {
+	s.unread.take(file, s.unread.usage(file).own)
+	s.mu.Lock()
+	flights := slices.Clone(s.flights[file])
+	s.mu.Unlock()
+	for _, fl := range flights {
+		if !fl.started.Load() {
+			s.leave(fl, speculating)
+		}
+	}
+}
+
+// reservations count the speculated bytes of each file that no reader has taken yet. The cache evicts those last.
+type reservations struct {
+	mu    sync.Mutex
+	files map[int64]*reservation
+	total int64
+}
+
+type reservation struct {
+	bytes  int64
+	cached *blockcache.File
+	idle   *time.Timer
+}
+
+func (r *reservations) usage(file int64) usage {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if one := r.files[file]; one != nil {
+		return usage{one.bytes, r.total, int64(len(r.files)) - 1}
+	}
+	return usage{0, r.total, int64(len(r.files))}
+}
+
+func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.files[file.ID] == nil {
+		cached, err := s.cache.Acquire(file)
+		if err != nil {
+			return // its flights fail to store for the same reason
+		}
+		if r.files == nil {
+			r.files = make(map[int64]*reservation)
+		}
+		r.files[file.ID] = &reservation{cached: cached, idle: time.AfterFunc(reservationIdle, func() { s.Release(file.ID) })}
+	}
+	r.files[file.ID].bytes += n
+	r.total += n
+}
+
+func (r *reservations) take(file, n int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.takeLocked(file, n)
+}
+
+func (r *reservations) takeLocked(file, n int64) int64 {
+	one := r.files[file]
+	if one == nil {
+		return 0
+	}
+	n = min(n, one.bytes)
+	one.idle.Reset(reservationIdle)
+	if one.bytes, r.total = one.bytes-n, r.total-n; one.bytes == 0 {
+		one.idle.Stop()
+		one.cached.Release()
+		delete(r.files, file)
+	}
+	return n
+}
+
+func (r *reservations) clear() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for file, one := range r.files {
+		r.takeLocked(file, one.bytes)
+	}
+}

@@ -116,6 +116,19 @@ type patternFile struct {
 	err             error
 }
 
+// open opens and maps the file for as long as read runs.
+func (f *patternFile) open(path string, read func(*patternFile)) (err error) {
+	if f.file, err = os.Open(path); err != nil {
+		return err
+	}
+	defer f.file.Close()
+	if f.mapping, err = unix.Mmap(int(f.file.Fd()), 0, int(f.size), unix.PROT_READ, unix.MAP_SHARED); err != nil {
+		return err
+	}
+	read(f)
+	return errors.Join(f.err, unix.Munmap(f.mapping))
+}
+
 func (f *patternFile) read(off, n int64, mapped bool) {
 	if int64(len(f.buffer)) < n {
 		f.buffer = make([]byte, n)
@@ -181,17 +194,8 @@ func (p accessPattern) run(t *testing.T, local bool) {
 		fmt.Sprint("-Dgoosefs.user.short.circuit.enabled=", local), "s3://"+datasetBucket+"/", dir)
 	listFiles(t, dir, "data")
 	open := func(name string, reader int, read func(*patternFile)) error {
-		file, err := os.Open(dir + "/" + name)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		f := &patternFile{span: files[name], pattern: b.pattern, reader: reader, readers: p.readers, random: rand.New(rand.NewPCG(1, uint64(reader))), file: file}
-		if f.mapping, err = unix.Mmap(int(file.Fd()), 0, int(f.size), unix.PROT_READ, unix.MAP_SHARED); err != nil {
-			return err
-		}
-		read(f)
-		return errors.Join(f.err, unix.Munmap(f.mapping))
+		f := &patternFile{span: files[name], pattern: b.pattern, reader: reader, readers: p.readers, random: rand.New(rand.NewPCG(1, uint64(reader)))}
+		return f.open(dir+"/"+name, read)
 	}
 	readHot := func(f *patternFile) {
 		f.err = unix.Fadvise(int(f.file.Fd()), 0, 0, unix.FADV_DONTNEED)

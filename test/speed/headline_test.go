@@ -17,6 +17,7 @@ import (
 // The columns that several tables share.
 const (
 	goosefsRemote    = "goosefs, remote"
+	goosefsWritable  = "goosefs, `-o rw`"
 	localDisk        = "local disk"
 	juicefsWriteBack = "JuiceFS, write-back"
 )

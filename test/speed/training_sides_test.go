@@ -46,7 +46,7 @@ func (s settings) trainingSides(t *testing.T, b *distantBucket, files map[string
 			return func(*testing.T) served { return served{dir: dir} }
 		}},
 		{"goosefs", asItIs(mount())},
-		{"goosefs, `-o rw`", asItIs(mount("-o", "rw"))},
+		{goosefsWritable, asItIs(mount("-o", "rw"))},
 		{goosefsRemote, asItIs(func(t *testing.T) served {
 			c := startCluster(t, s.program, source)
 			c.worker(t, "worker", "owner")

@@ -11,10 +11,11 @@ import (
 // or while something of it is on disk and it is not dormant.
 type entry struct {
 	info      FileInfo
-	share     atomic.Pointer[share] // nil: it is in none
-	assigned  atomic.Bool           // see [Cache.Unassigned]
-	verifyAll atomic.Bool           // see [Cache.CheckShared]
-	wanted    atomic.Int32          // handles on which [File.Want] was called
+	share     atomic.Pointer[share]     // nil: it is in none
+	assigned  atomic.Bool               // see [Cache.Unassigned]
+	verifyAll atomic.Bool               // see [Cache.CheckShared]
+	wanted    atomic.Int32              // handles on which [File.Want] was called
+	awaited   atomic.Pointer[[]awaited] // replaced under mu, never changed
 
 	// names is held while the file's pair on disk is made, opened, punched or
 	// unlinked, so that a pair never meets the names of its predecessor.

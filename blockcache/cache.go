@@ -142,6 +142,9 @@ func (f *File) Release() {
 	if f.released.Swap(true) {
 		return
 	}
+	if f.entry.awaited.Load() != nil {
+		f.Await(0, 0)
+	}
 	if f.wants.Load() {
 		f.entry.wanted.Add(-1)
 	}

@@ -309,7 +309,7 @@ func (d *dir) candidatesLocked() iter.Seq[candidate] {
 			if d.adaptive != nil {
 				c.age = d.adaptive.past.now() - b.last
 			}
-			c.busy = c.busy && class != keptClass
+			c.busy = c.busy && class != keptClass || c.awaited
 			unspared -= b.bytes()
 			if !yield(c) {
 				return
@@ -329,6 +329,7 @@ func (d *dir) candidateLocked(r *row) candidate {
 	}
 	c.index, c.bytes, c.inUse = k.index, k.charge.Load(), k.inUse()
 	c.busy = !k.isPinned() && !k.near.Load() && d.busyLocked(r, k.use, c.inUse)
+	c.awaited = !k.isPinned() && !k.near.Load() && k.awaitedLocked()
 	if !r.is(rowPacked) {
 		c.block = k
 	}

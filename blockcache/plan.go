@@ -33,6 +33,7 @@ type candidate struct {
 	age         uint64 // by the clock of the adaptive policy
 	inUse       bool   // it cannot be evicted now
 	busy        bool   // it is being read, and can go in a moment
+	awaited     bool   // busy, too: see [File.Await]
 	spared      bool   // it is expected to be read again
 	block       *block // for the executor; nil for a packed file, see [Cache.withBlock]
 	dir         *dir
@@ -121,13 +122,13 @@ func plan(tiers []tierState) []candidate {
 }
 
 // planRoom chooses the victims that make room for need more bytes in one
-// directory, or none if that cannot be. Busy blocks go last.
+// directory, or none if that cannot be. Busy blocks go late, and awaited ones last.
 func planRoom(d dirState, need int64) []candidate {
 	need -= d.limit - d.used
 	var victims []candidate
-	for _, busy := range []bool{false, true} {
+	for _, turn := range []candidate{{}, {busy: true}, {busy: true, awaited: true}} {
 		for _, c := range d.cold {
-			if need > 0 && !c.inUse && c.busy == busy {
+			if need > 0 && !c.inUse && c.busy == turn.busy && c.awaited == turn.awaited {
 				need -= c.bytes
 				victims = append(victims, c)
 			}

@@ -196,9 +196,11 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 			if n = min(n, at.n); n < at.n {
 				n -= (at.off + n) % size
 			}
-			missed.note(at.Cached.Missing(at.off, n), at.off+n)
-			if err := s.fills.Start(ctx, &at.File, at.off, n); err != nil {
-				return err
+			gaps := at.Cached.Missing(at.off, n)
+			if missed.note(gaps, at.off+n); len(gaps) > 0 {
+				if err := s.fills.Start(ctx, &at.File, at.off, n); err != nil {
+					return err
+				}
 			}
 			next = sent + size/2
 		}

@@ -140,17 +140,20 @@ func TestSpeculationNeedsRoom(t *testing.T) {
 
 func TestReadaheadOutlastsAScan(t *testing.T) {
 	simulate(t, 1024, func(t *testing.T, b *bench) {
-		slow := b.open(1, 8*mib)
-		b.speculate(slow, false)
-		time.Sleep(time.Minute)
-		for id := range int64(24) {
-			x := b.open(2+id, 4*mib)
-			b.read(x, 0, 4*mib)
-			b.settle()
-			b.read(x, 0, 4*mib)
+		slow, left := b.open(1, 8*mib), b.open(2, 4*mib)
+		scan := func(from, to int64) {
+			for id := from; id < to; id++ {
+				b.read(b.open(id, 4*mib), 0, 4*mib)
+				time.Sleep(time.Second)
+			}
 		}
-		if gaps := slow.Cached.Missing(0, 8*mib); len(gaps) > 0 {
-			t.Errorf("%v were evicted before they were read", gaps)
+		scan(10, 30)
+		b.speculate(slow, false)
+		b.speculate(left, false)
+		b.settle()
+		b.Release(2)
+		if scan(30, 50); b.cache.CachedBytes(1) != 8*mib || b.cache.CachedBytes(2) != 0 {
+			t.Errorf("%d bytes are left for a slow reader, and %d for one that has left", b.cache.CachedBytes(1), b.cache.CachedBytes(2))
 		}
 	})
 }

@@ -75,6 +75,7 @@ func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, 
 // Start queues the missing bytes of a range that the caller is about to read.
 func (s *Scheduler) Start(ctx context.Context, x *File, off, n int64) error {
 	w := want{off: off, end: off + n, position: off, size: s.options.Range, interest: expecting}
+	x.Cached.Await(off, n)
 	_, err := s.joinAll(ctx, x, w)
 	return err
 }

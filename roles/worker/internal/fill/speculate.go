@@ -24,7 +24,11 @@ type Hint struct {
 func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int64, reserved bool, err error) {
 	last := h.Ranges[len(h.Ranges)-1]
 	reached = last.Off + last.Len
-	allowed := allowance(s.unread.usage(x.Info.ID), s.cache.UnreadRoom(), x.Info.Length, h.Whole)
+	behind := h.Position % x.Info.BlockSize // the cache evicts whole blocks, so what was read of this one stays with the readahead
+	for _, gap := range x.Cached.Missing(h.Position-behind, behind) {
+		behind -= gap.Len
+	}
+	allowed := allowance(s.unread.usage(x.Info.ID), s.cache.UnreadRoom(), behind, x.Info.Length, h.Whole)
 	if s.Refusing() {
 		allowed = 0
 	}
@@ -55,7 +59,7 @@ func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int
 			break
 		}
 	}
-	return reached, s.unread.usage(x.Info.ID).own > 0, err
+	return reached, s.unread.await(x.Info.ID, h.Position, last.Off+last.Len), err
 }
 
 // usage is what the reservations take, as seen by one file.
@@ -64,13 +68,13 @@ type usage struct {
 	others     int64 // files
 }
 
-// allowance decides how many more bytes of a file may be speculated. Sequential readers share room equally. A file that is read in any
-// order has to fit whole. All together get twice room.
-func allowance(u usage, room, length int64, whole bool) int64 {
-	free := 2*room - u.total
+// allowance decides how many more bytes of a file may be speculated. Sequential readers share room equally, and get as much again for the
+// bytes behind them. A file that is read in any order has to fit whole. All together get twice room.
+func allowance(u usage, room, behind, length int64, whole bool) int64 {
+	free, share := 2*room-u.total, room/(u.others+1)
 	switch {
 	case !whole:
-		return max(0, min(free, room/(u.others+1)-u.own))
+		return max(0, min(free, share-u.own, 2*share-behind-u.own))
 	case length-u.own <= free:
 		return length
 	}
@@ -130,6 +134,17 @@ func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, n int64) {
 	}
 	r.files[file.ID].bytes += n
 	r.total += n
+}
+
+// await has the cache keep the unread bytes of a range, and reports whether the file has a reservation.
+func (r *reservations) await(file, off, end int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	one := r.files[file]
+	if one != nil {
+		one.cached.Await(off, end-off)
+	}
+	return one != nil
 }
 
 func (r *reservations) take(file, n int64) int64 {

@@ -130,7 +130,7 @@ unit:
 
 # The race detector takes five times as long, so race runs only tests in which goroutines share state: the short tests of RACE_PACKAGES,
 # without those that have one goroutine, and chosen tests of masters and mounts. make race RACE=./... runs all short tests of some packages.
-RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./roles/proxy ./metastore \
+RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./client/internal/... ./roles/worker/internal/... ./roles/proxy ./metastore \
 	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
 	./ufs/internal/keys ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
 RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
@@ -280,7 +280,7 @@ bench-listing: build
 
 # microbench times what is done for each read, 10 times or COUNT=5, for bin/benchstat: see docs/performance.md.
 microbench:
-	@$(GO) test -run '^$$' -bench '^Benchmark(Frame|Window|Checksum|ReadAt|Touch)$$' -benchtime 0.2s -count $(or $(COUNT),10) ./blockcache ./client ./roles/worker
+	@$(GO) test -run '^$$' -bench '^Benchmark(Frame|Window|Checksum|ReadAt|Touch)$$' -benchtime 0.2s -count $(or $(COUNT),10) ./blockcache ./client/... ./roles/worker
 
 tools:
 	@mkdir -p $(TOOLS)

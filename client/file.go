@@ -73,8 +73,9 @@ func (x *File) Info() Info { return x.info }
 // Close ends what is being fetched. Reads that run, and those that follow, fail with EBADF.
 func (x *File) Close() error {
 	x.cancel()
-	x.sendLastHints(x.reader.Close())
+	complete := x.reader.Close() && x.readOnce // only a mount opens files directly
 	x.shortCircuit.close()
+	x.sendLastHints(complete)
 	x.parts.close()
 	return nil
 }

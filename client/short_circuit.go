@@ -186,7 +186,7 @@ func (l *shortCircuit) dropLocked(at string) {
 func (l *shortCircuit) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.closed = true
+	l.mu.closed, l.mu.refused = true, nil
 	for at := range l.mu.files {
 		l.dropLocked(at)
 	}

@@ -210,8 +210,7 @@ func statsOnSignal(log *slog.Logger, stats func() fuse.Stats) (stop func()) {
 }
 
 const (
-	spaceProperty  = "goosefs.fuse.statfs.source"
-	noOpenProperty = "goosefs.fuse.no.open.after.files"
+	spaceProperty = "goosefs.fuse.statfs.source"
 )
 
 // mountOptions are the configured options. Those in raw, from the command line, take precedence.
@@ -227,7 +226,6 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		Prefetch:      c.Bool("goosefs.fuse.prefetch.enabled"),
 		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),
 		NoOpen:        c.Bool("goosefs.fuse.no.open.enabled"),
-		NoOpenAfter:   c.Int(noOpenProperty),
 		WriteType:     configuredWrites(c),
 		DraftDir:      c.String("goosefs.fuse.drafts.folder"),
 		Space:         c.String(spaceProperty),

@@ -60,7 +60,7 @@ func (s hintService) Hint(ctx context.Context, req *clusterpb.ReadHint) (*cluste
 // complete starts to fetch the rest of a file whose reader has left, so that programs on this host can open it directly.
 func (w *Worker) complete(ctx context.Context, id int64) error {
 	w.fills.Release(id)
-	if len(w.writtenBlocks.of(id)) > 0 {
+	if _, whole := w.oneBlock(id); whole {
 		return nil
 	}
 	x, err := w.fills.open(ctx, id, true)

@@ -194,7 +194,8 @@ func (p accessPattern) run(t *testing.T, local bool) {
 	b.export(t)
 	dir, cache := mountPoint(t)
 	serve(t, mountedAt(dir), program.Path(t, ""), "mount", "--foreground", "--cache", cache, "--size", fmt.Sprint(p.cache),
-		fmt.Sprint("-Dgoosefs.user.short.circuit.enabled=", local), "s3://"+datasetBucket+"/", dir)
+		fmt.Sprint("-Dgoosefs.user.short.circuit.enabled=", local), "-Dgoosefs.fuse.umount.timeout=1s", // the namespace of another test may keep the mount
+		"s3://"+datasetBucket+"/", dir)
 	listFiles(t, dir, "data")
 	open := func(name string, reader int, read func(*patternFile)) error {
 		f := &patternFile{span: files[name], pattern: b.pattern, reader: reader, readers: p.readers, random: rand.New(rand.NewPCG(1, uint64(reader)))}

@@ -76,6 +76,14 @@ func (r *Reader) findLocked(off int64) int {
 	return sort.Search(len(r.pages), func(i int) bool { return r.pages[i].end > off })
 }
 
+// bufferedLocked returns how far the buffer reaches from off on. A worker may have evicted those bytes, and must not fetch them again.
+func (r *Reader) bufferedLocked(off int64) int64 {
+	for i := r.findLocked(off); i < len(r.pages) && r.pages[i].off <= off; i++ {
+		off = r.pages[i].end
+	}
+	return off
+}
+
 // hold returns the page that has off, which the caller releases, or else the distance to the next one.
 func (r *Reader) hold(off int64) (pg *page, gap int64) {
 	r.mu.Lock()

@@ -74,13 +74,13 @@ func (g *Group) Open(ctx context.Context, file File, source Source) *Reader {
 	return r
 }
 
-// Close waits for the reader's calls, whose context has ended. It reports whether so much was read in sequence, though not all, that the
+// Close waits for the reader's calls, whose context has ended. It reports whether so much was read in sequence that the
 // next reader is expected to take the whole file.
 func (r *Reader) Close() (complete bool) {
 	r.mu.Lock()
 	if p := &r.pattern; !r.closed {
 		r.group.habits.note(r.file.Dir, p.length, p.bytes, p.fromStart)
-		complete = p.length > smallFile && p.length/4 <= p.fromStart && p.fromStart < p.length && r.local.Load() && !r.group.NoWhole
+		complete = p.length > smallFile && p.length/4 <= p.fromStart && !r.group.NoWhole
 	}
 	r.closed = true
 	r.mu.Unlock()
@@ -138,7 +138,7 @@ func (r *Reader) note(off, n int64) plan {
 		return next
 	}
 	if current.hint.asked > 0 || ahead >= minHint && (ahead > next.buffer || !current.expected()) {
-		r.hintLocked(&current.hint, current.end, current.end+ahead, false)
+		r.hintLocked(&current.hint, r.bufferedLocked(current.end), current.end+ahead, false)
 		next.hinted = !current.hint.refused
 	}
 	if earned := p.whole(); earned > 0 && !r.group.NoWhole {

@@ -207,13 +207,13 @@ func TestDropSparesWaitingReads(t *testing.T) {
 
 func TestWhoCompletesAFile(t *testing.T) {
 	for _, c := range []struct {
-		local, off, want bool
-		read             int64
-	}{{true, false, true, 4 * mib}, {true, false, false, 3 * mib}, {true, false, false, 16 * mib}, {false, false, false, 4 * mib}, {true, true, false, 4 * mib}} {
+		off, want bool
+		read      int64
+	}{{false, true, 4 * mib}, {false, false, 3 * mib}, {true, false, 4 * mib}} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
 			g.NoWhole = c.off
-			r := open(t, g, 16*mib, &workers{local: c.local})
+			r := open(t, g, 16*mib, &workers{})
 			if read(t, r, 0, c.read, mib); r.Close() != c.want {
 				t.Errorf("%+v", c)
 			}

@@ -1,6 +1,9 @@
 package draft
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -24,6 +27,24 @@ func (x *Files) openData(number int64) (*os.File, error) {
 		return os.OpenFile(x.nameOf(number), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	return openUnnamed(x.opts.Dir)
+}
+
+// CheckDir makes the folder of [Options.Dir], and returns an error if nothing can be written there.
+func CheckDir(dir string) error {
+	dir = cmp.Or(dir, os.TempDir())
+	var data *os.File
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		data, err = openUnnamed(dir)
+	}
+	if err == nil {
+		_, err = data.Write([]byte{0})
+		err = errors.Join(err, data.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("a writable mount cannot keep its drafts in %s: %w; name another folder by goosefs.fuse.drafts.folder or TMPDIR", dir, err)
+	}
+	return nil
 }
 
 func openUnnamed(dir string) (*os.File, error) {

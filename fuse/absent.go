@@ -45,7 +45,7 @@ func (n node) knownAbsent(name string) bool {
 	a.mu.Lock()
 	last, known := a.names[dirEntry{n.id, name}]
 	a.mu.Unlock()
-	if !known || time.Since(last.learned) >= n.m.opts.NegativeTimeout || !n.confirms(last.asked) {
+	if !known || time.Since(last.learned) >= min(n.m.opts.NegativeTimeout, n.m.nameTimeout()) || !n.confirms(last.asked) {
 		return false
 	}
 	_, has := n.m.nodes.child(n.id, name)

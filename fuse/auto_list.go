@@ -79,7 +79,7 @@ func (a *autoLists) ended(dir uint64, kept bool) {
 
 // missed notes that a name of the directory was asked for.
 func (n node) missed() {
-	if !n.m.trust.confirmed(n.m.trust.now()) {
+	if !n.m.trust.confirmed(n.m.trust.now()) || n.m.nameTimeout() == 0 {
 		return // nothing would be kept
 	}
 	had := 0

@@ -14,6 +14,7 @@ import (
 	"goosefs/client"
 	"goosefs/fuse/mountinfo"
 	"goosefs/fuse/servers"
+	"goosefs/internal/kernel"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -44,6 +45,9 @@ func Attach(ctx context.Context, tree Tree, mountpoint string, o Options) (*Conn
 		}
 	}
 	o.ReadOnly = o.ReadOnly || onlyRead(ctx, tree, o.Root)
+	if err := checkDrafts(tree, o); err != nil {
+		return nil, err
+	}
 	kept, err := newKept()
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: at.point, Err: err}
@@ -84,19 +88,21 @@ func (c *Connection) Alive() bool {
 	at, ok, mountErr := mountinfo.At(c.Point)
 	dev := recordedDevice(c.Kept)
 	shown := mountErr == nil && ok && at.Type == Type && (dev == "" || dev == at.Dev)
-	return shown && err == nil && poll[0].Revents&(unix.POLLERR|unix.POLLHUP) == 0
+	return shown && (err == nil || err == unix.EINTR) && poll[0].Revents&(unix.POLLERR|unix.POLLHUP) == 0
 }
 
-// CanOutlive says whether the kernel lets a mount outlive the process that serves it: before Linux 6.9 it does not send again what
+// CanOutlive reports whether the kernel lets a mount outlive the process that serves it: before Linux 6.9 it does not send again what
 // that process had read.
-func CanOutlive() bool {
-	var name unix.Utsname
-	var major, minor int
-	if unix.Uname(&name) != nil {
-		return false
+func CanOutlive() bool { return kernel.Probe()[kernel.Resend] }
+
+// Resumable reports whether another process can serve the connection: the kernel has offered that, or none has begun to.
+func (c *Connection) Resumable() bool {
+	k, err := mapKept(c.Kept)
+	if err != nil {
+		return true // the next process reports what is wrong
 	}
-	n, _ := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	return n == 2 && (major > 6 || major == 6 && minor >= 9)
+	defer k.unmap()
+	return len(k.offer()) == 0 || k.offer().Has(kernel.Resend)
 }
 
 // Serve serves a mount, whether or not another process has served it. It must be alone.
@@ -109,7 +115,10 @@ func Serve(ctx context.Context, tree Tree, c *Connection, o Options) (*Mounted, 
 	if err != nil {
 		return nil, err
 	}
-	m.outlives = true
+	if err := m.readOffer(int(c.Device.Fd())); err != nil {
+		return nil, err
+	}
+	m.outlives = m.kept.offer().Has(kernel.Resend)
 	if err := m.view().takeOver(ctx); err != nil {
 		return nil, err
 	}
@@ -146,26 +155,40 @@ func helperOf(uid int) string {
 	return findHelper()
 }
 
+// offer returns the kernel's first request; it is empty until a process has read that.
+func (k *kept) offer() kernel.Init { return k.init[:k.initLen.Load()] }
+
+// readOffer learns the abilities of the kernel, and adapts the options to them.
+func (m *Mounted) readOffer(connection int) error {
+	if len(m.kept.offer()) == 0 {
+		resend(connection) // a process may have read it and died before it was kept
+		offer, err := kernel.ReadInit(connection)
+		if err != nil {
+			return &fs.PathError{Op: "mount", Path: m.at.point, Err: fmt.Errorf("the kernel does not begin: %w", err)}
+		}
+		m.kept.initLen.Store(uint32(copy(m.kept.init[:], offer)))
+	}
+	if m.opts.DirectIO && !m.kept.offer().Has(kernel.DirectMmap) {
+		m.log.Info("ignoring the option direct_io: with it, this kernel cannot map files")
+		if m.opts.DirectIO = false; m.opts.MaxReadAhead < 0 { // which would now mean one request for each page
+			m.opts.MaxReadAhead = maxRequest
+		}
+	}
+	return nil
+}
+
 // connect starts go-fuse's server on the connection of a mount.
 //
 // go-fuse reads the kernel's first request from a descriptor, answers it, and tells the file system before it reads on. The
 // kernel sends that request once for all processes. So the descriptor is a socket at first, in which the request lies. When go-fuse
 // has answered, the connection takes its place.
 func (k *kept) connect(raw gofuse.RawFileSystem, connection int, o *gofuse.MountOptions) (*gofuse.Server, error) {
-	if k.initLen.Load() == 0 {
-		resend(connection) // a process may have read it and died before it was kept
-		n, err := unix.Read(connection, k.init[:])
-		if err != nil {
-			return nil, fmt.Errorf("the kernel does not begin: %w", err)
-		}
-		k.initLen.Store(uint32(n))
-	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(pair[1])
-	if _, err := unix.Write(pair[1], k.init[:k.initLen.Load()]); err != nil {
+	if _, err := unix.Write(pair[1], k.offer()); err != nil {
 		return nil, errors.Join(err, unix.Close(pair[0]))
 	}
 	s := &standIn{RawFileSystem: raw, kept: k, connection: connection, pair: pair}

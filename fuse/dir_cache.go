@@ -52,7 +52,7 @@ func (c *dirCache) find(at string, ino uint64) *cachedDir {
 
 // cachedListing is what the directory cache has of a directory, if it may be believed.
 // The kernel is told only what has half of its time left.
-func (n node) cachedListing() *cachedDir { return n.listingWithin(n.m.opts.AttrTimeout / 2) }
+func (n node) cachedListing() *cachedDir { return n.listingWithin(n.m.nameTimeout() / 2) }
 
 // listingWithin is the confirmed listing of a directory, if it is younger than an age.
 func (n node) listingWithin(age time.Duration) *cachedDir {

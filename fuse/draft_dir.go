@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"goosefs/draft"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -26,9 +28,27 @@ func (m *view) draftDirName() (name, ofMount string, err error) {
 	return fmt.Sprint(ofMount, "-", m.inodes.history), ofMount, nil
 }
 
+// checkDrafts refuses a writable mount that could not hold what is written. Without a tree, the server runs elsewhere.
+func checkDrafts(tree Tree, o Options) error {
+	if tree == nil || o.ReadOnly {
+		return nil
+	}
+	return draft.CheckDir(o.DraftDir)
+}
+
+// draftDir returns the path of a folder of drafts. An earlier process of the mount may have had it in TMPDIR.
+func (m *view) draftDir(name string) string {
+	var st unix.Stat_t
+	earlier := filepath.Join(os.TempDir(), name)
+	if m.opts.DraftDir == "" || unix.Lstat(earlier, &st) == nil && int(st.Uid) == os.Geteuid() {
+		return earlier
+	}
+	return filepath.Join(m.opts.DraftDir, name)
+}
+
 // resumeDrafts has the view's drafts outlive this process, and goes on with those of an earlier one.
 func (m *view) resumeDrafts() {
-	if m.changes == nil {
+	if m.changes == nil || !m.outlives {
 		return
 	}
 	known := make(map[int64]bool)
@@ -37,7 +57,7 @@ func (m *view) resumeDrafts() {
 	}
 	name, _, err := m.draftDirName()
 	if err == nil {
-		err = m.changes.files.Resume(filepath.Join(cmp.Or(m.opts.DraftDir, os.TempDir()), name), known)
+		err = m.changes.files.Resume(m.draftDir(name), known)
 	}
 	if err != nil {
 		m.log.Error("files that are being written end with this process", "at", m.at.point, "err", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/kernel"
 )
 
 // A node is a file, whatever its name and version are. What others do to a file that is open here, or to a directory, is followed: the
@@ -129,6 +130,9 @@ func (n node) moveTo(ctx context.Context, info client.Info) {
 		next := dir.child(name, above)
 		m.nodes.place(dir.id, name, next.id, syscall.S_IFDIR)
 		dir = next
+	}
+	if !info.Dir && !m.kept.offer().Has(kernel.ExpireOnly) {
+		m.invalidator.placed.Store(dirEntry{dir.id, path.Base(info.Path)}, true)
 	}
 	m.nodes.place(dir.id, path.Base(info.Path), n.id, 0)
 }

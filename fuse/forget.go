@@ -70,7 +70,7 @@ func (m *view) excessDrafts() (nodes []uint64) {
 }
 
 // askToForget has the kernel drop nodes that nobody uses. Before Linux 6.18 it can only be told to drop names, which would remove the
-// working directory of running programs. So directories stay then.
+// working directory of running programs. So directories and open files stay then.
 func (m *view) askToForget(nodes []uint64) {
 	dirs := make(map[uint64]bool)
 	for _, node := range nodes {
@@ -87,7 +87,7 @@ func (m *view) askToForget(nodes []uint64) {
 		return
 	}
 	for _, node := range nodes {
-		if known, _ := m.nodes.get(node); known.dir != 0 && known.kind != syscall.S_IFDIR {
+		if known, _ := m.nodes.get(node); known.dir != 0 && known.kind != syscall.S_IFDIR && m.openNodes.find(node) == nil {
 			m.notifier.drop(known.dir, known.name)
 		}
 	}

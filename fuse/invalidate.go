@@ -3,6 +3,7 @@ package fuse
 import (
 	"path"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -17,10 +18,14 @@ type invalidator struct {
 	m            *view
 	nodes, names *stage
 	expiries     *expiries
+
+	// See verify_names.go.
+	doubts *stage
+	placed sync.Map // of dirEntry: a file has been moved there, and the kernel may know another one by the name
 }
 
 func newInvalidator(m *view) *invalidator {
-	return &invalidator{m: m, nodes: newStage(), names: newStage(), expiries: newExpiries(func(dir uint64, name string) { m.notifier.expire(dir, name) })}
+	return &invalidator{m: m, nodes: newStage(), names: newStage(), doubts: newStage(), expiries: newExpiries(m.expire)}
 }
 
 // changed is what Watch calls.

@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"goosefs/internal/history"
+	"goosefs/internal/kernel"
 
 	"golang.org/x/sys/unix"
 )
@@ -95,6 +96,9 @@ func (k *kept) carriedOut(request uint64) bool {
 
 // newKept makes the shared memory of a mount.
 func newKept() (*os.File, error) {
+	if err := kernel.CheckMountLimits(256); err != nil {
+		return nil, err
+	}
 	fd, err := unix.MemfdCreate("goosefs-mount", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("no shared memory: %w", err)

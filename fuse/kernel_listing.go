@@ -61,7 +61,7 @@ func (n node) beginListing() (flags uint32) {
 	defer n.m.listings.mu.Unlock()
 	l := n.m.listings.ofLocked(n.id)
 	confirmed := !l.partly && l.asked >= forgotten && n.m.trust.confirmed(l.asked)
-	if !n.m.trust.confirmed(now) || last == nil || !pushed(last.info) || !l.usable(confirmed, time.Since(l.began), n.m.opts.AttrTimeout) {
+	if !n.m.trust.confirmed(now) || last == nil || !pushed(last.info) || !l.usable(confirmed, time.Since(l.began), n.m.nameTimeout()) {
 		// The kernel drops what it keeps, as it is told now, but not what may still come from other handles.
 		if l.filling == 0 {
 			*l = kernelListing{}

@@ -93,11 +93,19 @@ func (n node) awaitsAdoption(name string) bool {
 	return ok && known.kind == syscall.S_IFDIR && n.m.inodes.number(known.node) == 0
 }
 
+// nameTimeout is how long the mount believes names and listings. A writable one without an entry timeout asks for each of them.
+func (m *view) nameTimeout() time.Duration {
+	if m.opts.Writable && m.opts.EntryTimeout == 0 {
+		return 0
+	}
+	return m.opts.AttrTimeout
+}
+
 // cachedLookup answers a lookup without asking the tree, if the child is known well enough: by this name, not only by
 // another one that it has.
 func (n node) cachedLookup(name string, out *gofuse.EntryOut) bool {
 	known, ok := n.m.nodes.child(n.id, name)
-	if !ok || !n.m.inodes.current(known.node) {
+	if !ok || !n.m.inodes.current(known.node) || n.m.nameTimeout() == 0 {
 		return false
 	}
 	child := node{n.m, known.node}
@@ -145,7 +153,7 @@ func (n node) fillEntry(info client.Info, attributes, name time.Duration, out *g
 	info, _ = n.showAttributes(info, true)
 	n.fillAttr(info, &out.Attr)
 	switch {
-	case info.Dir && n.m.changes != nil && !n.m.notifier.expires(), info.Links > 1, !n.m.inodes.current(n.id):
+	case info.Links > 1, !n.m.inodes.current(n.id):
 		name = 0 // the kernel could not be told when the name goes
 	case n.inRetry():
 		name = 0 // see retries.go

@@ -70,6 +70,9 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 		return nil, err
 	}
 	o.ReadOnly = o.ReadOnly || onlyRead(ctx, tree, o.Root)
+	if err := checkDrafts(tree, o); err != nil {
+		return nil, err
+	}
 	memory, err := newKept()
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: at.point, Err: err}
@@ -88,8 +91,11 @@ func Mount(ctx context.Context, tree Tree, mountpoint string, o Options) (*Mount
 		m.forgetAll()
 		return nil, err
 	}
-	server, err := m.serve(fd)
-	if err != nil {
+	var server *gofuse.Server
+	if err = m.readOffer(fd); err == nil {
+		server, err = m.serve(fd)
+	}
+	if unix.Close(fd); err != nil { // the server has its own copy
 		m.forgetAll()
 		return nil, errors.Join(err, at.detach(context.Background(), true))
 	}
@@ -161,11 +167,8 @@ func (m *Mounted) serve(fd int) (server *gofuse.Server, err error) {
 	}
 	if m.outlives {
 		o.ExtraCapabilities |= gofuse.CAP_HAS_RESEND
-		server, err = m.kept.connect(raw, fd, o)
-	} else {
-		server, err = gofuse.NewServer(raw, "/dev/fd/"+strconv.Itoa(fd), o)
 	}
-	if err == nil {
+	if server, err = m.kept.connect(raw, fd, o); err == nil {
 		err = holdPages(server, !m.opts.ReadOnly)
 	}
 	if err != nil {

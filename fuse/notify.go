@@ -137,7 +137,7 @@ func (n *notifier) expires() bool {
 	return n.KernelSettings().Flags64()&gofuse.CAP_HAS_EXPIRE_ONLY != 0
 }
 
-// expire has the kernel ask for a name again. Kernels before 6.2 drop the entry.
+// expire has the kernel ask for a name again. Only [view.expire] knows whether it can.
 func (n *notifier) expire(dir uint64, name string) {
 	n.send(invalidation(dir, name, gofuse.EXPIRE_ONLY))
 }

@@ -38,9 +38,7 @@ func (n node) showPath(ctx context.Context) {
 
 // recheck has the kernel find out that a name in directory n is gone. Unless a program uses that entry, none is left to be moved.
 func (n node) recheck(name string) {
-	if n.m.notifier.expires() { // or it asks for directories each time
-		n.m.notifier.expire(n.id, name)
-	}
+	n.m.expire(n.id, name)
 	_ = n.lookUp(name)
 }
 

@@ -38,6 +38,11 @@ func newStage() *stage { return &stage{wake: make(chan struct{}, 1), progress: m
 func (s *stage) add(b batch) {
 	s.mu.Lock()
 	s.next = batch{append(s.next.paths, b.paths...), append(s.next.nodes, b.nodes...), s.next.all || b.all}
+	if len(s.next.paths) == cap(s.next.paths) { // repeated paths must not pile up behind a slow batch
+		slices.Sort(s.next.paths)
+		s.next.paths = slices.Compact(s.next.paths)
+		s.next.paths = slices.Grow(s.next.paths, len(s.next.paths))
+	}
 	s.added++
 	s.mu.Unlock()
 	select {
@@ -115,6 +120,7 @@ func (f *invalidator) run(ctx context.Context) {
 	names.Go(func() { f.names.run(ctx, func(b batch) { f.tellNames(b); fenced.add(batch{paths: b.paths}) }) })
 	names.Go(func() { fenced.run(ctx, func(b batch) { f.passFences(ctx, b) }) })
 	names.Go(func() { again.run(ctx, func(b batch) { f.repeat(ctx, b) }) })
+	names.Go(func() { f.doubts.run(ctx, f.m.verify) })
 	f.nodes.run(ctx, func(b batch) {
 		if b.all {
 			f.m.notifyAll(false)
@@ -210,7 +216,7 @@ func (n node) follow(ctx context.Context) {
 // notify makes the kernel forget what it knows of path.
 func (m *view) notify(p string) {
 	m.notifyAttributes(p)
-	m.notifyNames(p, m.notifier.expire)
+	m.notifyNames(p, m.expire)
 }
 
 // notifyAttributes makes the kernel forget those of path, of its directory, and of what is in it. That waits for no request.
@@ -233,12 +239,12 @@ func (m *view) notifyAttributes(p string) {
 // notifyNames has expire make the kernel ask again for path, and for the files in it. For directories in it, it asks every second.
 func (m *view) notifyNames(p string, expire func(dir uint64, name string)) {
 	dir, name, known := m.find(p)
-	if dir != 0 && (known.kind != syscall.S_IFDIR || m.notifier.expires()) {
+	if dir != 0 {
 		expire(dir, name)
 	}
 	for _, child := range m.nodes.children(known.node) {
 		if child.kind != syscall.S_IFDIR {
-			expire(known.node, child.name)
+			m.doubt(known.node, child.name, expire)
 		}
 	}
 }
@@ -248,7 +254,7 @@ func (m *view) notifyAll(names bool) (unknown []uint64) {
 	for _, node := range m.nodes.nodes() {
 		switch known, _ := m.nodes.get(node); {
 		case names && known.dir != 0 && known.kind != syscall.S_IFDIR:
-			m.notifier.expire(known.dir, known.name)
+			m.doubt(known.dir, known.name, m.expire)
 		case !names && !m.notifier.attributes(node, known.kind):
 			unknown = append(unknown, node)
 		}

@@ -46,9 +46,7 @@ func (m *Mounted) replace(old *view) *view {
 	}
 	m.kept.beginHistory(old.binding.Successor())
 	next := m.newView(m.kept.servers.Add(1))
-	if m.outlives {
-		next.resumeDrafts()
-	}
+	next.resumeDrafts()
 	m.views.current.Store(next)
 	next.start()
 

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"goosefs/internal/kernel"
 )
 
 const (
@@ -46,7 +48,12 @@ func (f Facts) Findings() []Finding {
 		add(CheckFuse, true, "nothing can be mounted: "+f.Fuse,
 			"To mount there, run: modprobe fuse, and install fuse3. In a container, add --device /dev/fuse --cap-add SYS_ADMIN.")
 	}
-	if f.Kernel != "" && olderThan(f.Kernel, directKernel) {
+	for _, a := range kernel.Abilities() {
+		if has, tried := f.Abilities[a.Name]; tried && !has && f.Kernel != "" {
+			add(CheckKernel, true, fmt.Sprintf("without %s, %s", a.Name, a.Without), fmt.Sprintf("If that matters, install Linux %s or later.", a.Since))
+		}
+	}
+	if f.Abilities == nil && f.Kernel != "" && olderThan(f.Kernel, directKernel) {
 		add(CheckKernel, true, fmt.Sprintf("Linux %s ends a mount with its process, and copies what mounts read; with %s and later, mounts outlive their process, and read the worker's disk directly", f.Kernel, directKernel),
 			"Install a newer kernel if programs are not to notice when a mount is upgraded or crashes, or if reads of cached files should be as fast as those of local ones.")
 	}

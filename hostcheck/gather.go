@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/kernel"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,6 +27,7 @@ func Gather(ctx context.Context, c *conf.Conf, host string, lookup Lookup) Facts
 		lookup = net.DefaultResolver.LookupHost
 	}
 	f := Facts{Host: host, TimeMs: time.Now().UnixMilli(), Fuse: fuse(), Folders: folders(c), TLS: certificates(c)}
+	f.Abilities = kernel.Probe()
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		f.Kernel = unix.ByteSliceToString(name.Release[:])

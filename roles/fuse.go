@@ -100,13 +100,8 @@ func (e Env) runFuse(ctx context.Context, mountpoint, root string, special mount
 	if err := makeMountPoint(mountpoint); err != nil {
 		return err
 	}
-	if special == nil && fuse.CanOutlive() {
-		return e.holdMount(ctx, ownMount(mountpoint, root, raw))
-	}
 	if special == nil {
-		special = func(ctx context.Context, fs *client.FS, mountpoint string, o fuse.Options) (*fuse.Mounted, error) {
-			return mount(ctx, fs, mountpoint, "", o)
-		}
+		return e.holdMount(ctx, ownMount(mountpoint, root, raw))
 	}
 	return e.run(ctx, conf.RoleFuse, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		return withClient(ctx, cfg, log, func(fs *client.FS) (service, error) {
@@ -132,11 +127,8 @@ func makeMountPoint(path string) error {
 	return os.MkdirAll(path, 0o755)
 }
 
-// mount mounts the frozen state of a name, if there is one and this host can do that, and otherwise a directory.
+// mount mounts the frozen state of a name, if this host can do that, and otherwise a directory.
 func mount(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.Options) (*fuse.Mounted, error) {
-	if state == "" {
-		return fuse.Mount(ctx, fuse.FromClient(fs), mountpoint, o)
-	}
 	mounts, err := fs.Mounts(ctx)
 	if err != nil {
 		return nil, err

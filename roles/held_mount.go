@@ -26,6 +26,7 @@ import (
 // A mount outlives the process that serves it: goosefs fuse mounts, holds the connection to the kernel, and starts itself again as
 // a child that serves. When the child dies, hangs or is told to end, another one goes on; programs wait for a moment. After an
 // upgrade of the program it is the new one. The holder never uses the mount: it would wait for itself.
+// Where the kernel lets no child take over, the holder ends the connection and mounts again.
 
 const (
 	holdCommand = "serve-mount"
@@ -34,6 +35,7 @@ const (
 	serverTries = 5                    // children in a row that do not serve for serverLives: something that they all meet ends them
 	serverLives = 100 * time.Millisecond
 	lookEvery   = 100 * time.Millisecond // how the child is
+	pausedAfter = 10 * lookEvery         // between two looks: the holder was paused, and so was its child
 )
 
 // errStuckServer is for a child that was killed while it told the kernel of a change. The kernel may have that wait for an answer that
@@ -77,7 +79,8 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	if err != nil {
 		return err
 	}
-	defer held.leave()
+	h.heldMount = held
+	defer func() { h.leave() }()
 	defer trimMemorySoon()()
 	relay, err := notify.FromEnv(os.Getenv, os.Getpid()).NewRelay()
 	if err != nil {
@@ -90,13 +93,16 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	for _, o := range held.raw {
 		args = append(args, "-o", o)
 	}
-	h.heldMount, h.relay, h.log, h.program, h.args = held, relay, log, serverProgram{installed: program}, append(args, "--", held.Point, held.root)
+	h.relay, h.log, h.program, h.args = relay, log, serverProgram{installed: program}, append(args, "--", held.Point, held.root)
 	for failures := 0; ; {
 		err := h.serve(ctx, second)
 		switch {
 		case err == nil, h.stays && ctx.Err() != nil && err != errStuckServer:
 			return nil
-		case errors.Is(err, errSecondSignal), !fuse.CanOutlive(): // the driver of the node mounts anew
+		case errors.Is(err, errSecondSignal):
+			return err
+		case !h.Resumable() && (h.stays || ctx.Err() != nil || !h.Alive()): // the driver mounts anew, or nobody wants the mount
+			h.Abort()
 			return err
 		case relay.Served() > serverLives, killed(err), err == errStuckServer: // which says nothing of the program
 			if failures = 0; handed(err) {
@@ -116,14 +122,23 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 		} else {
 			log.Warn("the process that served the mount has ended: starting another one", "at", h.Point, "err", err)
 		}
+		if !h.Resumable() {
+			if err := h.remount(func() (heldMount, error) { return take(ctx, cfg, log) }); err != nil {
+				return err
+			}
+		}
 	}
 }
 
 // ownMount takes the mount that a process of the same service left, or mounts.
 func ownMount(mountpoint, root string, raw []string) func(context.Context, *conf.Conf, *slog.Logger) (heldMount, error) {
+	first := true // the descriptors of the service manager can be taken only once
 	return func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (held heldMount, err error) {
 		store := mountStore{notify.FromEnv(os.Getenv, os.Getpid()), strings.Join(append([]string{mountpoint, root}, raw...), "\x00")}
-		connection := store.take(mountpoint)
+		var connection *fuse.Connection
+		if first {
+			connection, first = store.take(mountpoint), false
+		}
 		if connection == nil {
 			connection, err = withClient(ctx, cfg, log, func(fs *client.FS) (*fuse.Connection, error) {
 				defer fs.Close()
@@ -172,6 +187,19 @@ type mountHolder struct {
 	stuck   int                        // the id in /proc of the last one that was killed and waits for the next: it has to go before this process can
 }
 
+// remount replaces a mount that no other child can serve.
+func (h *mountHolder) remount(take func() (heldMount, error)) error {
+	h.log.Warn("this kernel lets no process take over a mount: mounting again; open files are lost", "at", h.Point)
+	h.Abort()
+	h.leave()
+	h.leave = func() {}
+	next, err := take()
+	if err == nil {
+		h.Connection, h.leave = next.Connection, next.leave
+	}
+	return err
+}
+
 // signal passes a signal on.
 func (h *mountHolder) signal(which syscall.Signal) {
 	if child := h.child.Load(); child != nil {
@@ -206,6 +234,7 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 	if h.ready != nil {
 		first = h.relay.Ready()
 	}
+	looked := time.Now()
 	for last, leaves := servers.Runs, false; ; {
 		if h.stays && stopping == nil && !leaves && servers.StateOf(h.stuck) != servers.Stuck {
 			leaves = child.Process.Signal(syscall.SIGTERM) == nil
@@ -226,6 +255,11 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 			<-ended
 			return errSecondSignal
 		case <-tick.C:
+			silent, gap := h.relay.Silent(), time.Since(looked) // in this order, so that a pause that ends in between is in the gap
+			if looked = looked.Add(gap); gap > pausedAfter || servers.Paused(procID) {
+				h.relay.Excuse(gap)
+				silent = false
+			}
 			before := last
 			last = servers.StateOf(procID)
 			unmounts := stopping == nil && !h.stays // a child says nothing while it waits for open files
@@ -233,7 +267,7 @@ func (h *mountHolder) serve(ctx context.Context, second <-chan struct{}) error {
 			case last == servers.Stuck && before == last: // not just on its way out
 				h.stuck = procID
 				return errStuckServer
-			case last == servers.Stopped && before == last, h.relay.Silent() && !unmounts: // not just with this one, from a terminal
+			case last == servers.Stopped && before == last && h.Resumable(), silent && !unmounts: // not just with this one, from a terminal
 				h.log.Error("the process that serves the mount hangs: ending it", "pid", child.Process.Pid, "stopped", last == servers.Stopped)
 				child.Process.Kill()
 			}

@@ -30,7 +30,10 @@ func (s mountStore) take(mountpoint string) *fuse.Connection {
 	device, kept := s.names()
 	c := &fuse.Connection{Point: mountpoint, Device: files[device], Kept: files[kept]}
 	if c.Device != nil && c.Kept != nil && c.Alive() {
-		return c
+		if c.Resumable() {
+			return c
+		}
+		c.Abort()
 	}
 	for name, file := range files {
 		file.Close()

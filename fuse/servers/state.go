@@ -35,6 +35,12 @@ func StateOf(pid int) State {
 	return Runs
 }
 
+// Paused reports whether a signal or a debugger has stopped a process.
+func Paused(pid int) bool {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return parseThread(string(text)).state == "t" || StateOf(pid) == Stopped
+}
+
 // thread is what a thread does.
 type thread struct {
 	state  string // a letter of proc_pid_status(5)

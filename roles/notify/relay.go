@@ -126,3 +126,10 @@ func (r *Relay) Silent() bool {
 	heard := r.heard.Load()
 	return heard != 0 && time.Since(r.began)-time.Duration(heard) > r.within
 }
+
+// Excuse takes a time in which the child could not run off its silence.
+func (r *Relay) Excuse(pause time.Duration) {
+	if heard := r.heard.Load(); heard != 0 {
+		r.heard.CompareAndSwap(heard, min(heard+int64(pause), int64(time.Since(r.began))))
+	}
+}

@@ -53,3 +53,14 @@ func TestRelayHearsOnlyItsUser(t *testing.T) {
 		}
 	}
 }
+
+func TestPauseIsNoSilence(t *testing.T) {
+	r := &Relay{began: time.Now().Add(-10 * time.Hour), within: time.Hour}
+	r.heard.Store(1)
+	if r.Excuse(5 * time.Hour); !r.Silent() {
+		t.Error("a short pause excuses a long silence")
+	}
+	if r.Excuse(5 * time.Hour); r.Silent() {
+		t.Error("silent, although it was paused all the time")
+	}
+}

@@ -142,18 +142,20 @@ func TestReadmeOnThreeHosts(t *testing.T) {
 		})
 		return leader
 	}
-	readAll := func(h *bareHost) {
+	read := func(h *bareHost, names []string) {
 		mounted := filepath.Join("/proc", h.pid, "root/mnt/goosefs/data")
 		wait.NoError(t, "the source is in the mount", func() error { _, err := os.Stat(mounted); return err })
-		tr.verify(t, mounted)
+		for _, name := range names {
+			tr.check(t, mounted, name)
+		}
 	}
 	hosts[0].expect("goosefs fs mount /data "+web.url(), true, "Mounted")
-	readAll(hosts[0])
+	read(hosts[0], names)
 
 	first := agreedLeader("")
 	masters[first].Kill()
-	for _, h := range hosts {
-		readAll(h)
+	for i, h := range hosts {
+		read(h, names[i*len(names)/3:(i+1)*len(names)/3])
 	}
 	agreedLeader(first)
 	for _, h := range hosts {

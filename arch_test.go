@@ -16,8 +16,8 @@ import (
 
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
-	".":                               {"roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant"},
+	".":                               {"conf", "roles", "shell", "ufs/scheme"},
+	"roles":                           {"roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant"},
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
@@ -36,7 +36,7 @@ var mayImport = map[string][]string{
 	"roles/usage":                     {"ufs", "wire"},
 	"roles/metrics":                   {"latency", "ufs", "wire"},
 	"roles/web":                       {"roles/metrics"},
-	"roles/up":                        {"client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "diskspace", "secrets"},
+	"roles/up":                        {"client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "roles/internal/discovery", "diskspace", "secrets"},
 	"roles/apply":                     {"client", "conf", "manifest"},
 	"roles/csi":                       {"fuse", "wire", "ufs/frozen"},
 	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace", "internal/instant"},

@@ -365,11 +365,13 @@ func withClient[T any](ctx context.Context, cfg *conf.Conf, log *slog.Logger, do
 		return result, err
 	}
 	o.ReadAheadTotal = cfg.Bytes("goosefs.fuse.memory.bytes.max") / 2
+	o.RememberMasters(rosterFolder(cfg))
 	fs, err := client.New(o)
 	if err != nil {
 		return result, err
 	}
-	go certs.Keep(ctx, o.Network, o.Masters, log)
+	fs.FollowMasters(ctx)
+	go certs.Keep(ctx, o.Network, fs.Masters(), log)
 	waits := time.AfterFunc(masterSilent, func() {
 		log.Warn("waiting for a master: none has answered yet", "masters", cfg.MasterAddresses())
 	})

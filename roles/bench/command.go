@@ -62,6 +62,7 @@ func namespaceCommand(d Deps) *cli.Command {
 			&cli.StringFlag{Name: "dir", Usage: "folder of the masters that are started"},
 			&cli.BoolFlag{Name: "restart", Value: true, Usage: "kill and start the masters that were started, and measure how long that takes"},
 			&cli.BoolFlag{Name: "catch-up", Usage: "empty a follower of the masters that were started, and measure what clients notice while it gets everything anew"},
+			&cli.StringFlag{Name: "workers", Usage: "for each size, how many simulated workers report all files as cached; measures a failover, a pin, a removal and a write under a quota"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as JSON"},
 		},
 		Action: func(c *cli.Context) error {
@@ -138,6 +139,10 @@ func optionsOf(c *cli.Context, d Deps) (Options, error) {
 		}
 		o.Clients = append(o.Clients, n)
 	}
+	for _, text := range strings.FieldsFunc(c.String("workers"), func(r rune) bool { return r == ',' }) {
+		n, _ := strconv.Atoi(text) // validate refuses 0
+		o.Workers = append(o.Workers, n)
+	}
 	if c.Args().Present() {
 		return o, fmt.Errorf("unexpected %q", c.Args().First())
 	}
@@ -171,6 +176,8 @@ func (o Options) validate() error {
 		return fmt.Errorf("--masters %d: want 1 or 3", o.Masters)
 	case o.Masters > 0 && o.Dir == "":
 		return fmt.Errorf("--masters %d needs --dir, a folder for their state", o.Masters)
+	case len(o.Workers) > 0 && (o.Masters < 3 || len(o.Workers) != len(o.Files) || slices.Min(o.Workers) < 1):
+		return fmt.Errorf("--workers needs --masters 3, and a number above 0 for each size of --files")
 	case o.CatchUp && o.Masters < 3:
 		return fmt.Errorf("--catch-up needs --masters 3, whose disks may be emptied")
 	case o.Masters == 0 && o.Dir != "":

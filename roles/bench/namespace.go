@@ -33,8 +33,9 @@ type Options struct {
 	// Masters are to be started on this host, with their state in Dir. 0: there is a cluster, which Open reaches.
 	Masters int
 	Dir     string
-	Restart bool // try how long a restart takes
-	CatchUp bool // try what clients notice of a follower that gets everything anew
+	Restart bool  // try how long a restart takes
+	CatchUp bool  // try what clients notice of a follower that gets everything anew
+	Workers []int // simulated ones that report all files as cached, for each of Files; none: that is not measured
 
 	// Open makes a client of the cluster that is configured.
 	Open func() (*client.FS, error)
@@ -72,9 +73,12 @@ func Namespace(ctx context.Context, o Options) (*Report, error) {
 		return report, err
 	}
 	per := max(1, slices.Max(o.Files)/o.Directories)
-	for _, files := range o.Files {
+	for i, files := range o.Files {
 		p := Point{Files: files, Directories: (files + per - 1) / per}
 		err := r.point(ctx, layout{o.Path + "/fill", per}, &p)
+		if err == nil && i < len(o.Workers) {
+			p.Cached, err = r.cached(ctx, layout{o.Path + "/fill", per}, p.Directories, o.Workers[i])
+		}
 		report.Points = append(report.Points, p)
 		if err != nil {
 			if r.masters != nil {

@@ -177,7 +177,7 @@ func TestOwnMasters(t *testing.T) {
 	need.Long(t, "runs whole clusters")
 	o := Options{
 		Files: []int64{20}, Directories: 2, Clients: []int{2}, Duration: 100 * time.Millisecond, Batch: 5, Path: "/bench", Wide: 30,
-		Masters: 3, Dir: t.TempDir(), Restart: true, CatchUp: true, Executable: program.Path(t, ""), Progress: new(strings.Builder),
+		Masters: 3, Dir: t.TempDir(), Restart: true, CatchUp: true, Workers: []int{2}, Executable: program.Path(t, ""), Progress: new(strings.Builder),
 		Properties: []string{"-Dgoosefs.logs.level=warn"},
 	}
 	report, err := Namespace(t.Context(), o)
@@ -185,6 +185,10 @@ func TestOwnMasters(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := report.Points[0]
+	if c := p.Cached; c == nil || min(c.Failover, c.Pin, c.Removal, c.Quota) <= 0 {
+		t.Errorf("with cached files: %v", c)
+	}
+	o.Workers = nil
 	if len(p.Costs) != 3 || p.RestartSeconds <= 0 || p.SnapshotSeconds <= 0 || p.SnapshotBytes == 0 || len(p.Listing.Seconds) != listTries || report.failures() > 0 {
 		t.Errorf("%+v", p)
 	}

@@ -31,6 +31,7 @@ type Point struct {
 	SnapshotSeconds float64  `json:"snapshotSeconds,omitempty"`
 	SnapshotBytes   int64    `json:"snapshotBytes,omitempty"`
 	CatchUp         *CatchUp `json:"catchUp,omitempty"`
+	Cached          *Cached  `json:"cached,omitempty"`
 	// RestartSeconds is how long nobody answered after all masters were killed and started; 0 if that was not tried.
 	RestartSeconds float64 `json:"restartSeconds,omitempty"`
 }
@@ -131,6 +132,9 @@ func (p *Point) write(w io.Writer) error {
 	}
 	if p.SnapshotSeconds > 0 {
 		fmt.Fprintf(w, "snapshot: %.2f s, %s\n", p.SnapshotSeconds, mega(p.SnapshotBytes))
+	}
+	if p.Cached != nil {
+		fmt.Fprintln(w, p.Cached)
 	}
 	if c := p.CatchUp; c != nil {
 		fmt.Fprintf(w, "a follower with an empty disk caught up in %.1f s: creates by %d clients, p99 %.2f ms before and %.2f ms meanwhile, %s/s and %s/s\n",

@@ -128,7 +128,7 @@ func (co *Core) MayBeRead(ctx context.Context, c metastore.LoadEntries) (ids []i
 	var dirs []metastore.File
 	check := func(name string, goes func(*metastore.Inode) bool) {
 		switch r, _ := co.Store.Resolve(nspath.Child(c.Dir, name)); { // the command refuses an invalid name
-		case r.Inode == nil || !goes(r.Inode):
+		case r.Inode == nil || r.Pending || !goes(r.Inode):
 		case r.Inode.Dir:
 			dirs = append(dirs, metastore.File{Inode: *r.Inode, Path: r.Path})
 		default:

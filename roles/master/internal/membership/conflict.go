@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -47,7 +48,7 @@ func (q *Quorum) Introduce(ctx context.Context) {
 			c.patientUntil = time.Now().Add(patience)
 		}
 		q.setStanding(standing)
-		if standing == clusterpb.Peer_SETTLED || !pause(ctx, 2*q.cfg.Heartbeat) {
+		if standing == clusterpb.Peer_SETTLED || !sleep.For(ctx, 2*q.cfg.Heartbeat) {
 			return
 		}
 	}
@@ -78,7 +79,7 @@ func (q *Quorum) ranAloneUnused(ctx context.Context) bool {
 		if err == nil {
 			return q.raft.AlwaysAlone() && q.cfg.Unused()
 		}
-		if !pause(ctx, q.cfg.Heartbeat) {
+		if !sleep.For(ctx, q.cfg.Heartbeat) {
 			break
 		}
 	}

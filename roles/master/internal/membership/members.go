@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -65,7 +66,7 @@ func (q *Quorum) addMember(ctx context.Context, addr string) error {
 
 // Maintain looks after the members for as long as this master leads.
 func (q *Quorum) Maintain(ctx context.Context) {
-	for pause(ctx, q.maintainInterval()) {
+	for sleep.For(ctx, q.maintainInterval()) {
 		q.promote(ctx)
 		q.updateAddresses(ctx)
 		q.transferFromBadDisk(ctx)

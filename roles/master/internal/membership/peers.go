@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -136,9 +137,9 @@ func (a *peers) divergedMembers() map[uint64]string {
 // Watch meets the other members and the listed masters, until ctx ends.
 func (q *Quorum) Watch(ctx context.Context) {
 	var logged []string
-	for pause(ctx, peerInterval) {
+	for sleep.For(ctx, peerInterval) {
 		if q.leaving.Load() {
-			pause(ctx, q.cfg.Heartbeat) // for the answer to the administrator
+			sleep.For(ctx, q.cfg.Heartbeat) // for the answer to the administrator
 			q.leave()
 			return
 		}

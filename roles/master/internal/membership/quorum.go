@@ -221,13 +221,3 @@ func RandomID() uint64 {
 
 // ClusterName is a cluster's id as people and workers see it.
 func ClusterName(id uint64) string { return fmt.Sprintf("%016x", id) }
-
-// pause returns after d, or false when ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

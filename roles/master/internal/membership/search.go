@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/raftlog"
+	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
 )
 
@@ -53,7 +54,7 @@ func (q *Quorum) Find(ctx context.Context) (Mode, raftlog.Identity) {
 			q.log.Info("this master's folder is empty: waiting for its cluster", "for", b.waitingFor)
 			said = b.waitingFor
 		}
-		if !pause(ctx, 2*q.cfg.Heartbeat) {
+		if !sleep.For(ctx, 2*q.cfg.Heartbeat) {
 			return Resume, raftlog.Identity{}
 		}
 	}

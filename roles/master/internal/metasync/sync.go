@@ -239,7 +239,6 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 	if err := look.Confirm(ctx, r, &c); err != nil {
 		return err
 	}
-	l.prepareLoad(ctx, r, &c)
 	var result *metastore.Result
 	err := look.Tell(ctx, func(settled func(string) bool) (err error) {
 		c.Entries = slices.DeleteFunc(c.Entries, func(e metastore.Entry) bool { return settled(nspath.Child(r.Path, e.Name)) })
@@ -249,6 +248,7 @@ func (l *Syncer) LoadEntries(ctx context.Context, look *writeback.Look, r metast
 				c.Entries[i].Archived = false
 			}
 		}
+		l.prepareLoad(ctx, r, &c)
 		result, err = l.leader.Propose(ctx, c)
 		return err
 	})
@@ -268,7 +268,11 @@ func (l *Syncer) prepareLoad(ctx context.Context, dir metastore.Resolution, c *m
 	if dir.Inode.Children > 0 {
 		read = l.leader.MayBeRead(ctx, *c)
 	}
-	if l.store.Format() >= metastore.MirrorFormat || len(read)+len(c.Gone) > 0 && l.leader.TryFormat(ctx, metastore.MirrorFormat) {
+	vanished := func(g metastore.Gone) bool { // and not by a change of our own
+		r, _ := l.store.Resolve(nspath.Child(dir.Path, g.Name))
+		return r.Inode != nil && r.Inode.ID == g.ID && !r.Pending
+	}
+	if l.store.Format() >= metastore.MirrorFormat || (len(read) > 0 || slices.ContainsFunc(c.Gone, vanished)) && l.leader.TryFormat(ctx, metastore.MirrorFormat) {
 		src, err := l.sources.Get(dir.Mount)
 		c.Retain, c.SourceRights = read, err == nil && !src.Flat()
 	}

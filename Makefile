@@ -159,6 +159,7 @@ endif
 # sim simulates three masters: a share, or SEEDS=10000 seeds. mutants shows that it, and writeback, would notice mistakes.
 sim:
 	$(TEST) -timeout 0 -run 'Test(Seeds$(if $(SEEDS),,|Mutants))$$' ./test/sim $(if $(SEEDS),-v -seeds $(SEEDS))
+	$(TEST) ./test/sim/calls
 
 mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/sim -mutants

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/namesonly"
 )
 
 const (
@@ -121,7 +122,7 @@ func (m *view) listAndCache(ctx context.Context, at string, ino uint64, each fun
 		if !each(info, err) || err != nil {
 			return false
 		}
-		if usual = usual && entry.list.bytes < m.dirs.most/2 && entry.list.add(info) == nil; !usual {
+		if usual = usual && !namesonly.Placeholder(info.ID) && entry.list.bytes < m.dirs.most/2 && entry.list.add(info) == nil; !usual {
 			entry.list = encodedDir{path: at}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/internal/prefetch"
+	"goosefs/internal/namesonly"
 )
 
 const (
@@ -98,7 +99,7 @@ func (p *prefetcher) listAhead(m *view, at string, ino uint64) {
 	defer cancel()
 	m.stats.lists.Add(1)
 	left := listAheadEntries
-	m.listAndCache(ctx, at, ino, func(client.Info, error) bool {
+	m.listAndCache(namesonly.Ask(ctx), at, ino, func(client.Info, error) bool {
 		left--
 		return left >= 0
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/namesonly"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -66,7 +67,7 @@ func (s *fileSystem) ReadDirPlus(cancel <-chan struct{}, in *gofuse.ReadIn, out 
 		if entry == nil {
 			return false
 		}
-		if e.Off > dots {
+		if e.Off > dots && !namesonly.Placeholder(info.ID) {
 			h.n.tell(*info, info.Name, h.asked, h.learned, entry)
 		}
 		return true
@@ -95,6 +96,11 @@ func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 		e := gofuse.DirEntry{Name: info.Name, Mode: typeOf(*info), Ino: inoOf(*info), Off: off + 1}
 		if off < dots {
 			e.Ino = uint64(info.ID)
+		} else if namesonly.Placeholder(info.ID) {
+			h.n.m.listings.forgotten(map[uint64]bool{h.n.id: true})
+			if e.Ino = gofuse.FUSE_UNKNOWN_INO; info.ID == namesonly.Untyped {
+				e.Mode = 0
+			}
 		}
 		if !add(h, info, e) {
 			return gofuse.OK
@@ -217,7 +223,7 @@ func (h *dirHandle) begin() {
 	h.list = list
 	go func() {
 		defer close(list)
-		h.n.list(ctx, func(one listed) bool {
+		h.n.list(namesonly.Ask(ctx), func(one listed) bool {
 			select {
 			case list <- one:
 				return true

@@ -2,14 +2,17 @@ package master
 
 import (
 	"context"
+	"path"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"goosefs/internal/namesonly"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -117,6 +120,15 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 		return err
 	}
 	abandoned := s.core.Metadata.BeginListing(req.GetPath(), max)
+	if namesonly.Asked(ctx) {
+		names, age, err := s.core.Metadata.Names(ctx, req.GetPath(), max)
+		if err != nil {
+			return err
+		}
+		if max = age; names != nil {
+			return sendNames(req.GetPath(), names, stream.Send)
+		}
+	}
 	l, err := s.core.Metadata.Listing(ctx, req.GetPath(), max)
 	if err != nil {
 		return err
@@ -125,6 +137,21 @@ func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerS
 		abandoned()
 	}
 	return err
+}
+
+// sendNames sends placeholders for the children of a directory.
+func sendNames(dir string, names []metasync.Name, send func(*pb.ListStatusPResponse) error) error {
+	pages := &pages{send: send}
+	for _, n := range names {
+		id := int64(namesonly.Typed)
+		if n.MayBeLink {
+			id = namesonly.Untyped
+		}
+		if err := pages.add(&pb.FileInfo{FileId: &id, Name: &n.Name, Path: new(path.Join(dir, n.Name)), Folder: &n.Dir}); err != nil {
+			return err
+		}
+	}
+	return pages.flush()
 }
 
 // sendList sends the children of a directory, or a file.

@@ -48,6 +48,9 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 			defer l.Uses.Hold(ctx, path.Dir(r.Path), forget.Ancestors)()
 			continue
 		}
+		if what == syncMissing && l.loadIfWanted(ctx, r, path.Base(target)) {
+			continue
+		}
 		asked = target
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, AnyAge, l.now()) == upToDate }
 		err = l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
@@ -155,6 +158,14 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 // share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as
 // long as this master leads.
 func (l *Syncer) share(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
+	for {
+		if err := l.shareOnce(ctx, key, since, do); !errors.Is(err, errNamesOnly) { // which was the answer to another caller
+			return err
+		}
+	}
+}
+
+func (l *Syncer) shareOnce(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
 	leading, err := l.leader.TermContext()
 	if err != nil {
 		return err
@@ -342,7 +353,11 @@ func (l *Syncer) readDirectory(ctx context.Context, look *writeback.Look, r meta
 	listed.seen.begin(r.Inode)
 	err = src.CallFor(ctx, ListLimit, func(ctx context.Context, u ufs.UFS) (err error) {
 		began := time.Now()
-		for info, err := range u.List(ctx, r.Rel) {
+		for info, err := range l.listSource(ctx, u, r) {
+			if err == errNamesOnly {
+				refused = err
+				return nil
+			}
 			if fserr.Errno(err) == syscall.ENOENT && (mayBeAbsent || AwaitsKeys(l.store, r)) {
 				break
 			}
@@ -381,6 +396,7 @@ func (l *Syncer) readDirectory(ctx context.Context, look *writeback.Look, r meta
 	if err := l.finish(ctx, look, r, page, &listed.seen); err != nil {
 		return err
 	}
+	l.names.drop(r.Inode.ID)
 	return l.recordOmitted(ctx, r, &listed.omitted)
 }
 

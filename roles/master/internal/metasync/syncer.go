@@ -67,6 +67,7 @@ type Syncer struct {
 	log       *slog.Logger
 	flights   *flights
 	atStart   startSync
+	names     nameCache
 	flatMost  int64
 
 	// Uses protects the names that callers rely on from being forgotten.

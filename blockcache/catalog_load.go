@@ -83,10 +83,8 @@ func (r *restoration) takeBlock(kind byte, s savedBlock) {
 	case kind == entryBlock:
 		r.files[s.info.ID] = append(r.files[s.info.ID], s)
 	case r.inPack && pack.Fits(s.info.Length) && s.info.Length <= s.info.BlockSize:
-		if r.snapshot > 0 { // the log may repeat the snapshot
-			if old := t.dormant(s.info.ID); old != nil {
-				t.remove(old)
-			}
+		if old := t.dormant(s.info.ID); old != nil { // it was cached during the snapshot
+			t.remove(old)
 		}
 		r.fill(t.addPacked(s.info, s.place*pageSize), s)
 	}

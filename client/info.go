@@ -48,6 +48,9 @@ func infoOf(p *pb.FileInfo) Info {
 		}
 		i.Blocks = append(i.Blocks, block)
 	}
+	if i.ReadOnly && len(i.Blocks) > 0 && wire.FileID(i.Blocks[0].ID) != wire.FileID(i.ID) { // a snapshot's file with the blocks of another one
+		i.Number, i.ID = i.FileNumber(), wire.FileID(i.Blocks[0].ID)
+	}
 	return i
 }
 

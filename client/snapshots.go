@@ -21,6 +21,11 @@ type SnapshotOptions struct {
 	At time.Time // take the directory as its bucket had it then; zero: as it is
 }
 
+// SharesBytes reports whether a file is in a snapshot, and its ID may also be that of other files. Its [Info.FileNumber] is its own.
+func (i Info) SharesBytes() bool {
+	return i.ReadOnly && i.Number != 0 && i.Number != i.ID && i.Revision == 0 && i.Links == 0
+}
+
 // CreateSnapshot makes a named version of a directory appear at /.snapshots/NAME, as a read-only mount. [FS.Unmount] removes it.
 func (f *FS) CreateSnapshot(ctx context.Context, path, name string, o SnapshotOptions) (*clusterpb.CreatedSnapshot, error) {
 	req := &clusterpb.CreateSnapshotRequest{Path: path, Name: name, Id: strings.ToLower(rand.Text()[:16]), Stored: o.Stored, Sync: o.Sync}

@@ -72,6 +72,9 @@ func (t writableTree) List(ctx context.Context, path string, o client.StatOption
 
 // shown is a file as the masters describe it, with what this mount has written to it.
 func (c *changes) shown(info client.Info) client.Info {
+	if info.SharesBytes() { // perhaps with a file that is being written
+		return info
+	}
 	f := cmp.Or(c.files.Version(info.ID), c.files.Version(info.FileNumber()), c.files.Number(info.FileNumber())) // see older_process.go
 	if f == nil {
 		return info

@@ -127,6 +127,7 @@ func (s *Store) applyOne(t *tree, c command) (*Result, error) {
 	if err == nil {
 		t.reap()
 		result.Removed = t.takeReaped()
+		result.Surviving = t.surviving
 		result.Files, result.Touched = t.files, append(result.Touched, t.otherNames...)
 		result.Unreaped = s.mu.state.trash > 0
 	}

@@ -30,6 +30,7 @@ func (s *Store) Check() error {
 	}
 	defer f.tx.Rollback()
 	c := &checker{tx: f.tx, patched: map[patchedVersion]int64{}, inline: map[int64]int64{}}
+	c.shared()
 	c.entries()
 	c.reach()
 	c.ids()
@@ -55,6 +56,7 @@ type checker struct {
 	state       state           // as the records make it
 	children    int64           // as directories count them
 	mountPoints map[int64]int64 // mount id → inode id
+	sharedFiles map[int64]int64 // how many each directory has
 	maxID       int64
 	kept        int64                    // roots of trees that wait for their removal from the UFS
 	open        int64                    // files that are retained
@@ -126,7 +128,7 @@ func (c *checker) entries() {
 		}
 		if parent == nil || parent.ID != dir {
 			endOfDir()
-			parent, siblings = c.inode(dir), 0
+			parent, siblings = c.inode(dir), c.sharedFiles[dir]
 			if parent == nil {
 				c.bad("%q (%d) has no parent %d", name, n.ID, dir)
 				return

@@ -53,6 +53,8 @@ type Result struct {
 	// be freed. Ids of a large tree that was deleted come in the results of many
 	// commands, so they are to be looked for in every result.
 	Removed []int64
+	// Surviving are the ids of shared bytes that have lost one of their paths, and perhaps a pin with it.
+	Surviving []int64
 	// Unreaped: there is more to remove; Reap does it.
 	Unreaped bool
 	// Mount is the mount that was added, changed or removed.
@@ -101,11 +103,14 @@ func (h Header) head() Header { return h }
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
 //	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
-//	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain
+//	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles
 const Format = 13
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if _, ok := c.(ShareFiles); ok {
+		return SharedFormat
+	}
 	if needsMirror(c) {
 		return MirrorFormat
 	}
@@ -334,6 +339,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.PatchFile
 	case *metapb.Command_Link:
 		return b.Link
+	case *metapb.Command_ShareFiles:
+		return b.ShareFiles
 	case *metapb.Command_Forget:
 		return b.Forget
 	case *metapb.Command_Release:
@@ -416,6 +423,8 @@ func commandOf(h Header, body proto.Message) command {
 		return patchFileOf(h, b)
 	case *metapb.Link:
 		return linkOf(h, b)
+	case *metapb.ShareFiles:
+		return shareFilesOf(h, b)
 	case *metapb.Forget:
 		return Forget{Header: h, Dir: b.Dir, IDs: b.Ids}
 	case *metapb.Release:

@@ -44,6 +44,7 @@ func everyCommand() []command {
 		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
+		ShareFiles{h, "/d", 7, []Inode{{ID: idOf(9), Name: "f", Length: 1}}},
 		Forget{h, 7, []int64{9, 8}},
 		SetSessions{h, []uint64{1 << 63, 2}},
 		ReplaceSecrets{h, 3, []Mount{{Path: "/m", UFS: "mem://m", Options: map[string]string{"k": "v"}, Secrets: []string{"k"}}}, []AccessKey{{"id", "u", "s", 4}}, true},
@@ -76,7 +77,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 38 {
+	if len(seen) != 39 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

@@ -107,7 +107,7 @@ func layOut(db *bbolt.DB, program string) error {
 func addSpaces(db *bbolt.DB) error {
 	var lacking []space
 	err := db.View(func(tx *bbolt.Tx) error {
-		for _, sp := range []space{jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished} {
+		for _, sp := range []space{jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished, sharing} {
 			if tx.Bucket([]byte(metaBucket)) != nil && tx.Bucket(sp.bucket()) == nil {
 				lacking = append(lacking, sp)
 			}

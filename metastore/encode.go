@@ -14,7 +14,8 @@ const (
 	copyOfField     = 23
 	changeTimeField = 25
 	numberField     = 26
-	lastField       = 36
+	contentField    = 37
+	lastField       = contentField
 )
 
 // encodeInode is metapb.InodeRecord.
@@ -59,7 +60,8 @@ func appendInode(b []byte, n *Inode) []byte {
 	b = appendInt(b, 33, n.ModNanos)
 	b = appendInt(b, 34, n.AccessNanos)
 	b = appendInt(b, 35, n.Described)
-	return appendInt(b, lastField, int64(n.Origin))
+	b = appendInt(b, 36, int64(n.Origin))
+	return appendInt(b, contentField, containerOf(n.Content))
 }
 
 // encodeOp is metapb.OpRecord of an operation that succeeded.
@@ -217,8 +219,10 @@ func (n *Inode) setNumber(field protowire.Number, v uint64) bool {
 		n.AccessNanos = int64(v)
 	case 35:
 		n.Described = int64(v)
-	case lastField:
+	case 36:
 		n.Origin = Origin(v)
+	case contentField:
+		n.Content = numberOf(int64(v))
 	default:
 		return false
 	}

@@ -117,12 +117,6 @@ func (t *tree) shownAt(n *Inode) Place {
 	return Place{}
 }
 
-// Snapshots of trees are the mounts in snapshotDir whose URIs are snapshotScheme and the path of the tree.
-const (
-	snapshotDir    = "/.snapshots"
-	snapshotScheme = "snapshot://"
-)
-
 // inSnapshot reports whether a directory is part of a snapshot. The feed shows only that a snapshot comes and goes: its entries would
 // push out the changes of all other trees.
 func (t *tree) inSnapshot(dir string) bool {

@@ -98,7 +98,7 @@ func (c Forget) apply(t *tree) (*Result, error) {
 	dir := *old
 	for _, id := range c.IDs {
 		n := t.inode(id)
-		if n != nil && n.ParentID == dir.ID && n.Mirrors(old) && t.source(id) == nil && (!n.Dir || len(t.vanishedIn(id)) == 0) {
+		if n != nil && n.ParentID == dir.ID && n.Mirrors(old) && t.source(id) == nil && !t.isShared(id) && (!n.Dir || len(t.vanishedIn(id)) == 0) {
 			t.forget(n)
 			dir.Children--
 		}

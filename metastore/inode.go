@@ -50,6 +50,7 @@ type Inode struct {
 	Patched bool // the bytes are those of a list of extents, see patch_file.go
 	Linked  bool // it has had a second name
 	Origin  Origin
+	Content int64 // of a file in a snapshot: the id of its bytes, which others share; see shared.go
 
 	Completed   bool // always true for directories
 	Persistence Persistence

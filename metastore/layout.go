@@ -29,13 +29,14 @@ const (
 	accessKeys space = 'k' // id → AccessKeyRecord
 	recent     space = 'v' // time (8) + id of a mount (8) + name → 1: see recent_keys.go
 	vanished   space = 'g' // parent id (8) + name → InodeRecord: see vanished.go
+	sharing    space = 'f' // the files of snapshots: see shared.go
 )
 
 func spaces() []space {
-	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished}
+	return []space{entries, ids, mounts, ops, jobs, reserved, contents, pending, numbers, lists, sources, multiparts, uploaded, accessKeys, recent, vanished, sharing}
 }
 
-const spaceCount = 16
+const spaceCount = 17
 
 // index numbers the spaces from 0.
 func (s space) index() int {
@@ -72,6 +73,8 @@ func (s space) index() int {
 		return 14
 	case vanished:
 		return 15
+	case sharing:
+		return 16
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -111,6 +114,8 @@ func (s space) bucket() []byte {
 		return []byte("recent keys")
 	case vanished:
 		return []byte("vanished")
+	case sharing:
+		return []byte("shared")
 	}
 	panic("metastore: no such space: " + strconv.Itoa(int(s)))
 }
@@ -118,7 +123,7 @@ func (s space) bucket() []byte {
 // fill is how full a page is made when one is split. Ids rise, and so do the times
 // of operations: nothing comes in between later.
 func (s space) fill() float64 {
-	if s == ids || s == ops || s == pending {
+	if s == ids || s == ops || s == pending || s == sharing {
 		return 0.95
 	}
 	return 0.75

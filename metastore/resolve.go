@@ -111,6 +111,9 @@ func (t *tree) existing(op, path string) (found, error) {
 	}
 	f := t.walk(clean)
 	if f.inode == nil {
+		if _, _, is := t.findShared(f.deepest.ID, relative(clean, f.deepestPath)); is {
+			return found{}, errReadOnly(op, clean, t.s.mu.mounts.nearest(clean))
+		}
 		return found{}, errAbsent(op, clean, f.deepestPath, f.deepest)
 	}
 	return f, nil

@@ -28,12 +28,11 @@ const packFrom = 16
 
 // appendPage reads at most limit more children, all if limit is 0. It says how many there were.
 func (c *storedChildren) appendPage(t *tree, limit int) (read int) {
-	prefix := entryKey(c.dir, "")
 	var page []byte
-	for key, raw := range t.scan(prefix, prefix+c.last) {
-		page = appendSized(page, key[len(prefix):])
+	for name, raw := range t.entriesIn(c.dir, c.last) {
+		page = appendSized(page, name)
 		page = appendSized(page, raw)
-		c.last = key[len(prefix):]
+		c.last = name
 		if read++; read == limit {
 			break
 		}

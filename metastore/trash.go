@@ -20,6 +20,10 @@ func (t *tree) reap() {
 	budget := reapLimit
 	for budget > 0 && t.s.mu.state.trash > 0 {
 		top := t.page(trashID, "", 1)[0] // the root's name is "", which is not after ""
+		if files := t.reapShared(top); files > 0 {
+			budget -= 8 * files // each is looked up in the other snapshots
+			continue
+		}
 		page := t.page(top.ID, "", budget)
 		for _, n := range page {
 			if n.Dir && n.Children > 0 {
@@ -47,11 +51,17 @@ func (t *tree) forget(n *Inode) {
 	}
 }
 
-// takeReaped returns the ids of the files that are gone, in order. Those that a record or a list needs come when it does no more.
+// takeReaped returns the ids of the files that are gone, in order. Those that a record, a list or a snapshot needs come when it does no more.
 func (t *tree) takeReaped() []int64 {
 	for _, v := range t.ended {
 		t.dropUnneededList(v)
 	}
 	slices.Sort(t.reaped)
-	return slices.DeleteFunc(slices.Compact(t.reaped), func(id int64) bool { return t.log().putOf(id) != nil || t.source(id) != nil })
+	return slices.DeleteFunc(slices.Compact(t.reaped), func(id int64) bool {
+		if t.isShared(id) {
+			t.surviving = append(t.surviving, id)
+			return true
+		}
+		return t.log().putOf(id) != nil || t.source(id) != nil
+	})
 }

@@ -20,10 +20,12 @@ type tree struct {
 	frozen  *overlay
 	tx      *bbolt.Tx
 	buckets [spaceCount]*bbolt.Bucket
+	reading bool // and not applying commands
 
 	// Of the command:
 	header     Header
 	reaped     []int64          // ids of files that it removed for good
+	surviving  []int64          // see [Result.Surviving]
 	ended      []patchedVersion // that may be needed no more
 	files      []int64          // see [Result.Files]
 	otherNames []string         // paths of hard links that it changed along
@@ -42,6 +44,7 @@ func (s *Store) read(fn func(t *tree) error) error {
 		return os.ErrClosed
 	}
 	t := s.treeLocked()
+	t.reading = true
 	defer t.close()
 	return fn(&t)
 }
@@ -55,7 +58,7 @@ func (t *tree) begin(h Header) {
 	if h.Group == t.header.Group {
 		h.Group = t.header.Group
 	}
-	t.header, t.reaped, t.ended, t.files, t.otherNames = h, nil, nil, nil, nil
+	t.header, t.reaped, t.ended, t.files, t.otherNames, t.surviving = h, nil, nil, nil, nil, nil
 }
 
 // transaction opens the transaction when first it is needed: no earlier than frozen was
@@ -192,7 +195,7 @@ func (t *tree) child(parent int64, name string) *Inode {
 	}
 	raw := t.get(entryKey(parent, name))
 	if raw == nil {
-		return nil
+		return t.sharedChild(parent, name)
 	}
 	n := decodeInode(parent, strings.Clone(name), raw, nil)
 	t.s.cache.put(n)
@@ -205,7 +208,7 @@ func (t *tree) root() *Inode { return t.child(trashID, "") }
 func (t *tree) inode(id int64) *Inode {
 	where := t.get(idKey(id))
 	if where == nil {
-		return nil
+		return t.sharedInode(id)
 	}
 	n := t.child(splitEntryKey(string(rune(entries)) + string(where)))
 	if n == nil {
@@ -218,10 +221,9 @@ func (t *tree) inode(id int64) *Inode {
 // after, by name. They are not cached.
 func (t *tree) children(dir int64, after string) iter.Seq[*Inode] {
 	return func(yield func(*Inode) bool) {
-		prefix := entryKey(dir, "")
 		var last *Inode
-		for key, raw := range t.scan(prefix, prefix+after) {
-			last = decodeInode(dir, key[len(prefix):], raw, last)
+		for name, raw := range t.entriesIn(dir, after) {
+			last = decodeInode(dir, name, raw, last)
 			if !yield(last) {
 				return
 			}
@@ -231,12 +233,11 @@ func (t *tree) children(dir int64, after string) iter.Seq[*Inode] {
 
 // appendChildren appends at most limit children to list, all if limit is 0.
 func (t *tree) appendChildren(list []Inode, dir int64, after string, limit int) []Inode {
-	prefix := entryKey(dir, "")
 	var last *Inode
-	for key, raw := range t.scan(prefix, prefix+after) {
+	for name, raw := range t.entriesIn(dir, after) {
 		list = append(list, Inode{})
 		n := &list[len(list)-1]
-		n.decode(dir, key[len(prefix):], raw, last)
+		n.decode(dir, name, raw, last)
 		last = n
 		if limit--; limit == 0 {
 			break

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"goosefs/client"
+	"goosefs/ufs/frozen"
 )
 
 func snapshotDiffVerb() verb {
@@ -39,12 +40,7 @@ func contentOf(i client.Info) string {
 		return "empty"
 	}
 	_, version, _ := strings.Cut(i.Fingerprint, " CONTENT_HASH|")
-	version = strings.TrimSuffix(version, " ")
-	length, rest, _ := strings.Cut(version, ":")
-	if _, etag, hasID := strings.Cut(rest, " "); hasID && strings.HasPrefix(length, "v") {
-		return "e" + length[1:] + ":" + etag
-	}
-	return version
+	return frozen.WithoutVersionID(strings.TrimSuffix(version, " "))
 }
 
 func diffSnapshots(ctx context.Context, s *session, c clientCluster, first snapshot) error {

@@ -511,6 +511,7 @@ type Command struct {
 	//	*Command_PersistLinks
 	//	*Command_BeginPart
 	//	*Command_Forget
+	//	*Command_ShareFiles
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -951,6 +952,15 @@ func (x *Command) GetForget() *Forget {
 	return nil
 }
 
+func (x *Command) GetShareFiles() *ShareFiles {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ShareFiles); ok {
+			return x.ShareFiles
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1107,6 +1117,10 @@ type Command_Forget struct {
 	Forget *Forget `protobuf:"bytes,70,opt,name=forget,oneof"`
 }
 
+type Command_ShareFiles struct {
+	ShareFiles *ShareFiles `protobuf:"bytes,80,opt,name=share_files,json=shareFiles,oneof"`
+}
+
 func (*Command_CreateFile) isCommand_Body() {}
 
 func (*Command_CompleteFile) isCommand_Body() {}
@@ -1182,6 +1196,8 @@ func (*Command_PersistLinks) isCommand_Body() {}
 func (*Command_BeginPart) isCommand_Body() {}
 
 func (*Command_Forget) isCommand_Body() {}
+
+func (*Command_ShareFiles) isCommand_Body() {}
 
 type CreateFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4382,6 +4398,118 @@ func (x *AccessKeyRecord) GetCreated() int64 {
 	return 0
 }
 
+type ShareFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir" json:"dir,omitempty"`
+	DirId         int64                  `protobuf:"varint,2,opt,name=dir_id,json=dirId" json:"dir_id,omitempty"`
+	Files         []*SharedFile          `protobuf:"bytes,3,rep,name=files" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareFiles) Reset() {
+	*x = ShareFiles{}
+	mi := &file_metastore_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareFiles) ProtoMessage() {}
+
+func (x *ShareFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareFiles.ProtoReflect.Descriptor instead.
+func (*ShareFiles) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ShareFiles) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *ShareFiles) GetDirId() int64 {
+	if x != nil {
+		return x.DirId
+	}
+	return 0
+}
+
+func (x *ShareFiles) GetFiles() []*SharedFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type SharedFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	Inode         *InodeRecord           `protobuf:"bytes,2,opt,name=inode" json:"inode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedFile) Reset() {
+	*x = SharedFile{}
+	mi := &file_metastore_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedFile) ProtoMessage() {}
+
+func (x *SharedFile) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedFile.ProtoReflect.Descriptor instead.
+func (*SharedFile) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *SharedFile) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SharedFile) GetInode() *InodeRecord {
+	if x != nil {
+		return x.Inode
+	}
+	return nil
+}
+
 type Forget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Dir           int64                  `protobuf:"varint,1,opt,name=dir" json:"dir,omitempty"`
@@ -4392,7 +4520,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4532,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4545,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Forget) GetDir() int64 {
@@ -4443,7 +4571,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4583,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4596,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4487,7 +4615,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4627,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4640,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4534,7 +4662,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4546,7 +4674,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4559,7 +4687,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -4597,7 +4725,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4737,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4750,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -4681,7 +4809,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4821,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4834,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -4816,7 +4944,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +4956,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +4969,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -4903,7 +5031,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4915,7 +5043,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4928,7 +5056,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -4967,7 +5095,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5107,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5120,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -5109,7 +5237,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5249,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5262,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5213,7 +5341,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5353,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5366,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Entry) GetName() string {
@@ -5338,7 +5466,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5350,7 +5478,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5363,7 +5491,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -5411,7 +5539,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5551,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5564,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Gone) GetName() string {
@@ -5461,7 +5589,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5473,7 +5601,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5486,7 +5614,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 type CreateSymlink struct {
@@ -5501,7 +5629,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5513,7 +5641,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5526,7 +5654,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -5570,7 +5698,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5582,7 +5710,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5595,7 +5723,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetACL) GetPath() string {
@@ -5645,7 +5773,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5657,7 +5785,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5670,7 +5798,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -5711,7 +5839,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5723,7 +5851,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5736,7 +5864,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Pair) GetName() string {
@@ -5793,13 +5921,14 @@ type InodeRecord struct {
 	AccessNanos    int64                  `protobuf:"varint,34,opt,name=access_nanos,json=accessNanos" json:"access_nanos,omitempty"`
 	Described      int64                  `protobuf:"varint,35,opt,name=described" json:"described,omitempty"`
 	Origin         uint32                 `protobuf:"varint,36,opt,name=origin" json:"origin,omitempty"`
+	Content        int64                  `protobuf:"varint,37,opt,name=content" json:"content,omitempty"` // container; never stored
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +5940,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +5953,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -6079,6 +6208,13 @@ func (x *InodeRecord) GetOrigin() uint32 {
 	return 0
 }
 
+func (x *InodeRecord) GetContent() int64 {
+	if x != nil {
+		return x.Content
+	}
+	return 0
+}
+
 // ReservedRecord is about a group of ids. Its key is the group's number.
 type ReservedRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6090,7 +6226,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6102,7 +6238,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6115,7 +6251,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -6154,7 +6290,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6166,7 +6302,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6179,7 +6315,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6293,7 +6429,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6305,7 +6441,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6318,7 +6454,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6367,7 +6503,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6379,7 +6515,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6392,7 +6528,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6477,7 +6613,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6489,7 +6625,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6502,7 +6638,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -6544,7 +6680,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6556,7 +6692,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6569,7 +6705,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -6654,7 +6790,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6666,7 +6802,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6679,7 +6815,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{63}
+	return file_metastore_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -6742,7 +6878,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6754,7 +6890,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6767,7 +6903,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{64}
+	return file_metastore_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -6928,7 +7064,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xff\x14\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xc1\x15\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -6982,7 +7118,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinks\x12=\n" +
 	"\n" +
 	"begin_part\x18< \x01(\v2\x1c.goosefs.metastore.BeginPartH\x00R\tbeginPart\x123\n" +
-	"\x06forget\x18F \x01(\v2\x19.goosefs.metastore.ForgetH\x00R\x06forgetB\x06\n" +
+	"\x06forget\x18F \x01(\v2\x19.goosefs.metastore.ForgetH\x00R\x06forget\x12@\n" +
+	"\vshare_files\x18P \x01(\v2\x1d.goosefs.metastore.ShareFilesH\x00R\n" +
+	"shareFilesB\x06\n" +
 	"\x04body\"\xa8\x01\n" +
 	"\n" +
 	"CreateFile\x12\x12\n" +
@@ -7277,7 +7415,16 @@ const file_metastore_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x03 \x01(\tR\x06secret\x12\x18\n" +
-	"\acreated\x18\x04 \x01(\x03R\acreated\",\n" +
+	"\acreated\x18\x04 \x01(\x03R\acreated\"j\n" +
+	"\n" +
+	"ShareFiles\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x15\n" +
+	"\x06dir_id\x18\x02 \x01(\x03R\x05dirId\x123\n" +
+	"\x05files\x18\x03 \x03(\v2\x1d.goosefs.metastore.SharedFileR\x05files\"V\n" +
+	"\n" +
+	"SharedFile\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
+	"\x05inode\x18\x02 \x01(\v2\x1e.goosefs.metastore.InodeRecordR\x05inode\",\n" +
 	"\x06Forget\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\x03R\x03dir\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\x03R\x03ids\"\x1f\n" +
@@ -7401,7 +7548,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\adefault\x18\x04 \x01(\bR\adefault\"0\n" +
 	"\x04Pair\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xe1\b\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xfb\b\n" +
 	"\vInodeRecord\x12\x1c\n" +
 	"\tcontainer\x18\x01 \x01(\x03R\tcontainer\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\bR\x03dir\x12\x16\n" +
@@ -7444,7 +7591,8 @@ const file_metastore_proto_rawDesc = "" +
 	"\tmod_nanos\x18! \x01(\x03R\bmodNanos\x12!\n" +
 	"\faccess_nanos\x18\" \x01(\x03R\vaccessNanos\x12\x1c\n" +
 	"\tdescribed\x18# \x01(\x03R\tdescribed\x12\x16\n" +
-	"\x06origin\x18$ \x01(\rR\x06origin\"8\n" +
+	"\x06origin\x18$ \x01(\rR\x06origin\x12\x18\n" +
+	"\acontent\x18% \x01(\x03R\acontent\"8\n" +
 	"\x0eReservedRecord\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\fR\x04used\"\x8e\x04\n" +
@@ -7603,7 +7751,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -7651,33 +7799,35 @@ var file_metastore_proto_goTypes = []any{
 	(*AddAccessKey)(nil),    // 43: goosefs.metastore.AddAccessKey
 	(*RemoveAccessKey)(nil), // 44: goosefs.metastore.RemoveAccessKey
 	(*AccessKeyRecord)(nil), // 45: goosefs.metastore.AccessKeyRecord
-	(*Forget)(nil),          // 46: goosefs.metastore.Forget
-	(*Release)(nil),         // 47: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 48: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 49: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 50: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 51: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 52: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 53: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 54: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 55: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 56: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 57: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 58: goosefs.metastore.Gone
-	(*Reap)(nil),            // 59: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 60: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 61: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 62: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 63: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 64: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 65: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 66: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 67: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 68: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 69: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 70: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 71: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 72: goosefs.metastore.State
+	(*ShareFiles)(nil),      // 46: goosefs.metastore.ShareFiles
+	(*SharedFile)(nil),      // 47: goosefs.metastore.SharedFile
+	(*Forget)(nil),          // 48: goosefs.metastore.Forget
+	(*Release)(nil),         // 49: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 50: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 51: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 52: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 53: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 54: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 55: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 56: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 57: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 58: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 59: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 60: goosefs.metastore.Gone
+	(*Reap)(nil),            // 61: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 62: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 63: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 64: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 65: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 66: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 67: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 68: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 69: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 70: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 71: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 72: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 73: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 74: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -7689,10 +7839,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	55, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	59, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	60, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	61, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	57, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	61, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	62, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	63, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -7700,14 +7850,14 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	54, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	56, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
 	34, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
 	35, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	47, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	48, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	49, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	50, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
 	36, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
 	37, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
@@ -7717,61 +7867,64 @@ var file_metastore_proto_depIdxs = []int32{
 	44, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
 	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
 	38, // 36: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
-	46, // 37: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
-	4,  // 38: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 39: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	63, // 40: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	63, // 41: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 42: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 43: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	63, // 44: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 45: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	45, // 46: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	63, // 47: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 48: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	51, // 49: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	52, // 50: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 51: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28, // 52: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27, // 53: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	42, // 54: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	45, // 55: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	5,  // 56: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 57: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	53, // 58: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	63, // 59: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 60: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 61: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 62: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	56, // 63: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	58, // 64: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	57, // 65: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	63, // 66: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 67: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	62, // 68: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 69: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 70: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	63, // 71: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	62, // 72: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	62, // 73: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	63, // 74: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 75: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 76: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 77: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	67, // 78: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 79: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	51, // 80: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 81: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	52, // 82: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	70, // 83: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	71, // 84: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	64, // 85: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	66, // 86: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	87, // [87:87] is the sub-list for method output_type
-	87, // [87:87] is the sub-list for method input_type
-	87, // [87:87] is the sub-list for extension type_name
-	87, // [87:87] is the sub-list for extension extendee
-	0,  // [0:87] is the sub-list for field type_name
+	48, // 37: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
+	46, // 38: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
+	4,  // 39: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 40: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	65, // 41: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	65, // 42: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 43: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 44: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	65, // 45: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 46: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	45, // 47: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	65, // 48: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 49: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	53, // 50: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	54, // 51: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 52: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28, // 53: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27, // 54: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	42, // 55: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	45, // 56: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	47, // 57: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	66, // 58: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,  // 59: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 60: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	55, // 61: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	65, // 62: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 63: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 64: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 65: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	58, // 66: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	60, // 67: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	59, // 68: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	65, // 69: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 70: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	64, // 71: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 72: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 73: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	65, // 74: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	64, // 75: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	64, // 76: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	65, // 77: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 78: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 79: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 80: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	69, // 81: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 82: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	53, // 83: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 84: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	54, // 85: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	72, // 86: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	73, // 87: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	66, // 88: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	68, // 89: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	90, // [90:90] is the sub-list for method output_type
+	90, // [90:90] is the sub-list for method input_type
+	90, // [90:90] is the sub-list for extension type_name
+	90, // [90:90] is the sub-list for extension extendee
+	0,  // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -7818,6 +7971,7 @@ func file_metastore_proto_init() {
 		(*Command_PersistLinks)(nil),
 		(*Command_BeginPart)(nil),
 		(*Command_Forget)(nil),
+		(*Command_ShareFiles)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -7825,7 +7979,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   65,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -48,7 +48,7 @@ func (p copyKeeper) trimCopies(ctx context.Context) {
 		}
 		p.core.WalkCached(ctx, one.GetPath(), func(at string, n *metastore.Inode) {
 			if most := settings.Of(at).CopiesMax; most > 0 {
-				p.core.Workers.TrimCopies(n.ID, int(most))
+				p.core.Workers.TrimCopies(n.ContentID(), int(most))
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func (p copyKeeper) lacksCopiesOf(n *metastore.Inode, least int32) bool {
 	if least == 0 {
 		return false
 	}
-	for _, lacking := range p.core.Workers.PlanLoad(n.ID, n.Length, n.BlockSize, p.core.Options.StripeSize, n.Length, int(least)) {
+	for _, lacking := range p.core.Workers.PlanLoad(n.ContentID(), n.Length, n.BlockSize, p.core.Options.StripeSize, n.Length, int(least)) {
 		if len(lacking.Workers) > 0 {
 			return true
 		}

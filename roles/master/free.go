@@ -102,10 +102,10 @@ func (s *fileService) eachFreeable(ctx context.Context, n metastore.Inode, p str
 		if n.Persistence != metastore.Persisted {
 			return &metastore.Error{Text: "Cannot free file " + p + " which is not persisted", Err: fserr.Path("free", p, syscall.EBUSY)}
 		}
-		if kept.note(s.core.Rights.Check(ctx, access.Free, p)) {
+		if kept.note(s.core.Rights.Check(ctx, access.Free, p)) || s.core.Settings.PinnedElsewhere(&n, p) {
 			return nil
 		}
-		return do(n.ID)
+		return do(n.ContentID())
 	}
 	if kept.note(s.core.Rights.Check(ctx, access.List, p)) {
 		return nil

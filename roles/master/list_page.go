@@ -107,7 +107,7 @@ func (p pager) sum(ctx context.Context, e *clusterpb.PageEntry, dir *metastore.I
 		case n.Length > 0 && !core.BlocksListed(n), *left < 0:
 			e.Partial = true
 		default:
-			blocks, cached := p.core.Workers.Locate(n.ID, n.Length, n.BlockSize, p.core.Options.StripeSize)
+			blocks, cached := p.core.Workers.Locate(n.ContentID(), n.Length, n.BlockSize, p.core.Options.StripeSize)
 			*left -= max(0, int64(len(blocks))-1)
 			e.Files, e.Bytes, e.Cached = e.Files+1, e.Bytes+n.Length, e.Cached+min(cached, n.Length)
 		}

@@ -31,6 +31,10 @@ func (l snapshotLeader) Upgraded(ctx context.Context) error {
 	return l.core.WantFormat(ctx, metastore.MetadataFormat)
 }
 
+func (l snapshotLeader) Shares(ctx context.Context) bool {
+	return l.core.WantFormat(ctx, metastore.SharedFormat) == nil
+}
+
 func (l snapshotLeader) Header(ctx context.Context) metastore.Header {
 	return l.core.HeaderOf(ctx, nil)
 }
@@ -83,7 +87,7 @@ func (l snapshotLeader) Read(ctx context.Context, m metastore.Mount, read func(c
 }
 
 func (l snapshotLeader) Cached(n *metastore.Inode) bool {
-	_, cached := l.core.Workers.Locate(n.ID, n.Length, n.BlockSize, l.core.Options.StripeSize)
+	_, cached := l.core.Workers.Locate(n.ContentID(), n.Length, n.BlockSize, l.core.Options.StripeSize)
 	return cached >= n.Length
 }
 

@@ -195,7 +195,9 @@ func (x *ttlScan) free(ctx context.Context, p string, files []metastore.Inode) e
 			x.count(0, err)
 			continue
 		}
-		ids = append(ids, files[i].ID)
+		if !x.core.Settings.PinnedElsewhere(&files[i], nspath.Child(p, files[i].Name)) {
+			ids = append(ids, files[i].ContentID())
+		}
 	}
 	if len(ids) == 0 {
 		return nil

@@ -114,7 +114,7 @@ func unknownFiles(co *core.Core, files []int64) (unknown []int64) {
 
 // stillNeeded says whether the bytes of a version are needed though no path leads to it.
 func stillNeeded(co *core.Core, id int64) bool {
-	if co.Store.RecordOf(id, metastore.Put) != nil {
+	if co.Store.RecordOf(id, metastore.Put) != nil || co.Store.IsShared(id) {
 		return true
 	}
 	_, is := co.Store.Unnamed(id)
@@ -127,7 +127,7 @@ func persistedOf(co *core.Core, files []int64) (needless []int64) {
 	for _, id := range files {
 		if n, _, err := co.Store.Get(id); err == nil && n.Completed && n.Persistence == metastore.Persisted && !co.Store.Cached(id) {
 			needless = append(needless, id)
-		} else if u, _ := co.Store.Unnamed(id); err != nil && u.Persistence == metastore.Persisted && !co.Store.Cached(id) {
+		} else if u, is := co.Store.Unnamed(id); err != nil && (u.Persistence == metastore.Persisted || !is && co.Store.IsShared(id)) && !co.Store.Cached(id) {
 			needless = append(needless, id)
 		}
 	}
@@ -147,8 +147,8 @@ func (s *workersService) Source(ctx context.Context, req *clusterpb.SourceReques
 	return nil, metasync.ChangesTooOften("source", fmt.Sprint("file ", req.GetFileId()))
 }
 
-// source is nil, without an error, if the file was renamed just now.
-func (s *workersService) source(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
+// ownSource describes a file without regard to snapshots. It is nil, without an error, if the file was renamed just now.
+func (s *workersService) ownSource(ctx context.Context, file int64) (*clusterpb.FileSource, error) {
 	content := s.core.Store.Content(file) // first: when it is gone the file is persisted
 	n, path, err := s.core.Store.Get(file)
 	if put := s.core.Store.RecordOf(file, metastore.Put); fserr.Errno(err) == syscall.ENOENT && put != nil {

@@ -12,7 +12,7 @@ import (
 // copyFile writes the bytes of a file to another one, which the leader made for them, and completes, or removes if this fails.
 func (w *Worker) copyFile(ctx context.Context, src *clusterpb.FileSource, to *clusterpb.CopyTarget) error {
 	info, err := w.masters.Stat(ctx, src.GetPath(), client.StatOptions{MaxAge: -1})
-	if err == nil && info.ID != src.GetFileId() {
+	if err == nil && info.ID != src.GetFileId() && !(info.SharesBytes() && info.Number == src.GetFileId()) {
 		err = writeErrorf(src.GetPath(), syscall.ESTALE, "%s was moved or replaced", src.GetPath())
 	}
 	if err != nil {

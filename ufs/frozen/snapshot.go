@@ -78,6 +78,15 @@ func IsList(rel string) bool {
 	return false
 }
 
+// WithoutVersionID returns a version of an object with only its length and ETag, which name its bytes. Other versions stay as they are.
+func WithoutVersionID(version string) string {
+	length, rest, _ := strings.Cut(version, ":")
+	if _, etag, hasID := strings.Cut(rest, " "); hasID && strings.HasPrefix(length, "v") {
+		return "e" + length[1:] + ":" + etag
+	}
+	return version
+}
+
 // CreatorOf returns the [Snapshot.Creator] of a mount; it is empty for any mount that is no snapshot.
 func CreatorOf(uri string, options map[string]string) string {
 	if !IsSnapshot(uri) {

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"syscall"
 
@@ -41,6 +42,8 @@ type Checker struct {
 	MountPoints func() []string
 	// FileOf finds the file that a version, or a part of one, belongs to. reserved says that there is none yet.
 	FileOf func(id int64) (f metastore.File, reserved bool, err error)
+	// SharedAt are the paths in snapshots that show the bytes of an id.
+	SharedAt func(id int64) iter.Seq[string]
 	// HolderOf is the user for whom an id is reserved, if that is known.
 	HolderOf func(id int64) (user string, known bool)
 

@@ -52,14 +52,14 @@ func (k *Checker) grant(c caller, path string, info *pb.FileInfo) bool {
 	}
 	now := time.Now()
 	key, _ := k.keys.at(now)
-	info.Capability = key.Grant(c.user, info.GetFileId(), now)
+	info.Capability = key.Grant(c.user, chain[len(chain)-1].ContentID(), now)
 	return true
 }
 
 // AllowRead says whether the user of ctx may read the bytes that have an id.
 func (k *Checker) AllowRead(ctx context.Context, id int64) error {
 	if c := k.callerOf(ctx); !k.exempt(c) {
-		return k.checkVersion(c, id, toStat)
+		return k.checkContent(c, id)
 	}
 	return nil
 }
@@ -75,5 +75,5 @@ func (k *Checker) CheckFile(req *clusterpb.CheckFileRequest) error {
 	case req.GetWrite():
 		return k.checkVersion(c, req.GetFileId(), toFill)
 	}
-	return k.checkVersion(c, req.GetFileId(), toStat)
+	return k.checkContent(c, req.GetFileId())
 }

@@ -52,6 +52,22 @@ func (k *Checker) checkOwner(ctx context.Context, c caller, p string) error {
 	return err
 }
 
+// checkContent checks a read of the bytes that have an id. Any path that shows them will do.
+func (k *Checker) checkContent(c caller, id int64) error {
+	refusal := k.checkVersion(c, id, toStat)
+	if refusal == nil || k.SharedAt == nil {
+		return refusal
+	}
+	for p := range k.SharedAt(id) {
+		if chain, _, _, err := k.Namespace.Chain(p); err == nil && chain[len(chain)-1].Content == id {
+			if refusal = k.checkVersion(c, chain[len(chain)-1].ID, toStat); refusal == nil {
+				break
+			}
+		}
+	}
+	return refusal
+}
+
 // exportStream is checked when its request has arrived.
 type exportStream struct {
 	grpc.ServerStream

@@ -60,7 +60,7 @@ func (co *Core) FileInfo(n *metastore.Inode, p string, mount metastore.Mount, uf
 	if n.Dir {
 		info.Length, info.Children, percent = proto.Int64(0), &n.Children, 0
 	} else if BlocksListed(n) {
-		blocks, cached := co.Workers.Locate(n.ID, n.Length, n.BlockSize, co.Options.StripeSize)
+		blocks, cached := co.Workers.Locate(n.ContentID(), n.Length, n.BlockSize, co.Options.StripeSize)
 		if n.Symlink == "" { // whose length is no bytes of anything
 			percent = int32(100 * float64(min(cached, n.Length)) / float64(n.Length))
 		}
@@ -68,7 +68,7 @@ func (co *Core) FileInfo(n *metastore.Inode, p string, mount metastore.Mount, uf
 			percent = max(percent, co.percentOfParts(n))
 		}
 		for i, at := range blocks {
-			info.BlockIds = append(info.BlockIds, wire.BlockID(n.ID, int64(i)))
+			info.BlockIds = append(info.BlockIds, wire.BlockID(n.ContentID(), int64(i)))
 			info.FileBlockInfos = append(info.FileBlockInfos, blockInfo(n, int64(i), at))
 		}
 	}
@@ -112,7 +112,7 @@ func (co *Core) percentOfParts(n *metastore.Inode) int32 {
 
 func blockInfo(n *metastore.Inode, index int64, at []workers.Location) *pb.FileBlockInfo {
 	offset := index * n.BlockSize
-	block := &pb.BlockInfo{BlockId: proto.Int64(wire.BlockID(n.ID, index)), Length: proto.Int64(min(n.BlockSize, n.Length-offset))}
+	block := &pb.BlockInfo{BlockId: proto.Int64(wire.BlockID(n.ContentID(), index)), Length: proto.Int64(min(n.BlockSize, n.Length-offset))}
 	for _, l := range at {
 		address := &pb.WorkerNetAddress{Host: &l.Host, RpcPort: proto.Int32(int32(l.Port)), DataPort: proto.Int32(int32(l.Port))}
 		var tiers []*pb.LocalityTier

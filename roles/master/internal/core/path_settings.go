@@ -192,30 +192,30 @@ func (p *Settings) Repin(at string) {
 		return
 	}
 	var files []int64
-	tell := func() {
-		p.pinning.Lock()
-		defer p.pinning.Unlock()
-		settings := p.Reread()
-		for session, held := range p.core.Workers.ByHolder(files) {
-			pinned, others := p.pinnedOf(settings, held)
-			p.core.Workers.PinOn(session, pinned, others)
-		}
-		files = files[:0]
-	}
 	p.core.WalkCached(t.Ctx, at, func(_ string, n *metastore.Inode) {
-		if files = append(files, n.ID); len(files) == pinBatch {
-			tell()
+		if files = append(files, n.ContentID()); len(files) == pinBatch {
+			p.repinFiles(files)
+			files = files[:0]
 		}
 	})
-	tell()
+	p.repinFiles(files)
+}
+
+func (p *Settings) repinFiles(files []int64) {
+	p.pinning.Lock()
+	defer p.pinning.Unlock()
+	settings := p.Reread()
+	for session, held := range p.core.Workers.ByHolder(files) {
+		pinned, others := p.pinnedOf(settings, held)
+		p.core.Workers.PinOn(session, pinned, others)
+	}
 }
 
 const pinBatch = 10_000
 
 func (p *Settings) pinnedOf(settings pathsettings.Settings, files []int64) (pinned, others []int64) {
 	for _, id := range files {
-		_, at, err := p.core.Store.Get(id)
-		if err == nil && settings.Of(at).Pinned {
+		if p.pinned(settings, id, "") {
 			pinned = append(pinned, id)
 		} else {
 			others = append(others, id)

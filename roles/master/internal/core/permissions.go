@@ -57,6 +57,7 @@ func (co *Core) newChecker() *access.Checker {
 			}
 			return paths
 		},
+		SharedAt: co.Store.SharedAt,
 		FileOf:   co.fileOf,
 		HolderOf: co.reservations.holderOf,
 	}

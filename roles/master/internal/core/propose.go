@@ -65,6 +65,9 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 		t.awaitMounts(ctx, pending)
 	}
 	co.Workers.FreeOnHolders(result.Removed) // only now: mounts have moved on to the new versions
+	if len(result.Surviving) > 0 {
+		co.Settings.repinFiles(result.Surviving)
+	}
 	if result.Unreaped {
 		if t, err := co.Leads(); err == nil {
 			t.wakeReaper()

@@ -48,7 +48,7 @@ func (co *Core) WalkFrom(ctx context.Context, root int64, at string, visit func(
 // WalkCached visits the files at and below a path of which a worker holds something, until ctx ends or the store is closed.
 func (co *Core) WalkCached(ctx context.Context, p string, visit func(at string, n *metastore.Inode)) {
 	ifCached := func(at string, n *metastore.Inode) {
-		if co.Workers.Holds(n.ID) {
+		if co.Workers.Holds(n.ContentID()) {
 			visit(at, n)
 		}
 	}

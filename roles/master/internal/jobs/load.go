@@ -59,11 +59,11 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 		t.planned.newest = max(t.planned.newest, n.ID)
 	}
 	file := &loading.File{Path: f.path, Length: n.Length, Again: t.planned.again, Info: &clusterpb.FileSource{
-		FileId: n.ID, Path: f.path, Name: name, MountId: mount.ID,
+		FileId: n.ContentID(), Path: f.path, Name: name, MountId: mount.ID,
 		Version: n.Version, Length: n.Length, BlockSize: n.BlockSize, Persisted: true,
 	}}
 	most := loading.Limits{Bandwidth: t.job.Options.Bandwidth}.PieceSize()
-	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ID, n.Length, n.BlockSize, t.Options.StripeSize, most, int(t.job.Options.Replicas))
+	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ContentID(), n.Length, n.BlockSize, t.Options.StripeSize, most, int(t.job.Options.Replicas))
 }
 
 func (t loadTask) another(p *loading.Piece) int64 {
@@ -135,7 +135,7 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	demand := shares.NewDemand(t.Settings.Shares())
 	err = fileWalk{Core: t.Core}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
-			missing, all = missing+t.Workers.Uncached(n.ID, n.Length), all+n.Length
+			missing, all = missing+t.Workers.Uncached(n.ContentID(), n.Length), all+n.Length
 			demand.Add(f.path, n.Length)
 		}
 		return nil

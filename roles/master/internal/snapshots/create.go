@@ -70,6 +70,9 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 	}
 	if req.GetStored() || req.GetPast() != nil {
 		c.whyNot = s.whyNotByID(ctx, dir, c.items)
+		if dir.Inode != nil && dir.Path != "/" { // / is the source of goosefs mount, whose live files nobody reads
+			_ = s.Leader.LoadTree(ctx, dir, false) // live files that stay unknown are cached apart
+		}
 	}
 	reply := &clusterpb.CreatedSnapshot{
 		Flaws: c.flaws[:min(len(c.flaws), mostNamed)], Unversioned: c.whyNot, Private: !of.Instant.IsZero() && !s.Access.Disabled,
@@ -78,6 +81,9 @@ func (s *Service) CreateSnapshot(ctx context.Context, req *clusterpb.CreateSnaps
 		return nil, err
 	}
 	of.Mount, of.Source = c.mount.Path, checksumOf(c.mount)
+	if slices.ContainsFunc(c.items, hasVersionID) && s.Leader.Shares(ctx) {
+		s.markShared(of, c.items)
+	}
 	return reply, s.mount(ctx, at, of, c.items)
 }
 
@@ -220,7 +226,7 @@ func (s *Service) fill(ctx context.Context, at string, root int64, items []item)
 	}
 	var withACL []*item
 	for i := range items[1:] {
-		if it := &items[i+1]; it.acl() != nil {
+		if it := &items[i+1]; it.acl() != nil && !it.shared {
 			withACL = append(withACL, it)
 		}
 	}
@@ -249,6 +255,9 @@ func (s *Service) enter(ctx context.Context, at string, root int64, dir string, 
 	}
 	if !whole || !slices.ContainsFunc(chain, func(n metastore.Inode) bool { return n.ID == root }) {
 		return errorf(at, syscall.ESTALE, "The snapshot %s was removed while it was made", path.Base(at))
+	}
+	if children, err = s.share(ctx, p, chain[len(chain)-1].ID, children); err != nil {
+		return err
 	}
 	for more := true; more; {
 		page := children[:min(len(children), commandEntries)]

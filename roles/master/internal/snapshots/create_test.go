@@ -51,6 +51,7 @@ func (l *failingLeader) Unmount(ctx context.Context, p string) error {
 
 func (l *failingLeader) Confirm(context.Context) error                              { return nil }
 func (l *failingLeader) Upgraded(context.Context) error                             { return nil }
+func (l *failingLeader) Shares(context.Context) bool                                { return true }
 func (l *failingLeader) Header(context.Context) metastore.Header                    { return metastore.Header{Time: 1} }
 func (l *failingLeader) LoadTree(context.Context, metastore.Resolution, bool) error { return nil }
 
@@ -96,7 +97,7 @@ func newService(t *testing.T) (*Service, *failingLeader) {
 	l := &failingLeader{store: store, left: -1, flush: func() {}}
 	l.do(t, metastore.AddMount{Path: "/", UFS: "mem://root"})
 	l.load(t, "/", metastore.Entry{Name: "a", Length: 1, Version: "1"}, metastore.Entry{Name: "sub", Dir: true})
-	l.load(t, "/sub", metastore.Entry{Name: "b", Length: 1, Version: "2"})
+	l.load(t, "/sub", metastore.Entry{Name: "b", Length: 1, Version: "v1:id etag"})
 	return &Service{Store: store, Leader: l, Access: &access.Checker{Disabled: true}}, l
 }
 

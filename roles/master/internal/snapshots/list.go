@@ -34,6 +34,9 @@ type item struct {
 	rights
 	Modified time.Time         `json:"modified"`
 	Xattr    map[string][]byte `json:"xattr,omitempty"`
+
+	shared  bool  // see [Service.markShared]
+	content int64 // the id under which its bytes are known; 0: none
 }
 
 func itemOf(rel string, n *metastore.Inode) item {

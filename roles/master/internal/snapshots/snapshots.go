@@ -1,7 +1,7 @@
 // Package snapshots makes named versions of trees.
 //
-// A snapshot is a read-only mount below [frozen.SnapshotDir] whose entries are all in the namespace. Each file is an inode of its own
-// with the version that it had in the source, which in a versioned bucket includes the version's id. So clients read it like any
+// A snapshot is a read-only mount below [frozen.SnapshotDir] whose entries are all in the namespace. Each file has an id of its own
+// and the version that it had in the source, which in a versioned bucket includes the version's id. So clients read it like any
 // tree, and it is replicated and backed up with the namespace. Three rules keep it as it is:
 //
 //  1. It is never compared with a source, and the master refuses every change below it ([Refuse]).
@@ -9,6 +9,8 @@
 //     it yields those bytes or fails.
 //  3. It takes many commands to make. A directory counts as loaded only when it has all its entries, and the mount's own under file
 //     system fails every listing. So an incomplete snapshot shows no partial directory. The last command makes the mount read-only.
+//
+// Files with version ids share their records and cached bytes with other snapshots and with the live tree: see share.go.
 package snapshots
 
 import (
@@ -37,6 +39,8 @@ type Leader interface {
 	Confirm(ctx context.Context) error
 	// Upgraded is nil if all masters know snapshots.
 	Upgraded(ctx context.Context) error
+	// Shares reports whether all masters know [metastore.ShareFiles].
+	Shares(ctx context.Context) bool
 	// Header is that of a command for the caller.
 	Header(ctx context.Context) metastore.Header
 	Propose(ctx context.Context, c writeback.Command, paths ...string) (*metastore.Result, error)

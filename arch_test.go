@@ -17,7 +17,7 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant"},
+	"roles":                           {"roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant", "internal/freeze"},
 	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
@@ -50,6 +50,7 @@ var mayImport = map[string][]string{
 	"internal/extent":                 {},
 	"internal/coherence":              {},
 	"internal/pki":                    {},
+	"internal/freeze":                 {"client", "ufs/frozen"},
 	"internal/instant":                {},
 	"internal/history":                {"wire"},
 	"internal/limits":                 {"wire"},
@@ -61,7 +62,7 @@ var mayImport = map[string][]string{
 	"internal/pack":                   {},
 	"internal/shares":                 {},
 	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache"},
-	"shell":                           {"client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant"},
+	"shell":                           {"client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/freeze"},
 	"client":                          {"wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,19 +75,41 @@ func (s shownSnapshot) mount(ctx context.Context, fs *client.FS, mountpoint stri
 	return fuse.Mount(ctx, fuse.FromClient(fs), mountpoint, o)
 }
 
-// snapshotPast gives the cluster of a mount the snapshot of the instant that is asked for, in place of others, and returns its path.
-func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (string, error) {
-	name := fmt.Sprint("at-", s.At.UnixMilli())
-	at := frozen.SnapshotDir + "/" + name
+// keptSnapshots is how many earlier snapshots the cluster of a mount keeps. Their cached files serve later ones.
+const keptSnapshots = 30
+
+// prepareSnapshot gives the cluster of a mount the snapshot that is asked for, and perhaps its image.
+func (s *sourceMount) prepareSnapshot(ctx context.Context, masters *client.FS) error {
 	mounts, err := masters.Mounts(ctx)
-	for _, m := range mounts {
-		if err == nil && path.Dir(m.Path) == frozen.SnapshotDir && (m.Path != at || !m.ReadOnly) {
+	mounts = slices.DeleteFunc(mounts, func(m client.MountPoint) bool {
+		return path.Dir(m.Path) != frozen.SnapshotDir || path.Base(m.Path) == s.Snapshot
+	})
+	slices.SortFunc(mounts, func(a, b client.MountPoint) int { return cmp.Compare(b.ID, a.ID) })
+	for i, m := range mounts {
+		if err == nil && (i >= keptSnapshots || !m.ReadOnly) {
 			err = masters.Unmount(ctx, m.Path)
 		}
 	}
-	if err != nil {
-		return "", err
+	if err == nil && s.Snapshot != "" {
+		s.root, err = s.importSnapshot(ctx, masters)
+	} else if err == nil {
+		s.root, err = s.snapshotPast(ctx, masters)
 	}
+	if err != nil {
+		return err
+	}
+	if image, err := s.makeImage(ctx, masters); err != nil {
+		s.say("mounting through FUSE, because the snapshot's image cannot be made: %v", err)
+	} else {
+		s.image = image
+	}
+	return nil
+}
+
+// snapshotPast gives the cluster of a mount the snapshot of the instant that is asked for, and returns its path.
+func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (string, error) {
+	name := fmt.Sprint("at-", s.At.UnixMilli())
+	at := frozen.SnapshotDir + "/" + name
 	made, err := masters.CreateSnapshot(ctx, "/", name, client.SnapshotOptions{At: s.At})
 	if err != nil && !errors.Is(err, syscall.EEXIST) { // as after an earlier mount of that instant
 		return "", err
@@ -101,6 +124,7 @@ func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (str
 
 func (s *sourceMount) warnOfVersions(whyNot string) {
 	if whyNot != "" {
+		s.NoImage = true // in which they would take their neighbors away
 		s.say("warning: files that have changed since cannot be read: %s", whyNot)
 	}
 }

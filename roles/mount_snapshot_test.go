@@ -35,3 +35,14 @@ func TestFindSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestWantsImage(t *testing.T) {
+	for of, want := range map[frozen.Snapshot]bool{
+		{Files: 1000, Bytes: 100 << 20}: true, {}: false, {Files: 999}: false, {Files: 1000, Bytes: 1 << 30}: false,
+		{Files: 1000, Unversioned: 1}: false, {Files: 1 << 20}: false,
+	} {
+		if wantsImage(of, 10<<30) != want {
+			t.Errorf("%+v: want %t", of, want)
+		}
+	}
+}

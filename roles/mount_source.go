@@ -31,6 +31,7 @@ type sourceMount struct {
 	standalone.Request
 	folder  *standalone.Folder
 	root    string                           // what it shows of its own cluster
+	image   string                           // the frozen state that shows the same; empty: none
 	say     func(format string, args ...any) // to the user
 	starter *standalone.Starter              // nil in the foreground
 }
@@ -76,7 +77,9 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 		if err != nil {
 			return err
 		}
-		path = shown.root
+		if path = shown.root; s.mayUseImage() {
+			s.image = shown.image
+		}
 	}
 	if cluster {
 		return s.hold(ctx, e, path, nil, func() {})
@@ -179,10 +182,8 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		if err = awaitWorkers(ctx, masters, 1); err == nil {
 			err = s.setAccess(ctx, masters)
 		}
-		if s.root = "/"; err == nil && s.Snapshot != "" {
-			s.root, err = s.importSnapshot(ctx, masters)
-		} else if err == nil && !s.At.IsZero() {
-			s.root, err = s.snapshotPast(ctx, masters)
+		if s.root = "/"; err == nil && s.Frozen() {
+			err = s.prepareSnapshot(ctx, masters)
 		}
 		if err != nil {
 			return service{}, errors.Join(err, stop())
@@ -309,6 +310,20 @@ func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []s
 		return fmt.Errorf("cannot make the mount point: %v; choose a folder of your own", err)
 	}
 	_, _, cluster := s.Cluster()
+	announce := func() {
+		s.say("%s is mounted at %s; %s", s.Shown(), s.Point, s.whereabouts(cluster))
+		if s.starter != nil {
+			s.starter.Ready()
+		}
+		ready()
+	}
+	if s.image != "" {
+		mounted, err := s.holdImage(ctx, e, announce)
+		if mounted {
+			return err
+		}
+		s.say("mounting through FUSE, because the snapshot's image cannot be mounted: %v", err)
+	}
 	mount := ownMount(s.Point, path, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse))
 	err := e.holdMount(ctx, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (heldMount, error) {
 		waits := time.AfterFunc(masterSilent, func() {
@@ -325,13 +340,7 @@ func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []s
 			held.leave()
 			return held, err
 		}
-		held.ready = func() {
-			s.say("%s is mounted at %s; %s", s.Shown(), s.Point, s.whereabouts(cluster))
-			if s.starter != nil {
-				s.starter.Ready()
-			}
-			ready()
-		}
+		held.ready = announce
 		return held, nil
 	})
 	s.folder.Record.Stopping = true

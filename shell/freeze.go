@@ -2,13 +2,8 @@ package shell
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
-	"io/fs"
-	"math"
-	"os"
 	"path"
 	"strings"
 	"syscall"
@@ -16,6 +11,7 @@ import (
 
 	"goosefs/accounts"
 	"goosefs/client"
+	"goosefs/internal/freeze"
 	"goosefs/internal/history"
 	"goosefs/ufs/frozen"
 
@@ -93,23 +89,11 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) 
 	if err != nil {
 		return err
 	}
-	image, err := os.CreateTemp("", "goosefs-freeze-*")
+	image, err := freeze.Build(entries)
 	if err != nil {
 		return err
 	}
 	defer image.Close()
-	if err := os.Remove(image.Name()); err != nil { // it lasts as long as it is open
-		return err
-	}
-	list, err := frozen.WriteImage(image, entries)
-	if err != nil {
-		return err
-	}
-	sum, err := checksum(image)
-	if err != nil {
-		return err
-	}
-	options := frozen.Options(list, sum, at+"/"+frozen.ListFile)
 	for _, file := range skipped {
 		s.report(faultf("freeze", file, syscall.EBUSY, "%s is still being written: the frozen state does not have it", file))
 	}
@@ -117,26 +101,17 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) 
 	switch {
 	case err != nil:
 		return err
-	case found && frozen.Tree(old.UFS) == tree && frozen.ImageOf(old.Options) == sum:
+	case found && frozen.Tree(old.UFS) == tree && frozen.ImageOf(old.Options) == image.Sum:
 		return s.sayf("%s has not changed since it was frozen as %s\n", s.name(tree), s.name(path.Base(at)))
 	case found:
 		return faultf("freeze", at, syscall.EEXIST, "%s is another state already, of %s. Choose another name, or first run: goosefs fs freeze --drop %s",
 			path.Base(at), frozen.Tree(old.UFS), path.Base(at))
 	}
-	if err := storeState(ctx, c, tree, at, options, list, image); err != nil {
+	if err := image.Install(ctx, c, tree, at, func(p string, from io.Reader) error { return store(ctx, c, p, from) }); err != nil {
 		return err
 	}
 	return s.sayf("Froze %s as %s: %d files and directories, %s. Mount it: goosefs fuse %s <directory>\n",
-		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(list.Length()), flag)
-}
-
-// checksum is that of all of a file.
-func checksum(file *os.File) (string, error) {
-	sum := sha256.New()
-	if _, err := io.Copy(sum, io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
-		return "", err
-	}
-	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
+		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(image.List.Length()), flag)
 }
 
 // treeEntries are a tree and all that is in it, but for files that are still being written.
@@ -154,16 +129,8 @@ func treeEntries(ctx context.Context, c cluster, tree string, top client.Info, o
 			skipped = append(skipped, i.Path)
 			return
 		}
-		e := frozen.Entry{
-			Path: strings.TrimPrefix(strings.TrimPrefix(i.Path, tree), "/"), ID: i.ID, Length: i.Length, Kind: fs.FileMode(i.ModeWithoutACL()).Perm(),
-			Modified: i.Modified, UID: owners.number(i.Owner), GID: groups.number(i.Group), Target: i.Symlink,
-		}
-		switch {
-		case i.Dir:
-			e.Kind |= fs.ModeDir
-		case i.Symlink != "":
-			e.Kind |= fs.ModeSymlink
-		}
+		e := freeze.EntryOf(tree, i)
+		e.UID, e.GID = owners.number(i.Owner), groups.number(i.Group)
 		entries = append(entries, e)
 	}
 	add(top)
@@ -187,36 +154,6 @@ func (n accountNumbers) number(name string) uint32 {
 
 // copiesOfState is on how many hosts the cache keeps what describes a state, for nothing else has it.
 const copiesOfState = 2
-
-// storeState mounts a state, and stores the image and the list of its files there. If that fails nothing is left of it.
-func storeState(ctx context.Context, c cluster, tree, at string, options map[string]string, list frozen.List, image *os.File) (err error) {
-	mount := func(at, uri string, options map[string]string) error {
-		return c.Mount(ctx, at, uri, client.MountOptions{Shared: true, Options: options})
-	}
-	if _, found, err := stateAt(ctx, c, frozen.Dir); err != nil {
-		return err
-	} else if !found {
-		if err := mount(frozen.Dir, frozen.DirURI, nil); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-		// Whoever reads a state reads all files of its tree, whatever their modes.
-		if err := c.SetAttributes(ctx, frozen.Dir, client.Attributes{Mode: new(uint32(0o700))}); err != nil {
-			return err
-		}
-	}
-	if err := mount(at, frozen.URI(tree), options); err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, c.Unmount(context.WithoutCancel(ctx), at))
-		}
-	}()
-	if err := store(ctx, c, at+"/"+frozen.ListFile, strings.NewReader(string(list.Encode()))); err != nil {
-		return err
-	}
-	return store(ctx, c, at+"/"+frozen.ImageFile, io.NewSectionReader(image, 0, math.MaxInt64))
-}
 
 // store writes a file that only the cache has, and only its owner may read.
 func store(ctx context.Context, c cluster, p string, from io.Reader) error {

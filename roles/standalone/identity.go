@@ -3,6 +3,7 @@ package standalone
 import (
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,6 +14,21 @@ import (
 type Identity struct {
 	Text string
 	Pins map[string]string // options that hold the source to one of its states
+}
+
+// identify returns the identity of a request's folders. All snapshots of a source have the same, so they share a cache. But where an
+// earlier release has left a folder for one snapshot, that may have its only bytes.
+func (r Request) identify(u ufs.UFS, options, pins map[string]string) Identity {
+	of := func(suffix string) Identity {
+		return Identity{identity(strings.TrimRight(r.Source, "/")+suffix, u, options, pins), pins}
+	}
+	if !r.Frozen() {
+		return of("")
+	}
+	if own := of("\x00" + r.Snapshot); len(candidates(r.Cache, filepath.Base(r.stem(own))+".")) > 0 {
+		return own
+	}
+	return of("\x00")
 }
 
 // identity is equal for sources that have the same files. A URI is not enough: other stores have buckets of that name, and must get neither

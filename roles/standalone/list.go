@@ -48,7 +48,9 @@ func merge(table []mountinfo.Mount, folders []candidate) (all []Mount) {
 			m.PID = c.PID
 		}
 		// The kernel reuses device numbers, so that of an idle folder may be another mount's by now.
-		at := slices.IndexFunc(table, func(t mountinfo.Mount) bool { return c.shows(t.Dev) && t.Point == c.Point && t.Source == c.Source })
+		at := slices.IndexFunc(table, func(t mountinfo.Mount) bool {
+			return c.shows(t.Dev) && t.Point == c.Point && (t.Source == c.Source || c.busy && t.Type != fuse.Type)
+		})
 		if at >= 0 && !listed[c.Dev] {
 			m.Mounted, m.ReadOnly = true, table[at].ReadOnly
 		}

@@ -70,14 +70,14 @@ func (r Request) Probe(ctx context.Context, options map[string]string, say func(
 		return Identity{}, fmt.Errorf("cannot mount %s: no answer within %s: %w", r.Shown(), probeLimit, err)
 	case err != nil:
 		return Identity{}, fmt.Errorf("cannot mount %s: %w", r.Shown(), err)
-	case empty && !r.Writable && r.named() == r.Source:
+	case empty && !r.Writable && !r.Frozen():
 		say("warning: %s is empty", r.Shown())
 	case r.Writable:
 		if err := ufs.CheckWritable(ctx, u, ".goosefs-write-check"); err != nil {
 			say("warning: these keys cannot write at the top of %s, so writes may fail: %v", r.Shown(), err)
 		}
 	}
-	return Identity{identity(r.named(), u, options, pins), pins}, nil
+	return r.identify(u, options, pins), nil
 }
 
 // mountedBefore finds the state of the source that was mounted last.
@@ -86,7 +86,7 @@ func (r Request) mountedBefore(u ufs.UFS, options map[string]string) (last Ident
 	for _, c := range candidates(r.Cache, "") {
 		pinned := maps.Clone(options)
 		maps.Copy(pinned, c.Pins)
-		id := Identity{identity(r.named(), u, pinned, c.Pins), c.Pins}
+		id := r.identify(u, pinned, c.Pins)
 		record, err := os.Stat(filepath.Join(c.dir, recordFile))
 		if err == nil && strings.HasPrefix(c.dir, r.stem(id)+".") && record.ModTime().After(latest) {
 			last, found, latest = id, true, record.ModTime()

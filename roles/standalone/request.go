@@ -34,6 +34,7 @@ type Request struct {
 	Refresh       time.Duration     // see [DefaultRefresh]
 	Snapshot      string            // its name; empty: the source as it is
 	At            time.Time         // in the past of a bucket; zero: the source as it is
+	NoImage       bool              // a snapshot is mounted through FUSE in any case
 	Writable      bool              // what Fuse comes to
 	Fuse          []string          // options of the mount, one each
 	Options       map[string]string // of the source
@@ -59,7 +60,7 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 		}
 	}
 	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
-	if r.Writable = o.Writable; err == nil && r.Writable && (r.Snapshot != "" || !r.At.IsZero()) {
+	if r.Writable = o.Writable; err == nil && r.Writable && r.Frozen() {
 		err = errors.New("a snapshot cannot be written; leave out rw")
 	}
 	if r.Snapshot != "" && !r.At.IsZero() {
@@ -91,6 +92,8 @@ func (r *Request) set(name, value string, cluster bool) (err error) {
 		return errors.New("in a cluster, run goosefs snapshot create --at, and mount that with --snapshot")
 	case name == "at":
 		r.At, err = instant.Parse(value, time.Now())
+	case name == "no_image":
+		r.NoImage = true
 	case name == "cache":
 		r.Cache = value
 	case name == "size":
@@ -153,13 +156,8 @@ func Escape(option string) string { return strings.NewReplacer(`\`, `\\`, `,`, `
 // Shown is the source as everybody may see it.
 func (r Request) Shown() string { return secrets.MaskURI(r.Source) }
 
-// named is the source with its snapshot, which has a folder of its own. So has its past.
-func (r Request) named() string {
-	if r.Snapshot == "" && r.At.IsZero() {
-		return r.Source
-	}
-	return strings.TrimRight(r.Source, "/") + "\x00" + r.Snapshot
-}
+// Frozen reports whether the mount shows a snapshot or the past, and not the source as it is.
+func (r Request) Frozen() bool { return r.Snapshot != "" || !r.At.IsZero() }
 
 // Cluster reads a source that is a directory of a cluster: goosefs://m1:9200,m2:9200/path. Without masters the configured ones count.
 func (r Request) Cluster() (masters, path string, ok bool) {

@@ -51,11 +51,15 @@ func (f frozenFiles) ReadFile(ctx context.Context, id int64, p []byte, off int64
 	if !src.GetPersisted() {
 		return f.readWritten(ctx, src, p, off)
 	}
+	inSnapshot := strings.HasPrefix(src.GetPath(), frozen.SnapshotDir+"/")
+	if inSnapshot && frozen.WithoutVersionID(src.GetVersion()) != src.GetVersion() && f.readWritten(ctx, src, p, off) == nil {
+		return nil // through the cache, where the image of the next snapshot finds it
+	}
 	err = readSource(ctx, src, p, off)
 	if errno := errnoOf(err); errno != syscall.ENOENT && errno != syscall.ESTALE && errno != syscall.EACCES && err != errRetired {
 		return err
 	}
-	if strings.HasPrefix(src.GetPath(), frozen.SnapshotDir+"/") { // another worker may have pinned it
+	if inSnapshot { // another worker may have pinned it
 		return f.readWritten(ctx, src, p, off)
 	}
 	fresh, different, askErr := f.sources.refresh(ctx, src)

@@ -6,7 +6,11 @@ import (
 	"crypto/md5"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
+
+	"goosefs/fuse/mountinfo"
+	"goosefs/test/need"
 )
 
 // A list as docs/snapshots.md describes it is mounted without a cluster. The mount keeps to it, and reads it anew at each start.
@@ -59,4 +63,35 @@ func TestOneLineMakesASnapshot(t *testing.T) {
 		t.Errorf("the snapshot has %q, %v", got, err)
 	}
 	o.expect(o.command("umount", "a"), 0, "")
+}
+
+// Many small files are mounted as an image, which only root can enter, or else the mount says why not.
+func TestOneLineSnapshotAsImage(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	o := newOneLine(t)
+	var list bytes.Buffer
+	w := gzip.NewWriter(&list)
+	fmt.Fprintf(w, `{"goosefsSnapshot":1,"id":"many","files":1000,"bytes":3}
+{"path":"","dir":true,"mode":493}
+{"path":"file","size":3,"version":"e3:%x","mode":420}
+`, md5.Sum([]byte("old")))
+	for i := range 999 {
+		fmt.Fprintf(w, `{"path":"%d","mode":420}`+"\n", i)
+	}
+	must(t, w.Close())
+	o.put(".goosefs-snapshot-v.jsonl.gz", list.Bytes())
+	for option, wanted := range map[string]bool{"ro": true, "no_image": false} {
+		said, err := o.mounting("a", "--snapshot", "v", "-o", option).CombinedOutput()
+		must(t, err)
+		at, _, err := mountinfo.At(o.path("a"))
+		must(t, err)
+		root, err := os.Stat(o.path("a"))
+		must(t, err)
+		image, able := at.Type == "erofs", !strings.Contains(string(said), "cannot be mounted: the kernel")
+		if got, err := os.ReadFile(o.path("a", "file")); string(got) != "old" || image != (wanted && able) || image && root.Mode().Perm() != 0o700 {
+			t.Errorf("-o %s: %s with %v has %q, %v: %s", option, at.Type, root.Mode(), got, err, said)
+		}
+		o.expect(o.command("umount", "a"), 0, "")
+	}
 }

@@ -16,8 +16,11 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/draft"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/kernel"
+	"goosefs/raftlog"
 	"goosefs/roles/master"
 	"goosefs/roles/standalone"
 	"goosefs/ufs/scheme"
@@ -25,6 +28,8 @@ import (
 
 // `goosefs mount` is the cluster of `goosefs local` and the holder of `goosefs fuse` in one process; a child serves the mount. They talk
 // over Unix sockets in the mount's folder. The mount ends first, then the source gets the pending changes, then the cluster ends.
+
+const draftsProperty = "goosefs.fuse.drafts.folder"
 
 // sourceMount is a request that is being served.
 type sourceMount struct {
@@ -39,6 +44,9 @@ type sourceMount struct {
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
 func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
 	surviveLostReader()
+	if err := kernel.CheckMountLimits(1024); err != nil { // the cache alone keeps 512 files open
+		return err
+	}
 	s := &sourceMount{Request: r, say: sayTo(user), starter: starter}
 	e.Properties = r.Properties
 	masters, path, cluster := r.Cluster()
@@ -82,6 +90,9 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 		}
 	}
 	if cluster {
+		if cfg.String(draftsProperty) == "" && !strings.Contains(s.folder.Dir, "${") { // a property cannot have that
+			e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir))
+		}
 		return s.hold(ctx, e, path, nil, func() {})
 	}
 	return s.serve(ctx, e, options)
@@ -125,10 +136,13 @@ func sourceProperties(r standalone.Request, dir string, size int64) (common, clu
 	common = []string{
 		socketsProperty + "=" + filepath.Join(dir, "sockets"),
 		"goosefs.master.rpc.addresses=127.0.0.1:9200",
-		"goosefs.fuse.drafts.folder=" + filepath.Join(dir, "drafts"),
+		draftsProperty + "=" + filepath.Join(dir, "drafts"),
 	}
 	interval := "-1"
 	switch {
+	case r.Refresh == standalone.AtOnce: // each lookup brings fresh attributes, so only fstat lags
+		interval = "1ms"
+		common = append(common, "goosefs.fuse.attribute.timeout=1s", "goosefs.fuse.entry.timeout=0ms")
 	case master.RefreshesInBackground(r.Refresh): // and notifies the mount of what has changed
 		interval = fmt.Sprintf("%dms", r.Refresh.Milliseconds())
 	case r.Refresh != standalone.Never: // the kernel believes the mount for one half, and the master its own knowledge for the other
@@ -148,6 +162,10 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		return err
 	}
 	common, own := sourceProperties(s.Request, dir, cmp.Or(s.Size, s.folder.Size()))
+	if segment, small := s.folder.JournalSegment(); small {
+		raftlog.SetSegmentBytes(segment)
+		own = append(own, "goosefs.master.journal.space.reserved="+conf.FormatSize(2*segment))
+	}
 	l, err := newLocal(dir, nil, 1, slices.Concat(common, own, s.Properties))
 	if err != nil {
 		return err
@@ -159,6 +177,9 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 	}
 	if err := prepareFolder(dir, common); err != nil {
 		return err
+	}
+	if draft.CheckDir("") != nil { // the worker buffers parts of uploads in TMPDIR
+		os.Setenv("TMPDIR", filepath.Join(dir, "drafts"))
 	}
 	holder := e
 	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source)}
@@ -216,15 +237,20 @@ func spaceOf(source string) string {
 // mountIsKept says whether systemd has kept the mount of a process that died, with its open files and locks.
 func mountIsKept() bool { return os.Getenv("LISTEN_FDS") != "" }
 
-// prepareFolder writes the properties by which commands reach the cluster, and removes files that a killed mount had open: their writers
-// were never told that they are stored.
-func prepareFolder(dir string, properties []string) error {
+// clearDrafts returns the drafts folder of a mount's folder, without the files that a killed mount had open: their writers were never
+// told that they are stored.
+func clearDrafts(dir string) string {
 	drafts := filepath.Join(dir, "drafts")
 	if !mountIsKept() {
 		os.RemoveAll(drafts) // what stays costs only space
 	}
+	return drafts
+}
+
+// prepareFolder makes the drafts folder, and writes the properties by which commands reach the cluster.
+func prepareFolder(dir string, properties []string) error {
 	text := strings.ReplaceAll(strings.Join(properties, "\n"), `\`, `\\`) + "\n"
-	return errors.Join(os.MkdirAll(drafts, 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
+	return errors.Join(os.MkdirAll(clearDrafts(dir), 0o700), os.WriteFile(filepath.Join(dir, conf.SiteFile), []byte(text), 0o600))
 }
 
 // setAccess lets the cluster change the source only if the mount is writable, or an earlier one has left changes.

@@ -24,6 +24,7 @@ import (
 
 const (
 	mostDefaultSize = 100 << 30
+	leastFree       = 48 << 20 // for a new folder with a cache
 	mostLog         = 10 << 20
 	// noticeWithin is how long a process may take to notice that its mount has ended, or to die.
 	noticeWithin = 2 * time.Second
@@ -182,6 +183,10 @@ func lock(dir string, r Request) (*Folder, error) {
 		if err != nil {
 			free = math.MaxInt64
 		}
+		if _, _, cluster := r.Cluster(); free < leastFree && !cluster {
+			f.Close()
+			return nil, fmt.Errorf("only %dMB are free in %s, and a mount needs %dMB; name another folder by --cache", free>>20, r.Cache, leastFree>>20)
+		}
 		f.Record.Size = defaultSize(free)
 	}
 	if err := f.Save(); err != nil {
@@ -202,6 +207,12 @@ func defaultSize(free int64) int64 {
 
 // Size is the size of the cache unless the user gives one. It is chosen once: the cache itself takes of the free space.
 func (f *Folder) Size() int64 { return f.Record.Size }
+
+// JournalSegment returns the size of the journal's files if the volume is too small for the usual one. With its reserves the journal takes
+// five such files, which must leave room for the namespace and for drafts beside the cache.
+func (f *Folder) JournalSegment() (size int64, small bool) {
+	return max(f.Size()/16&^(1<<20-1), 2<<20), f.Size() < 1<<30
+}
 
 // Save writes the record.
 func (f *Folder) Save() error { return f.Record.write(f.Dir) }

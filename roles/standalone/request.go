@@ -20,6 +20,8 @@ import (
 const (
 	// DefaultRefresh is the longest time until a change in the source shows.
 	DefaultRefresh = time.Minute
+	// AtOnce is the Refresh with which each lookup and listing asks the source, while that answers. It is the default with write_through.
+	AtOnce = time.Millisecond
 	// Never is the Refresh of a source that does not change.
 	Never time.Duration = -1
 
@@ -51,9 +53,11 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 		return r, errors.New("write the source first, then the mount point; goosefs fs mount, which mounts into a cluster's namespace, has the other order")
 	}
 	_, _, cluster := r.Cluster()
+	given := map[string]bool{}
 	for _, list := range lists {
 		for _, option := range split(list) {
 			name, value, _ := strings.Cut(option, "=")
+			given[name] = true
 			if err := r.set(name, value, cluster); err != nil && !(sloppy && err == errUnknown) {
 				return r, fmt.Errorf("option %s: %w", name, err)
 			}
@@ -62,6 +66,9 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 	o, _, err := fuse.Options{Raw: r.Fuse}.WithDefaults()
 	if r.Writable = o.Writable; err == nil && r.Writable && r.Frozen() {
 		err = errors.New("a snapshot cannot be written; leave out rw")
+	}
+	if r.Writable && given["write_through"] && !given["refresh"] {
+		r.Refresh = AtOnce
 	}
 	if r.Snapshot != "" && !r.At.IsZero() {
 		err = errors.New("a snapshot has its own time; leave out either snapshot or at")

@@ -24,7 +24,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -53,7 +53,7 @@ image:
 # Stages that mostly wait run beside those that compute. systemd and test-kubernetes cannot share a step: both write to dist. The busiest
 # test of Kubernetes comes last, when the other lanes have ended; check has the lowest priority, and uses the time that is left over.
 SHORT = short+short-modules
-REST = prepare,clients long,race+test-hadoop,test-clients+systemd,long-modules test-kubernetes+upgrade-newest,sim+check
+REST = prepare,clients long,race+test-hadoop,test-clients+systemd,long-modules,old-kernels test-kubernetes+upgrade-newest,sim+check
 SUITE = $(TOOLS)/suite -lacks tools/lacks -skips test/skips.txt -results $(RESULTS) -limit $(or $(LIMIT),0) $(if $(filter 1,$(GOOSEFS_TEST_ALL)),-strict)
 LEFT = left to make test-all: linters, race detector, clients, Hadoop, systemd, Kubernetes, upgrades, and these tests
 
@@ -187,6 +187,16 @@ test-hadoop: prepare jar
 systemd:
 	ARCHES=amd64 $(MAKE) packages
 	$(TEST) -timeout 30m -v ./test/hosts -packages $(CURDIR)/dist
+
+# old-kernels runs a share of the tests with only the abilities of Linux 4.18, and one on Debian's kernel under emulation; needs root.
+OLD_MOUNT := WritesAreLikeLocalOnes ChangesAreSeenOnAllMounts RandomCalls PathOfAMovedDirectory OpenFileLosesItsName MappingFollowsGrowth \
+	OverwrittenFileStaysUntilClose FsyncByAnyDescriptor
+MIMIC_TEST = $(GOTEST) -timeout 10m -exec 'env -u GOGC $(TOOLS)/mimic'
+old-kernels:
+	$(GO) build -o $(TOOLS)/ ./test/kernels/mimic
+	$(MIMIC_TEST) -skip OnDebian ./test/kernels
+	$(MIMIC_TEST) -run $(call pattern,$(OLD_MOUNT) VolumesOfPods) ./test/mount ./test/e2e
+	GOOSEFS_TEST_EMULATE=1 $(TEST) -timeout 20m -run OnDebian ./test/kernels
 
 # test-kubernetes builds the image, and runs the tests of driver and operator on a real Kubernetes of two nodes; needs root. As a stage it
 # leaves out what other stages run.

@@ -85,6 +85,10 @@ func askStatus(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
 	if err != nil {
 		return Cluster{}, err
 	}
+	return clusterOf(s), nil
+}
+
+func clusterOf(s *clusterpb.ClusterStatus) Cluster {
 	c := Cluster{
 		Leader: s.GetLeader(), Version: s.GetVersion(), AnsweredBy: s.GetAnsweredBy(),
 		Started: millis(s.GetStartTimeMs()), Now: millis(s.GetNowMs()), Term: s.GetTerm(), Applied: s.GetApplied(),
@@ -95,7 +99,7 @@ func askStatus(ctx context.Context, conn *grpc.ClientConn) (Cluster, error) {
 	for _, m := range s.GetMasters() {
 		c.Masters = append(c.Masters, Master{Address: m.GetAddress(), JournalAddress: m.GetJournalAddress(), Available: m.GetAvailable(), Leader: m.GetLeader(), Learner: m.GetLearner()})
 	}
-	return c, nil
+	return c
 }
 
 // Workers are all workers that report to the masters or did, by host.

@@ -30,6 +30,7 @@ func (f *FS) History(ctx context.Context) (history.Name, error) {
 		if err == nil && s.GetLeader() == "" {
 			err = errLeaderless
 		}
+		f.learnMasters(clusterOf(s))
 		return history.Of(s.GetClusterId(), s.GetEpoch()), err
 	})
 }

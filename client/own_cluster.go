@@ -55,6 +55,8 @@ func (f *FS) FollowMasters(ctx context.Context) {
 	if cluster := known.Cluster(); cluster != "" {
 		addr, _ := known.Find(ctx, cluster, f.clusterAt)
 		f.masters.setLeader(addr)
+	} else {
+		_ = f.LearnMasters(ctx) // before the only known master can fail; if none answers yet, [FS.History] learns them
 	}
 	f.background(func(ctx context.Context) {
 		for sleep(ctx, refreshMastersEvery); ctx.Err() == nil; sleep(ctx, refreshMastersEvery) {

@@ -4,8 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"io/fs"
+	"syscall"
 	"time"
 
+	"goosefs/internal/pathlist"
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
@@ -58,6 +61,13 @@ type LoadOptions struct {
 	OverCapacity bool  // go on if there is more than the workers can hold
 	Atomic       bool  // the first failure ends the job
 	Expires      time.Duration
+	Only         *LoadSelection // nil: all files, on any workers
+}
+
+// LoadSelection narrows a load. Masters that are too old for it refuse with EINVAL or ENOTSUP.
+type LoadSelection struct {
+	Paths []string // absolute, at or below the load's path; none: all. E2BIG says that they are too many for one job
+	Hosts []string // of the workers that are to hold the files; none: any
 }
 
 // StartLoad starts a job that caches the files at and below a path.
@@ -67,6 +77,15 @@ func (f *FS) StartLoad(ctx context.Context, path string, o LoadOptions) (Job, er
 	req := &clusterpb.StartLoadRequest{
 		Path: path, Operation: id[:], Replicas: int32(o.Replicas), Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
 		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires.Milliseconds(),
+	}
+	if o.Only != nil {
+		req.Path, req.Selection = "", &clusterpb.LoadSelection{Path: path, Hosts: o.Only.Hosts}
+	}
+	if o.Only != nil && len(o.Only.Paths) > 0 {
+		var err error
+		if req.Selection.List, err = pathlist.Encode(pathlist.Normalize(o.Only.Paths)); err != nil {
+			return Job{}, fmt.Errorf("%w: %w", &fs.PathError{Op: "load", Path: path, Err: syscall.E2BIG}, err)
+		}
 	}
 	if common := o.common(); common != nil {
 		req.SyncIntervalMs = common.SyncIntervalMs

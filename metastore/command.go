@@ -103,7 +103,7 @@ func (h Header) head() Header { return h }
 //	10 sealed secrets, ReplaceSecrets
 //	11 PutObject, multipart uploads, access keys
 //	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
-//	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles
+//	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles; JobOptions.List and Hosts
 const Format = 13
 
 // FormatOf is the oldest format that has a command with all that is set in it.
@@ -113,6 +113,9 @@ func FormatOf(c any) int {
 	}
 	if needsMirror(c) {
 		return MirrorFormat
+	}
+	if c, ok := c.(StartJob); ok && (c.Options.List != "" || c.Options.Hosts != "") {
+		return SelectionFormat
 	}
 	if c, ok := c.(Advance); ok && slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Overtake }) {
 		return OvertakeFormat

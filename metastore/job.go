@@ -58,6 +58,9 @@ type JobOptions struct {
 	Atomic       bool  // the first failure ends it
 	Expires      int64 // ms after its beginning that it may take
 
+	List  string // of the paths to load, encoded by internal/pathlist; empty: all
+	Hosts string // of the workers to load on, separated by commas; empty: any
+
 	Target       string      // path of the copy
 	Write        WritePolicy // of copies, wherever they are
 	DefaultWrite WritePolicy // of copies for which no namespace has a policy
@@ -128,6 +131,9 @@ func (t *tree) unfinishedJob(op string, id int64) (Job, error) {
 // setJob writes a job's record.
 func (t *tree) setJob(j Job) {
 	j.Changed = t.header.Time
+	if j.Status != JobUnfinished {
+		j.Options.List = "" // it may be large
+	}
 	t.put(jobKey(j.ID), marshal(jobRecord(j)))
 	t.s.mu.jobs = maps.Clone(t.s.mu.jobs)
 	t.s.mu.jobs[j.ID] = j
@@ -174,7 +180,7 @@ func jobOf(r *metapb.JobRecord) Job {
 func jobOptionsRecord(o JobOptions) *metapb.JobOptions {
 	return &metapb.JobOptions{
 		Replicas: o.Replicas, Files: o.Files, Batch: o.Batch, Bandwidth: o.Bandwidth, MaxAge: o.MaxAge,
-		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires,
+		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires, List: []byte(o.List), Hosts: o.Hosts,
 		Target: o.Target, WriteType: metapb.WritePolicy(o.Write), DefaultWriteType: metapb.WritePolicy(o.DefaultWrite),
 	}
 }
@@ -182,7 +188,7 @@ func jobOptionsRecord(o JobOptions) *metapb.JobOptions {
 func jobOptionsOf(r *metapb.JobOptions) JobOptions {
 	return JobOptions{
 		Replicas: r.GetReplicas(), Files: r.GetFiles(), Batch: r.GetBatch(), Bandwidth: r.GetBandwidth(), MaxAge: r.GetMaxAge(),
-		OverCapacity: r.GetOverCapacity(), Atomic: r.GetAtomic(), Expires: r.GetExpiresMs(),
+		OverCapacity: r.GetOverCapacity(), Atomic: r.GetAtomic(), Expires: r.GetExpiresMs(), List: string(r.GetList()), Hosts: r.GetHosts(),
 		Target: r.GetTarget(), Write: WritePolicy(r.GetWriteType()), DefaultWrite: WritePolicy(r.GetDefaultWriteType()),
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"strings"
 	"syscall"
 	"time"
 
@@ -23,11 +21,11 @@ const (
 
 func distributedLoadVerb() verb {
 	return verb{
-		name: "distributedLoad", args: "[--replication <n>] [--active-jobs <n>] [--batch-size <n>] [--bandwidth <size>] [--expire-time <ms>] [-A] [-ignoreCap] [-dryrun] [--detach] [--index] <path> ...",
+		name: "distributedLoad", args: "[--replication <n>] [--active-jobs <n>] [--batch-size <n>] [--bandwidth <size>] [--expire-time <ms>] [-A] [-ignoreCap] [-dryrun] [--detach] [--hosts <list>] [--local] [--index [--root <path>]] <path> ...",
 		summary: "have the cluster load all files below a path into the cache, as a job",
 		about: "The masters keep the job: it goes on when a master or a worker ends, and when this command does. Files that are cached are " +
 			"not loaded again. Files that fail are listed at the end, and the others are still loaded. A job succeeds only if all its files are cached when it ends. " +
-			"Each path is a job of its own.",
+			"Each path is a job of its own; the paths of --index are one job.",
 		examples: []string{"goosefs fs distributedLoad /data", "goosefs fs distributedLoad --replication 2 --bandwidth 100MB /data", "goosefs fs distributedLoad --detach /data"},
 		flags: func() []cli.Flag {
 			return append(jobFlags("load"),
@@ -37,7 +35,9 @@ func distributedLoadVerb() verb {
 				toggle("ignoreCap", "load even if there is more than the workers can hold"),
 				dryRunFlag("loaded"),
 				toggle("detach", "print the job's number and do not wait for it"),
-				toggle("index", "the arguments are local files that list the paths, one on each line"))
+				hostsFlag(), localFlag(),
+				toggle("index", "the arguments are local files that list the paths: as lines, a column of a table, or JSON"),
+				&cli.StringFlag{Name: "root", Usage: "the directory that relative paths of --index are in"})
 		},
 		min: 1, max: -1,
 		run: runDistributedLoad,
@@ -104,10 +104,20 @@ func runDistributedLoad(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	paths, err := s.pathsToLoad()
-	if err != nil {
+	if o.Only, err = s.hostsToLoad(ctx); err != nil {
 		return err
 	}
+	if s.flags.Bool("index") {
+		return s.loadLists(ctx, o)
+	}
+	if s.flags.IsSet("root") {
+		return usagef("--root needs --index")
+	}
+	return s.loadEach(ctx, s.flags.Args().Slice(), o)
+}
+
+// loadEach runs a job for each path.
+func (s *session) loadEach(ctx context.Context, paths []string, o client.LoadOptions) error {
 	if len(paths) == 1 {
 		return s.distributedLoad(ctx, paths[0], o)
 	}
@@ -118,29 +128,15 @@ func runDistributedLoad(ctx context.Context, s *session) error {
 			s.report(err)
 		}
 	}
+	return s.jobsLoaded(ctx, paths, o)
+}
+
+// jobsLoaded is the result of several jobs.
+func (s *session) jobsLoaded(ctx context.Context, paths []string, o client.LoadOptions) error {
 	if err := s.result(); err != nil || o.OverCapacity || s.flags.Bool("dryrun") || s.flags.Bool("detach") {
 		return err
 	}
 	return checkLoaded(ctx, s, paths, false) // a later job may have evicted the files of an earlier one
-}
-
-// pathsToLoad are the arguments or, with --index, the lines of the files that they name.
-func (s *session) pathsToLoad() (paths []string, err error) {
-	args := s.flags.Args().Slice()
-	if !s.flags.Bool("index") {
-		return args, nil
-	}
-	for _, name := range args {
-		list, err := os.ReadFile(name)
-		if err != nil {
-			return nil, err
-		}
-		paths = append(paths, strings.FieldsFunc(string(list), func(r rune) bool { return r == '\n' || r == '\r' })...)
-	}
-	if len(paths) == 0 {
-		return nil, usagef("--index: %s lists no paths", oneLine(args[0]))
-	}
-	return paths, nil
 }
 
 // distributedLoad runs the job for one path.
@@ -155,6 +151,10 @@ func (s *session) distributedLoad(ctx context.Context, path string, o client.Loa
 	job, err := c.StartLoad(ctx, path, o)
 	if err != nil {
 		return err
+	}
+	if o.Only != nil && len(o.Only.Paths) > 0 {
+		job.Path = fmt.Sprintf("%s (%d listed paths)", path, len(o.Only.Paths))
+		path = job.Path
 	}
 	if s.flags.Bool("detach") {
 		return s.sayf("Job %d loads %s; goosefs job stat %d shows how far it is\n", job.ID, s.name(job.Path), job.ID)

@@ -17,6 +17,9 @@ func (f *fakeCluster) StartLoad(_ context.Context, p string, o client.LoadOption
 	}
 	f.mu.calls = append(f.mu.calls, fmt.Sprintf("load %s: sync %v, replicas %d, files %d, batch %d, bandwidth %d, over capacity %v, atomic %v, expires %v",
 		p, o.Sync, o.Replicas, o.Files, o.Batch, o.Bandwidth, o.OverCapacity, o.Atomic, o.Expires))
+	if o.Only != nil {
+		f.mu.calls = append(f.mu.calls, fmt.Sprintf("only %q on %q", o.Only.Paths, o.Only.Hosts))
+	}
 	f.mu.clock = f.mu.clock.Add(1e9)
 	j := client.Job{ID: f.mu.clock.UnixMilli(), Name: "Load", Path: p, Description: "LoadConfig{path=" + p + "}", Created: f.mu.clock, Changed: f.mu.clock, Status: "CREATED"}
 	f.mu.jobs = append(f.mu.jobs, j)

@@ -15,13 +15,15 @@ const jobCancelTime = 10 * time.Second
 
 func loadVerb() verb {
 	return verb{
-		name: "load", args: "[--replication <n>] [--bandwidth <size>] [--dryrun] <path> ...",
+		name: "load", args: "[--replication <n>] [--bandwidth <size>] [--hosts <list>] [--local] [--dryrun] <path> ...",
 		summary: "load files, or all files in a directory, into the cache",
 		about: "Several files are loaded in parallel. If a file fails, the others are still loaded, and the failure is listed. The command also fails if not all files are cached when it ends. " +
-			"With --replication or --bandwidth the masters do it as a job, which ends with the command; distributedLoad goes on.",
+			"With --replication, --bandwidth, --hosts or --local the masters do it as a job, which ends with the command; distributedLoad goes on.",
 		examples: []string{"goosefs fs load /data", "goosefs fs load '/data/*.gz'", "goosefs fs load --bandwidth 100MB /data"},
-		flags:    func() []cli.Flag { return []cli.Flag{replicationFlag(), bandwidthFlag("load"), dryRunFlag("loaded")} },
-		min:      1, max: -1,
+		flags: func() []cli.Flag {
+			return []cli.Flag{replicationFlag(), bandwidthFlag("load"), hostsFlag(), localFlag(), dryRunFlag("loaded")}
+		},
+		min: 1, max: -1,
 		run: func(ctx context.Context, s *session) error {
 			o, err := s.fresh(false)
 			if err != nil {
@@ -34,6 +36,10 @@ func loadVerb() verb {
 			if err != nil {
 				return err
 			}
+			if job.Only, err = s.hostsToLoad(ctx); err != nil {
+				return err
+			}
+			job.OverCapacity = job.Only == nil // only the job can check that the files are on those hosts
 			var paths []string
 			err = s.each(ctx, 0, func(path string) error {
 				paths = append(paths, path)
@@ -43,7 +49,7 @@ func loadVerb() verb {
 				if err := checkShares(ctx, s, path); err != nil {
 					return err
 				}
-				if job.Replicas > 1 || job.Bandwidth > 0 {
+				if job.Replicas > 1 || job.Bandwidth > 0 || job.Only != nil {
 					return loadAsJob(ctx, s, path, job)
 				}
 				return load(ctx, s, path, o)
@@ -51,7 +57,7 @@ func loadVerb() verb {
 			if err != nil || s.flags.Bool("dryrun") {
 				return err
 			}
-			return checkLoaded(ctx, s, paths, job.Bandwidth == 0)
+			return checkLoaded(ctx, s, paths, job.Bandwidth == 0 && job.Only == nil)
 		},
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// memory is a pack in which pages of zeros are holes.
+// memory is a file in memory.
 type memory struct {
 	b   []byte
 	err error // of each read and write

@@ -88,7 +88,10 @@ func requiredPermissions(req any) ([]requirement, bool) {
 		}
 		return one("flush", cmp.Or(r.GetPath(), "/"), toStat)
 	case *clusterpb.StartLoadRequest: // what is below the path is checked when the job comes to it
-		return one("load", r.GetPath(), toRead)
+		if len(r.GetSelection().GetList()) > 0 {
+			return one("load", cmp.Or(r.GetPath(), r.GetSelection().GetPath()), toStat)
+		}
+		return one("load", cmp.Or(r.GetPath(), r.GetSelection().GetPath()), toRead)
 	case *clusterpb.StartPersistRequest: // each file below the path is checked when the job comes to it
 		return one("persist", r.GetPath(), toStat)
 	case *clusterpb.StartCopyRequest: // what is below the paths is checked when the job comes to it

@@ -2,6 +2,7 @@ package workers
 
 import (
 	"slices"
+	"strings"
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
@@ -11,6 +12,16 @@ import (
 type LoadRange struct {
 	Off, Len int64
 	Workers  []int64
+}
+
+// Hosts selects workers by the names of their hosts. An empty list selects all.
+type Hosts []string
+
+// has reports whether a worker lives and is selected.
+func (h Hosts) has(w *worker) bool {
+	return w.session != nil && (len(h) == 0 || slices.ContainsFunc(h, func(name string) bool {
+		return name != "" && (strings.EqualFold(name, w.host) || strings.EqualFold(name, w.node))
+	}))
 }
 
 // PlanLoad says who is to load what of a file, so that so many workers hold each block of it: none of it that they hold.
@@ -30,11 +41,11 @@ func (r *Registry) PlanLoadWithin(tally *Tally, file, length, blockSize, stripe,
 	for i := int64(0); i*blockSize < length; i++ {
 		id, size := wire.BlockID(file, i), BlockLength(i, blockSize, length)
 		if i%perStripe == 0 {
-			owners = r.loadersLocked(id, length)
+			owners = r.loadersLocked(tally.Hosts, id, length)
 		}
 		b := loadBlock{off: i * blockSize, length: size, owners: tally.roomyFirst(owners, size, holdable)}
 		for _, h := range r.mu.locations.ofBlock(id) {
-			if !h.near && h.bytes >= size && r.mu.workers[h.worker].session != nil {
+			if !h.near && h.bytes >= size && tally.Hosts.has(r.mu.workers[h.worker]) {
 				b.holders = append(b.holders, h.worker)
 				tally.found(h.worker, file, size)
 			}
@@ -49,9 +60,9 @@ func (r *Registry) PlanLoadWithin(tally *Tally, file, length, blockSize, stripe,
 
 // loadersLocked are the live workers that obey orders to load, in the order in which they are to hold a block of a file of
 // that length.
-func (r *Registry) loadersLocked(block, length int64) (ids []int64) {
+func (r *Registry) loadersLocked(on Hosts, block, length int64) (ids []int64) {
 	for _, w := range r.ownersLocked(block, length, len(r.mu.workers)) {
-		if w.loads {
+		if w.loads && on.has(w) {
 			ids = append(ids, w.id)
 		}
 	}
@@ -99,9 +110,14 @@ func planLoad(blocks []loadBlock, most int64, replicas int) (ranges []LoadRange)
 // AnotherLoader is a worker for a range that was given to one which is gone, and to others: that one only if it is back, and
 // nobody else is there. length is the file's. It is 0 if no worker lives, and -1 if all that do are among the others.
 func (r *Registry) AnotherLoader(block, length, gone int64, others []int64) int64 {
+	return r.AnotherLoaderOn(nil, block, length, gone, others)
+}
+
+// AnotherLoaderOn is [Registry.AnotherLoader] among some workers.
+func (r *Registry) AnotherLoaderOn(on Hosts, block, length, gone int64, others []int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return anotherLoader(r.loadersLocked(block, length), gone, others)
+	return anotherLoader(r.loadersLocked(on, block, length), gone, others)
 }
 
 func anotherLoader(able []int64, gone int64, others []int64) int64 {
@@ -138,12 +154,15 @@ func (r *Registry) Reports(worker int64, s *Session) bool {
 }
 
 // Loaders are the live workers that obey orders to load, by id, with their hosts, and how many bytes they can hold.
-func (r *Registry) Loaders() (hosts map[int64]string, capacity int64) {
+func (r *Registry) Loaders() (hosts map[int64]string, capacity int64) { return r.LoadersOn(nil) }
+
+// LoadersOn is [Registry.Loaders] among some workers.
+func (r *Registry) LoadersOn(on Hosts) (hosts map[int64]string, capacity int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	hosts = make(map[int64]string)
 	for id, w := range r.mu.workers {
-		if w.session == nil || !w.loads {
+		if !on.has(w) || !w.loads {
 			continue
 		}
 		hosts[id] = w.host
@@ -155,11 +174,14 @@ func (r *Registry) Loaders() (hosts map[int64]string, capacity int64) {
 }
 
 // LoadCapacity is how many bytes those workers can hold below their high watermarks.
-func (r *Registry) LoadCapacity() (bytes int64) {
+func (r *Registry) LoadCapacity() (bytes int64) { return r.LoadCapacityOn(nil) }
+
+// LoadCapacityOn is [Registry.LoadCapacity] of some workers.
+func (r *Registry) LoadCapacityOn(on Hosts) (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, w := range r.mu.workers {
-		if w.session != nil && w.loads {
+		if on.has(w) && w.loads {
 			bytes += w.holdable()
 		}
 	}
@@ -167,13 +189,16 @@ func (r *Registry) LoadCapacity() (bytes int64) {
 }
 
 // Uncached is how many bytes of a file no live worker holds, besides near copies.
-func (r *Registry) Uncached(file, length int64) int64 {
+func (r *Registry) Uncached(file, length int64) int64 { return r.UncachedOn(nil, file, length) }
+
+// UncachedOn is [Registry.Uncached] among some workers.
+func (r *Registry) UncachedOn(on Hosts, file, length int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, holders := range r.mu.locations.ofFile(file) {
 		var most int64
 		for _, h := range holders {
-			if !h.near && r.mu.workers[h.worker].session != nil {
+			if !h.near && on.has(r.mu.workers[h.worker]) {
 				most = max(most, h.bytes)
 			}
 		}

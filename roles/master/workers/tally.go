@@ -9,6 +9,8 @@ const (
 
 // Tally is what one load has given to each worker, or found there. The zero value is empty. It is not safe for concurrent use.
 type Tally struct {
+	Hosts Hosts // that the load is for
+
 	bytes map[int64]int64   // by worker
 	held  map[int64][]int64 // by worker: files of which it had blocks before
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -68,7 +69,7 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 
 func (t loadTask) another(p *loading.Piece) int64 {
 	src := p.File.Info.(*clusterpb.FileSource)
-	return t.Workers.AnotherLoader(wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, p.Others())
+	return t.Workers.AnotherLoaderOn(t.selectedHosts(), wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, p.Others())
 }
 
 // begin tells of each mount once what all its files need.
@@ -94,7 +95,7 @@ func (loadTask) complete(context.Context, []donePiece) {}
 func (t loadTask) impossible() error {
 	o := t.job.Options
 	want := t.bytes.Load() * int64(max(1, o.Replicas))
-	if capacity := t.Workers.LoadCapacity(); !o.OverCapacity && capacity > 0 && want > capacity {
+	if capacity := t.Workers.LoadCapacityOn(t.selectedHosts()); !o.OverCapacity && capacity > 0 && want > capacity {
 		return t.errorf(syscall.ENOSPC, "the workers can hold %d bytes, and %s has %d or more: add workers, or load it all the same by -ignoreCap", capacity, t.job.Path, want)
 	}
 	return nil
@@ -116,9 +117,9 @@ func (t loadTask) finish(ctx context.Context) error {
 		}
 		before = missing
 		t.mu.Lock()
-		t.planned.tally, t.planned.again = workers.Tally{}, true
+		t.planned.tally, t.planned.again = workers.Tally{Hosts: t.selectedHosts()}, true
 		t.mu.Unlock()
-		if err := t.pass(ctx, fileWalk{Core: t.Core}, ""); err != nil {
+		if err := t.pass(ctx, fileWalk{Core: t.Core, list: t.job.Options.List}, ""); err != nil {
 			return err
 		}
 	}
@@ -133,9 +134,9 @@ func (t loadTask) uncached(ctx context.Context) (missing, all int64, err error) 
 	newest := t.planned.newest
 	t.mu.Unlock()
 	demand := shares.NewDemand(t.Settings.Shares())
-	err = fileWalk{Core: t.Core}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
+	err = fileWalk{Core: t.Core, list: t.job.Options.List}.inOrder(ctx, t.job.Path, "", func(f foundFile) error {
 		if n := &f.inode; f.err == nil && loadable(n) && fetchable(f) && n.ID <= newest {
-			missing, all = missing+t.Workers.Uncached(n.ContentID(), n.Length), all+n.Length
+			missing, all = missing+t.Workers.UncachedOn(t.selectedHosts(), n.ContentID(), n.Length), all+n.Length
 			demand.Add(f.path, n.Length)
 		}
 		return nil
@@ -155,12 +156,14 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 	if err := s.Confirm(ctx); err != nil {
 		return nil, err
 	}
-	err := notNegative("load", req.GetPath(), int64(req.GetReplicas()), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), req.GetExpiresMs())
+	only := req.GetSelection()
+	root := cmp.Or(req.GetPath(), only.GetPath())
+	err := notNegative("load", root, int64(req.GetReplicas()), int64(req.GetFiles()), int64(req.GetBatch()), req.GetBandwidth(), req.GetExpiresMs())
 	if err != nil {
 		return nil, err
 	}
-	age := s.MaxAgeFor(req.GetPath(), &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
-	r, err := s.Metadata.Stat(ctx, req.GetPath(), age)
+	age := s.MaxAgeFor(root, &pb.FileSystemMasterCommonPOptions{SyncIntervalMs: req.SyncIntervalMs})
+	r, err := s.Metadata.Stat(ctx, root, age)
 	if err != nil {
 		return nil, err
 	}
@@ -169,6 +172,9 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 	}
 	if r.Inode.Symlink != "" {
 		return nil, core.LinkError("load", r.Path, r.Inode.Symlink)
+	}
+	if err := s.checkSelection(ctx, r.Path, only); err != nil {
+		return nil, err
 	}
 	head := s.HeaderOf(ctx, nil)
 	head.User = cmp.Or(s.Actor(ctx), head.User)
@@ -179,5 +185,6 @@ func (s *Service) StartLoad(ctx context.Context, req *clusterpb.StartLoadRequest
 	return s.start(ctx, metastore.StartJob{Header: head, Kind: metastore.LoadJob, Path: r.Path, Options: metastore.JobOptions{
 		Replicas: req.GetReplicas(), Files: req.GetFiles(), Batch: req.GetBatch(), Bandwidth: req.GetBandwidth(), MaxAge: ms,
 		OverCapacity: req.GetOverCapacity(), Atomic: req.GetAtomic(), Expires: req.GetExpiresMs(),
+		List: string(only.GetList()), Hosts: strings.Join(only.GetHosts(), ","),
 	}}, req.GetOperation())
 }

@@ -170,6 +170,9 @@ func describeJob(j metastore.Job) string {
 	case j.Options.Target != "":
 		text = fmt.Sprintf("%sConfig{source=%s, destination=%s", jobName(j.Kind), j.Path, j.Options.Target)
 	}
+	if j.Options.Hosts != "" {
+		text += ", hosts=" + j.Options.Hosts
+	}
 	if j.Options.Bandwidth > 0 {
 		text += fmt.Sprintf(", bandwidth=%d", j.Options.Bandwidth)
 	}

@@ -102,7 +102,7 @@ func newTreeJob(ctx context.Context, s *Service, job metastore.Job) *treeJob {
 	case metastore.PersistJob:
 		l.task = persistTask{l}
 	default:
-		l.task = loadTask{l, &plannedLoad{}}
+		l.task = loadTask{l, &plannedLoad{tally: workers.Tally{Hosts: l.selectedHosts()}}}
 	}
 	return l
 }
@@ -140,7 +140,7 @@ func (l *treeJob) giveUp() {
 // work returns when all files are done or have failed, with an error if that makes no sense any more.
 func (l *treeJob) work() error {
 	defer l.sending.Wait()
-	walk := fileWalk{Core: l.Core, directories: l.job.Options.Target != ""}
+	walk := fileWalk{Core: l.Core, directories: l.job.Options.Target != "", list: l.job.Options.List}
 	if age := l.job.Options.MaxAge; age >= 0 {
 		walk.since = time.UnixMilli(l.job.Created - age)
 	}
@@ -300,7 +300,7 @@ func (l *treeJob) order(more bool) (room, idle bool) {
 // workers are those that obey the job's orders.
 func (l *treeJob) workers() (hosts map[int64]string, capacity int64) {
 	if l.job.Kind == metastore.LoadJob {
-		return l.Workers.Loaders()
+		return l.Workers.LoadersOn(l.selectedHosts())
 	}
 	return l.Workers.Copiers(), 0
 }

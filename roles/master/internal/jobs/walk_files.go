@@ -28,6 +28,7 @@ type fileWalk struct {
 	*core.Core
 	since       time.Time // zero: what is known is believed
 	directories bool      // inOrder finds them, too
+	list        string    // only these paths of the tree, see [metastore.JobOptions]
 }
 
 func (w fileWalk) maxAge() metasync.MaxAge {
@@ -83,6 +84,9 @@ type foundFile struct {
 
 // inOrder calls do for the files at and below p that come after cursor, in the order of the tree.
 func (w fileWalk) inOrder(ctx context.Context, p, cursor string, do func(foundFile) error) error {
+	if w.list != "" {
+		return w.listed(ctx, p, cursor, do)
+	}
 	r, err := w.Metadata.Stat(ctx, p, w.maxAge())
 	if err != nil {
 		return err
@@ -158,14 +162,20 @@ func (w fileWalk) below(ctx context.Context, p, rest string, begins bool, do fun
 
 // count adds up the files at and below p, many directories at once. What cannot be listed is left out.
 func (w fileWalk) count(ctx context.Context, p string, files, bytes *atomic.Int64) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(countAtOnce)
 	add := func(n *metastore.Inode) {
 		if loadable(n) {
 			files.Add(1)
 			bytes.Add(n.Length)
 		}
 	}
+	if w.list != "" {
+		return w.listed(ctx, p, "", func(f foundFile) error {
+			add(&f.inode)
+			return nil
+		})
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(countAtOnce)
 	var list func(p string, begins bool) error
 	list = func(p string, begins bool) error {
 		r, err := w.look(ctx, p, begins)

@@ -3,10 +3,9 @@ package master
 import (
 	"context"
 	"fmt"
+	"sync"
 	"syscall"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -19,6 +18,8 @@ import (
 	"goosefs/roles/master/workers"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // workersService is what workers call.
@@ -32,7 +33,7 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 	session := workers.NewSession()
 	defer s.core.Workers.CloseSession(session)
 	// The worker may have missed that mounts were closed.
-	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys()}); err != nil {
+	if err := stream.Send(&clusterpb.WorkerOrders{ForgetMounts: closedMounts(s.core), Keys: s.core.Rights.Keys(), ReadsLists: true}); err != nil {
 		return err
 	}
 	keysDue := time.NewTicker(access.TellKeysEvery)
@@ -61,7 +62,16 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 	}
 }
 
+// longReport is the number of files from which on a report is compared with the namespace in the background. That takes far longer
+// than to note where they are, and a worker with a full disk is to serve at once.
+const longReport = 5000
+
 func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.WorkerReport, clusterpb.WorkerOrders], session *workers.Session) error {
+	var background sync.Mutex // one long report at a time
+	compare := func(files []int64) {
+		freeOrphans(stream.Context(), s.core, session, s.orphans.addNameless(s.core.Store, files))
+		s.core.Settings.PinOn(session, files)
+	}
 	for worker := int64(0); ; {
 		report, err := stream.Recv()
 		if err != nil {
@@ -82,9 +92,18 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)
 		}
 		files, kept := s.core.Workers.Report(session, report, s.core.Now())
-		freeOrphans(stream.Context(), s.core, session, s.orphans.addNameless(s.core.Store, files))
+		if len(files) < longReport {
+			compare(files)
+		} else {
+			s.wg.Go(func() {
+				background.Lock()
+				defer background.Unlock()
+				if stream.Context().Err() == nil && s.ctx.Err() == nil { // the next stream repeats it
+					compare(files)
+				}
+			})
+		}
 		s.core.Workers.MarkPersistedOn(session, persistedOf(s.core, kept))
-		s.core.Settings.PinOn(session, files)
 		s.tellShares(session, report)
 	}
 }

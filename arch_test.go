@@ -17,8 +17,8 @@ import (
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
 	".":                               {"conf", "roles", "shell", "ufs/scheme"},
-	"roles":                           {"roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant", "internal/freeze"},
-	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence"},
+	"roles":                           {"roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/console", "hostcheck", "internal/ports", "internal/instant", "internal/freeze", "draft", "internal/kernel"},
+	"roles/master":                    {"roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
 	"roles/master/internal/writeback": {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/internal/objects":   {"metastore", "wire", "ufs", "roles/master/internal/writeback", "roles/master/access", "roles/master/internal/core", "roles/master/internal/metasync"},
@@ -59,11 +59,13 @@ var mayImport = map[string][]string{
 	"internal/lane":                   {"wire"},
 	"internal/pagecache":              {},
 	"internal/ports":                  {},
+	"internal/kernel":                 {},
+	"internal/namesonly":              {},
 	"internal/pack":                   {"internal/seekahead"},
 	"internal/pathlist":               {},
 	"internal/seekahead":              {},
 	"internal/shares":                 {},
-	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache"},
+	"fuse":                            {"client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly"},
 	"shell":                           {"client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/freeze", "internal/pathlist"},
 	"client":                          {"wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
 	"manifest":                        {"conf"},
@@ -73,7 +75,7 @@ var mayImport = map[string][]string{
 	"metastore":                       {"secrets", "internal/extent", "diskspace"},
 	"blockcache":                      {"diskspace", "internal/pack", "internal/pagecache", "internal/smallmap", "internal/seekahead"},
 	"diskspace":                       {},
-	"hostcheck":                       {"conf", "internal/pki"},
+	"hostcheck":                       {"conf", "internal/pki", "internal/kernel"},
 	"ufs":                             {"accounts", "internal/hostmode"},
 	"internal/hostmode":               {},
 	"ufs/s3/s3test":                   {"ufs", "test/need", "internal/ports"},
@@ -82,7 +84,7 @@ var mayImport = map[string][]string{
 	"conf":                            {"secrets"},
 	"secrets":                         {},
 	"kubernetes":                      {"client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports"},
-	"test":                            {},
+	"test":                            {"internal/kernel"},
 }
 
 // What every package of the master may import.
@@ -90,7 +92,7 @@ const masterBasics = "roles/master/internal/fserr roles/master/internal/nspath r
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{
-	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/lane", "internal/limits", "internal/history"},
+	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/lane", "internal/limits", "internal/history", "internal/namesonly"},
 	"go.etcd.io/bbolt":                 {"metastore", "blockcache"},
 	"go.etcd.io/raft":                  {"raftlog", "roles/master", "test/sim"},
 	"go.etcd.io/etcd":                  {"raftlog", "kubernetes/test/node"},

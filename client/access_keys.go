@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // AccessKey lets a client of the S3 proxy act as a user.
@@ -25,9 +23,7 @@ func accessKeyOf(k *clusterpb.AccessKey) AccessKey {
 func (f *FS) IssueAccessKey(ctx context.Context, user string) (AccessKey, error) {
 	key := &clusterpb.AccessKey{Id: "GFS" + rand.Text()[:17], User: user, Secret: rand.Text()[:20] + rand.Text()[:20], CreatedMs: time.Now().UnixMilli()}
 	req := &clusterpb.IssueAccessKeyRequest{Key: key, Operation: operationID()}
-	_, err := callLeader(ctx, f, "issue", user, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ObjectsReply, error) {
-		return clusterpb.NewAccessKeysClient(conn).IssueAccessKey(ctx, req)
-	})
+	_, err := clusterpb.NewAccessKeysClient(f.toLeader("issue", user)).IssueAccessKey(ctx, req)
 	if err != nil {
 		return AccessKey{}, err
 	}
@@ -36,9 +32,7 @@ func (f *FS) IssueAccessKey(ctx context.Context, user string) (AccessKey, error)
 
 // AccessKeys lists all keys, by id.
 func (f *FS) AccessKeys(ctx context.Context) (keys []AccessKey, err error) {
-	list, err := callLeader(ctx, f, "list", "the access keys", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.AccessKeyList, error) {
-		return clusterpb.NewAccessKeysClient(conn).ListAccessKeys(ctx, &clusterpb.ListAccessKeysRequest{})
-	})
+	list, err := clusterpb.NewAccessKeysClient(f.toLeader("list", "the access keys")).ListAccessKeys(ctx, &clusterpb.ListAccessKeysRequest{})
 	for _, k := range list.GetKeys() {
 		keys = append(keys, accessKeyOf(k))
 	}
@@ -48,16 +42,11 @@ func (f *FS) AccessKeys(ctx context.Context) (keys []AccessKey, err error) {
 // RevokeAccessKey removes a key.
 func (f *FS) RevokeAccessKey(ctx context.Context, id string) error {
 	req := &clusterpb.AccessKeyRequest{Id: id, Operation: operationID()}
-	_, err := callLeader(ctx, f, "revoke", id, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ObjectsReply, error) {
-		return clusterpb.NewAccessKeysClient(conn).RevokeAccessKey(ctx, req)
-	})
-	return err
+	return change(ctx, clusterpb.NewAccessKeysClient(f.toLeader("revoke", id)).RevokeAccessKey, req)
 }
 
 // FindAccessKey gets a key with its secret. It needs the rights of a worker.
 func (f *FS) FindAccessKey(ctx context.Context, id string) (AccessKey, error) {
-	k, err := callLeader(ctx, f, "find", id, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.AccessKey, error) {
-		return clusterpb.NewAccessKeysClient(conn).FindAccessKey(ctx, &clusterpb.AccessKeyRequest{Id: id})
-	})
+	k, err := clusterpb.NewAccessKeysClient(f.toLeader("find", id)).FindAccessKey(ctx, &clusterpb.AccessKeyRequest{Id: id})
 	return accessKeyOf(k), err
 }

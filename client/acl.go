@@ -57,10 +57,7 @@ func (f *FS) SetACL(ctx context.Context, path string, action ACLAction, entries 
 	for _, e := range entries {
 		req.Entries = append(req.Entries, wireACL(e))
 	}
-	return change(ctx, f, "setacl", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.SetAcl(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("setacl", path).SetAcl, req)
 }
 
 func wireACL(e ACLEntry) *pb.PAclEntry {
@@ -75,15 +72,7 @@ func wireACL(e ACLEntry) *pb.PAclEntry {
 
 // rightOf is the bit of an action; 0 for one that there is not.
 func rightOf(action pb.PAclAction) uint32 {
-	switch action {
-	case pb.PAclAction_Read:
-		return 4
-	case pb.PAclAction_Write:
-		return 2
-	case pb.PAclAction_Execute:
-		return 1
-	}
-	return 0
+	return 4 >> uint32(action) // Read, Write and Execute are 0, 1 and 2
 }
 
 // beyondMode is nil for a list that says no more than a mode does.

@@ -6,8 +6,6 @@ import (
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // AddMaster takes the master at addr, where other masters reach it, into the quorum. It must run, with empty folders. It
@@ -29,18 +27,14 @@ func (f *FS) Elect(ctx context.Context, addr string) (string, error) {
 }
 
 func (f *FS) changeQuorum(ctx context.Context, action clusterpb.QuorumChange_Action, addr string) (string, error) {
-	return callLeader(ctx, f, "quorum", addr, func(ctx context.Context, conn *grpc.ClientConn) (string, error) {
-		done, err := clusterpb.NewAdminClient(conn).ChangeQuorum(ctx, &clusterpb.QuorumChange{Action: action, Address: addr})
-		return done.GetAddress(), err
-	})
+	done, err := clusterpb.NewAdminClient(f.toLeader("quorum", addr)).ChangeQuorum(ctx, &clusterpb.QuorumChange{Action: action, Address: addr})
+	return done.GetAddress(), err
 }
 
 // Checkpoint has the leader write its namespace down and cut its journal. It returns the leader's host.
 func (f *FS) Checkpoint(ctx context.Context) (host string, err error) {
-	return callLeader(ctx, f, "checkpoint", "/", func(ctx context.Context, conn *grpc.ClientConn) (string, error) {
-		done, err := clusterpb.NewAdminClient(conn).Checkpoint(ctx, &clusterpb.CheckpointRequest{})
-		return done.GetHost(), err
-	})
+	done, err := clusterpb.NewAdminClient(f.toLeader("checkpoint", "/")).Checkpoint(ctx, &clusterpb.CheckpointRequest{})
+	return done.GetHost(), err
 }
 
 // Backup is a file with the namespace in it.
@@ -52,10 +46,8 @@ type Backup struct {
 
 // Backup writes the namespace to a file in the folder dir of the leader's host; "" is the configured folder.
 func (f *FS) Backup(ctx context.Context, dir string) (Backup, error) {
-	return callLeader(ctx, f, "backup", dir, func(ctx context.Context, conn *grpc.ClientConn) (Backup, error) {
-		done, err := clusterpb.NewAdminClient(conn).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
-		return Backup{done.GetHost(), done.GetPath(), done.GetEntries()}, err
-	})
+	done, err := clusterpb.NewAdminClient(f.toLeader("backup", dir)).Backup(ctx, &clusterpb.BackupRequest{Directory: dir})
+	return Backup{done.GetHost(), done.GetPath(), done.GetEntries()}, err
 }
 
 // LostFile is a file that was only cached, and of which the cache has lost something.
@@ -69,9 +61,7 @@ type LostFile struct {
 
 // LostFiles lists files of which something is lost, so many at most, and counts them all. The leader looks at every file.
 func (f *FS) LostFiles(ctx context.Context, most int64) (files []LostFile, count int64, err error) {
-	list, err := callLeader(ctx, f, "report", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.LostFileList, error) {
-		return clusterpb.NewAdminClient(conn).LostFiles(ctx, &clusterpb.LostFilesRequest{Most: most})
-	})
+	list, err := clusterpb.NewAdminClient(f.toLeader("report", "/")).LostFiles(ctx, &clusterpb.LostFilesRequest{Most: most})
 	for _, l := range list.GetFiles() {
 		file := LostFile{Path: l.GetPath(), Length: l.GetLength(), Block: l.GetBlock()}
 		if had := l.GetHolder(); had != nil {

@@ -6,8 +6,6 @@ import (
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // BlockInfo is what the masters know of a block.
@@ -35,9 +33,7 @@ func (f *FS) BlockInfo(ctx context.Context, id int64) (BlockInfo, error) {
 	if err != nil {
 		return BlockInfo{}, err
 	}
-	where, err := callLeader(ctx, f, "block", source.GetPath(), func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.BlockWhereabouts, error) {
-		return clusterpb.NewWorkersClient(conn).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: id})
-	})
+	where, err := clusterpb.NewWorkersClient(f.toLeader("block", source.GetPath())).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: id})
 	if err != nil {
 		return BlockInfo{}, err
 	}

@@ -12,14 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// change runs a call that answers nothing but that it was done.
-func change(ctx context.Context, f *FS, op, path string, call func(context.Context, pb.FileSystemMasterClientServiceClient) error) error {
-	_, err := callLeader(ctx, f, op, path, func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
-		return struct{}{}, call(ctx, pb.NewFileSystemMasterClientServiceClient(conn))
-	})
-	return err
-}
-
 // Touch makes an empty file at path, which must not exist: as its namespace says, and else here and in the under file
 // system.
 func (f *FS) Touch(ctx context.Context, path string) error {
@@ -27,14 +19,7 @@ func (f *FS) Touch(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	create := &pb.CreateFilePRequest{Path: &path, Options: &pb.CreateFilePOptions{
-		Recursive: proto.Bool(true), Mode: modeOf(0o666 &^ f.cfg.Umask), WriteType: pb.WritePType(kind).Enum(), CommonOptions: newOperation(),
-	}}
-	err = change(ctx, f, "touch", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CreateFile(ctx, create)
-		return err
-	})
-	if err != nil {
+	if _, err := f.create(ctx, "touch", path, kind, CreateOptions{Recursive: true}); err != nil {
 		return err
 	}
 	return f.complete(ctx, "touch", path, 0, kind)
@@ -57,10 +42,7 @@ func (f *FS) RemoveTimed(ctx context.Context, path string, o RemoveOptions) (tim
 	}
 	sent := time.Now()
 	var trailer metadata.MD
-	err := change(ctx, f, "remove", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.Remove(ctx, req, grpc.Trailer(&trailer))
-		return err
-	})
+	_, err := f.files("remove", path).Remove(ctx, req, grpc.Trailer(&trailer))
 	done()
 	if !o.CacheOnly && err == nil {
 		f.note(path, noLonger, sent)
@@ -74,8 +56,5 @@ func (f *FS) RemoveTimed(ctx context.Context, path string, o RemoveOptions) (tim
 // live worker holds any of it.
 func (f *FS) Free(ctx context.Context, path string, recursive bool) error {
 	req := &pb.FreePRequest{Path: &path, Options: &pb.FreePOptions{Recursive: &recursive, Forced: proto.Bool(true), CommonOptions: newOperation()}}
-	return change(ctx, f, "free", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.Free(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("free", path).Free, req)
 }

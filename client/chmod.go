@@ -11,8 +11,5 @@ func (f *FS) Chmod(ctx context.Context, path string, mode uint32) error {
 	req := &pb.SetAttributePRequest{Path: &path, Options: &pb.SetAttributePOptions{Mode: modeOf(mode), CommonOptions: newOperation()}}
 	ctx, done := f.changing(ctx, path)
 	defer done()
-	return change(ctx, f, "chmod", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.SetAttribute(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("chmod", path).SetAttribute, req)
 }

@@ -11,8 +11,6 @@ import (
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // Claim makes this client the only one that adds names in a tree. So it knows which are free, and may promise one to a program before the
@@ -56,9 +54,7 @@ func (c *Claim) Take(ctx context.Context) error {
 	all.all = append(all.all, c) // what this client adds from now on may be missing in the answer
 	all.mu.Unlock()
 	sent := time.Now()
-	state, err := callLeader(wire.AsClient(ctx, c.fs.id), c.fs, "claim", c.root, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ClaimState, error) {
-		return clusterpb.NewWritesClient(conn).Claim(ctx, &clusterpb.ClaimRequest{Id: c.id, Path: c.root})
-	})
+	state, err := clusterpb.NewWritesClient(c.fs.toLeader("claim", c.root)).Claim(wire.AsClient(ctx, c.fs.id), &clusterpb.ClaimRequest{Id: c.id, Path: c.root})
 	if err != nil {
 		return err
 	}
@@ -79,9 +75,7 @@ func (c *Claim) Take(ctx context.Context) error {
 // Hold renews the claim, which takes up to half a second. It is false, at once, when the claim is to end.
 func (c *Claim) Hold(ctx context.Context) bool {
 	sent := time.Now()
-	state, err := callLeader(ctx, c.fs, "claim", c.root, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ClaimState, error) {
-		return clusterpb.NewWritesClient(conn).HoldClaim(ctx, &clusterpb.ClaimID{Id: c.id})
-	})
+	state, err := clusterpb.NewWritesClient(c.fs.toLeader("claim", c.root)).HoldClaim(ctx, &clusterpb.ClaimID{Id: c.id})
 	c.fs.claims.mu.Lock()
 	defer c.fs.claims.mu.Unlock()
 	if err != nil || state.GetUsableMs() == 0 || c.size > claimedNamesMax {
@@ -114,10 +108,7 @@ func (c *Claim) Stop() {
 
 // ReleaseClaim lets other clients add names in the tree of a claim again. That there is no such claim is no error.
 func (f *FS) ReleaseClaim(ctx context.Context, id string) error {
-	_, err := callLeader(ctx, f, "release", "a claim", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ClaimState, error) {
-		return clusterpb.NewWritesClient(conn).ReleaseClaim(ctx, &clusterpb.ClaimID{Id: id})
-	})
-	return err
+	return change(ctx, clusterpb.NewWritesClient(f.toLeader("release", "a claim")).ReleaseClaim, &clusterpb.ClaimID{Id: id})
 }
 
 func (all *claims) free(at string) bool {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"encoding/binary"
 	"errors"
 
 	"goosefs/client/internal/reader"
@@ -74,16 +75,6 @@ func enterField1(r *mem.Reader) bool {
 	if tag, err := r.ReadByte(); err != nil || tag != bytesField1 {
 		return false
 	}
-	length := 0
-	for shift := 0; shift <= 28; shift += 7 {
-		b, err := r.ReadByte()
-		if err != nil {
-			return false
-		}
-		length |= int(b&0x7f) << shift
-		if b < 0x80 {
-			return length == r.Remaining()
-		}
-	}
-	return false
+	length, err := binary.ReadUvarint(r)
+	return err == nil && length == uint64(r.Remaining())
 }

@@ -8,7 +8,6 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -30,9 +29,7 @@ func (f *FS) ConsoleLink(ctx context.Context, master string) (ConsoleLink, error
 	var silent []string
 	for _, addr := range masters {
 		within, cancel := context.WithTimeout(ctx, anyMasterTimeout)
-		link, err := callMaster(within, f.masters, addr, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ConsoleLink, error) {
-			return clusterpb.NewConsoleClient(conn).Login(ctx, &clusterpb.ConsoleLoginRequest{})
-		})
+		link, err := clusterpb.NewConsoleClient(f.toMaster(addr)).Login(within, &clusterpb.ConsoleLoginRequest{})
 		cancel()
 		if err == nil {
 			return ConsoleLink{link.GetUrl(), link.GetUser(), time.Duration(link.GetValidMs()) * time.Millisecond}, nil
@@ -68,13 +65,8 @@ type PageEntry struct {
 // ListPage describes a path and, if that is a directory, lists a part of it by name. Unlike those of [FS.List], two pages need not be of
 // the same instant. Older masters answer ENOTSUP.
 func (f *FS) ListPage(ctx context.Context, path string, o PageOptions) (info Info, entries []PageEntry, err error) {
-	req := &clusterpb.ListPageRequest{Path: path, After: []byte(o.After), Before: []byte(o.Before), Most: int32(o.Most)}
-	if common := o.common(); common != nil {
-		req.SyncIntervalMs = common.SyncIntervalMs
-	}
-	page, err := callLeader(ctx, f, "list", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ListedPage, error) {
-		return clusterpb.NewConsoleClient(conn).ListPage(ctx, req)
-	})
+	req := &clusterpb.ListPageRequest{Path: path, After: []byte(o.After), Before: []byte(o.Before), Most: int32(o.Most), SyncIntervalMs: o.syncIntervalMs()}
+	page, err := clusterpb.NewConsoleClient(f.toLeader("list", path)).ListPage(ctx, req)
 	if err != nil {
 		return Info{}, nil, err
 	}
@@ -100,9 +92,7 @@ func (f *FS) Introduce(point, release string) {
 
 // MountSessions lists the FUSE mounts, by host. older counts those of versions that tell nothing of themselves. It is for superusers.
 func (f *FS) MountSessions(ctx context.Context) (sessions []MountSession, older int64, err error) {
-	list, err := callLeader(ctx, f, "sessions", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.SessionList, error) {
-		return clusterpb.NewConsoleClient(conn).ListSessions(ctx, &clusterpb.ListSessionsRequest{})
-	})
+	list, err := clusterpb.NewConsoleClient(f.toLeader("sessions", "/")).ListSessions(ctx, &clusterpb.ListSessionsRequest{})
 	for _, s := range list.GetSessions() {
 		sessions = append(sessions, MountSession{s.GetHost(), s.GetPoint(), s.GetRelease(), s.GetConnected(), s.GetOpenFiles()})
 	}

@@ -5,7 +5,6 @@ import (
 
 	"goosefs/wire/pb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -25,10 +24,10 @@ func (f *FS) Create(ctx context.Context, path string, o CreateOptions) (Info, er
 	if err != nil {
 		return Info{}, err
 	}
-	return f.create(ctx, path, kind, o)
+	return f.create(ctx, "create", path, kind, o)
 }
 
-func (f *FS) create(ctx context.Context, path string, kind WriteType, o CreateOptions) (Info, error) {
+func (f *FS) create(ctx context.Context, op, path string, kind WriteType, o CreateOptions) (Info, error) {
 	if o.Mode == 0 {
 		o.Mode = 0o666 &^ f.cfg.Umask
 	}
@@ -39,13 +38,11 @@ func (f *FS) create(ctx context.Context, path string, kind WriteType, o CreateOp
 	if o.BlockSize != 0 {
 		req.Options.BlockSizeBytes = &o.BlockSize
 	}
-	return callLeader(ctx, f, "create", path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
-		resp, err := pb.NewFileSystemMasterClientServiceClient(conn).CreateFile(ctx, req)
-		if err != nil {
-			return Info{}, err
-		}
-		return infoOf(resp.GetFileInfo()), nil
-	})
+	resp, err := f.files(op, path).CreateFile(ctx, req)
+	if err != nil {
+		return Info{}, err
+	}
+	return infoOf(resp.GetFileInfo()), nil
 }
 
 // Complete gives a file that [FS.Create] made its length: from now on it can be read.
@@ -61,8 +58,5 @@ func (f *FS) complete(ctx context.Context, op, path string, length int64, kind W
 	}
 	ctx, done := f.changingAs(ctx, path, kind, 0)
 	defer done()
-	return change(ctx, f, op, path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CompleteFile(ctx, req)
-		return err
-	})
+	return change(ctx, f.files(op, path).CompleteFile, req)
 }

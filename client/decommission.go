@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"syscall"
 	"time"
 
@@ -32,7 +31,7 @@ func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
 
 // HandOver has another worker than the given one copy a block that only that has.
 func (f *FS) HandOver(ctx context.Context, from, block int64) error {
-	err := error(&unreachableError{text: "no other worker is there to take what only this one has", at: &fs.PathError{Op: "hand over", Err: syscall.ENOENT}})
+	err := unreachable("hand over", "", syscall.ENOENT, "no other worker is there to take what only this one has")
 	f.workers.expireOlder(time.Second) // one may just have been started for it
 	for at := range f.workers.candidates(ctx, byRank(f.workers.list(ctx), block)) {
 		if at.WorkerID == from {

@@ -107,17 +107,11 @@ type socket struct {
 	}
 }
 
-func newSockets() *sockets {
-	s := &sockets{}
-	s.mu.at = make(map[string]*socket)
-	return s
-}
-
 func (s *sockets) close() {
 	s.mu.Lock()
 	s.mu.closed = true
 	list := s.mu.at
-	s.mu.at = make(map[string]*socket)
+	s.mu.at = nil
 	s.mu.Unlock()
 	for _, one := range list {
 		one.close()
@@ -134,7 +128,7 @@ func (s *sockets) of(path string) *socket {
 		if s.mu.closed {
 			one.close()
 		} else {
-			s.mu.at[path] = one
+			setKey(&s.mu.at, path, one)
 		}
 	}
 	return one
@@ -142,7 +136,7 @@ func (s *sockets) of(path string) *socket {
 
 // requestFile asks the worker at a socket for a descriptor.
 func (s *sockets) requestFile(ctx context.Context, f *FS, path string, info Info) (*os.File, error) {
-	reply, file, err := s.request(ctx, f, path, directFor, &clusterpb.HandoutRequest{ClusterId: info.ClusterID, FileId: info.ID})
+	reply, file, err := s.request(ctx, f, path, directFor, &clusterpb.HandoutRequest{ClusterId: info.ClusterID, FileId: info.ID}, nil)
 	switch {
 	case err != nil:
 		return nil, err
@@ -172,12 +166,8 @@ func checkDescriptor(file *os.File, info Info) error {
 }
 
 // request asks the worker at a socket. A request that names no cluster is about that of the masters. There is a file if and only if the reply says so.
-func (s *sockets) request(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File, error) {
-	return s.send(ctx, f, path, within, req, nil)
-}
-
-// send is request with a descriptor for the worker.
-func (s *sockets) send(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
+// lent is a descriptor for the worker, or nil.
+func (s *sockets) request(ctx context.Context, f *FS, path string, within time.Duration, req *clusterpb.HandoutRequest, lent *os.File) (*clusterpb.HandoutReply, *os.File, error) {
 	if req.GetClusterId() == "" {
 		var err error
 		if req.ClusterId, err = f.clusterID(ctx); err != nil {

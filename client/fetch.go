@@ -97,14 +97,14 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, call func
 			return failure
 		case answer != nil && errors.Is(answer, syscall.ENODATA):
 			if time.Now().After(lost) {
-				return &unreachableError{text: answer.Error(), at: &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EIO}}
+				return unreachable(op, x.info.Path, syscall.EIO, answer.Error())
 			}
 			f.workers.expireList() // a leader that is new does not know all of them yet
 		case answer != nil:
 			return answer // workers were reached, and all of them say no
 		}
 		if time.Now().Add(pause).After(end) {
-			return x.noWorker(op, last)
+			return unreachable(op, x.info.Path, syscall.EIO, noWorkerText(op, x.info.Path, last))
 		}
 		sleep(ctx, pause)
 		if ctx.Err() != nil {
@@ -132,15 +132,12 @@ func final(err error) bool {
 	return false
 }
 
-func (x *File) noWorker(op string, last error) error {
+func noWorkerText(op, path string, last error) string {
 	reason := "no worker is registered; start one: goosefs worker"
 	if last != nil {
 		reason = wire.Reason(last)
 	}
-	return &unreachableError{
-		text: fmt.Sprintf("no available GooseFS worker found to %s %s: %s", op, x.info.Path, reason),
-		at:   &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EIO},
-	}
+	return fmt.Sprintf("no available GooseFS worker found to %s %s: %s", op, path, reason)
 }
 
 // errSilentWorker is why a stream to a worker was given up.
@@ -200,4 +197,8 @@ func (x *File) request(blockID, off, n int64, cache bool) *pb.ReadRequest {
 		req.OpenUfsBlockOptions = &pb.OpenUfsBlockOptions{NoCache: proto.Bool(true)}
 	}
 	return req
+}
+
+func unreachable(op, path string, errno syscall.Errno, text string) error {
+	return &unreachableError{textError: textError{text, &fs.PathError{Op: op, Path: path, Err: errno}}}
 }

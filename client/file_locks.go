@@ -7,8 +7,6 @@ import (
 	"goosefs/filelock"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // KeepLocksEvery is how often a session tells of its locks. It may fail to do so for 10 s.
@@ -37,27 +35,22 @@ func (f *FS) LockNumber(ctx context.Context, path string, number int64, file Loc
 	if test {
 		req.Action = clusterpb.SetLockRequest_TEST
 	}
-	return callLeader(ctx, f, "lock", path, func(ctx context.Context, conn *grpc.ClientConn) (LockReply, error) {
-		r, err := clusterpb.NewLocksClient(conn).SetLock(ctx, req)
-		if err != nil {
-			return LockReply{}, err
-		}
-		reply := LockReply{File: LockedFile(r.GetFile()), Starting: r.GetStarting(), Fence: r.GetFence()}
-		if r.GetConflict() != nil {
-			l := wire.LockOf(r.GetConflict())
-			reply.Conflict = &l
-		}
-		return reply, nil
-	})
+	r, err := clusterpb.NewLocksClient(f.toLeader("lock", path)).SetLock(ctx, req)
+	if err != nil {
+		return LockReply{}, err
+	}
+	reply := LockReply{File: LockedFile(r.GetFile()), Starting: r.GetStarting(), Fence: r.GetFence()}
+	if r.GetConflict() != nil {
+		l := wire.LockOf(r.GetConflict())
+		reply.Conflict = &l
+	}
+	return reply, nil
 }
 
 // Unlock gives up what a program has locked in a range.
 func (f *FS) Unlock(ctx context.Context, path string, file LockedFile, l filelock.Lock) error {
 	req := &clusterpb.SetLockRequest{Action: clusterpb.SetLockRequest_GIVE_UP, Path: path, Lock: wire.LockMessage(file, l)}
-	_, err := callLeader(ctx, f, "unlock", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.SetLockReply, error) {
-		return clusterpb.NewLocksClient(conn).SetLock(ctx, req)
-	})
-	return err
+	return change(ctx, clusterpb.NewLocksClient(f.toLeader("unlock", path)).SetLock, req)
 }
 
 // KeepLocks says that a session lives, and all locks that it has. The result are those that others have taken since, which
@@ -69,9 +62,7 @@ func (f *FS) KeepLocks(ctx context.Context, session uint64, locks map[LockedFile
 			req.Locks = append(req.Locks, wire.LockMessage(file, l))
 		}
 	}
-	reply, err := callLeader(ctx, f, "lock", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.KeepLocksReply, error) {
-		return clusterpb.NewLocksClient(conn).KeepLocks(ctx, req)
-	})
+	reply, err := clusterpb.NewLocksClient(f.toLeader("lock", "/")).KeepLocks(ctx, req)
 	lost = make(map[LockedFile][]filelock.Lock)
 	for _, l := range reply.GetLost() {
 		lost[LockedFile(l.GetFile())] = append(lost[LockedFile(l.GetFile())], wire.LockOf(l))

@@ -10,15 +10,12 @@ import (
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 )
 
 // BlockLocations tells a worker who holds a block, or did when he was last heard of.
 func (f *FS) BlockLocations(ctx context.Context, block int64) (*clusterpb.BlockWhereabouts, error) {
-	return callLeader(ctx, f, "whereabouts", fmt.Sprint("block ", block), func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.BlockWhereabouts, error) {
-		return clusterpb.NewWorkersClient(conn).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: block})
-	})
+	return clusterpb.NewWorkersClient(f.toLeader("whereabouts", fmt.Sprint("block ", block))).Whereabouts(ctx, &clusterpb.WhereaboutsRequest{BlockId: block})
 }
 
 // ForwardRead has a worker pass a read on to another, which passes it to nobody. take gets the bytes as they come, in order, and

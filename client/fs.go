@@ -59,7 +59,7 @@ func New(cfg Config) (*FS, error) {
 		return nil, fmt.Errorf("no master address is configured: set goosefs.master.rpc.addresses, such as m1:9200,m2:9200,m3:9200")
 	}
 	f := newFS(cfg.WithDefaults())
-	f.sockets, f.packs = newSockets(), &packs{}
+	f.sockets, f.packs = &sockets{}, &packs{}
 	f.readers = &reader.Group{Buffer: f.cfg.ReadAhead, Memory: cfg.ReadAheadTotal, NoWhole: cfg.NoFill, Pool: f.workers.buffers}
 	return f, nil
 }
@@ -112,10 +112,15 @@ func (f *FS) background(do func(context.Context)) {
 
 // newOperation makes the options of a change: its operation id stays the same through all retries.
 func newOperation() *pb.FileSystemMasterCommonPOptions {
-	var id [16]byte
-	rand.Read(id[:])
+	id := randomID()
 	return &pb.FileSystemMasterCommonPOptions{OperationId: &pb.FsOpPId{
 		MostSignificantBits:  proto.Int64(int64(binary.BigEndian.Uint64(id[:8]))),
 		LeastSignificantBits: proto.Int64(int64(binary.BigEndian.Uint64(id[8:]))),
 	}}
+}
+
+func randomID() []byte {
+	id := make([]byte, 16)
+	rand.Read(id)
+	return id
 }

@@ -28,9 +28,7 @@ type Fault struct {
 
 // Health asks the leader. With probe it first sends a request to each source, unless it has just done so.
 func (f *FS) Health(ctx context.Context, probe bool) (Health, error) {
-	r, err := callLeader(ctx, f, "health", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.HealthReport, error) {
-		return clusterpb.NewHealthClient(conn).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
-	})
+	r, err := clusterpb.NewHealthClient(f.toLeader("health", "/")).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeSources: probe})
 	h := Health{FilesAtRisk: r.GetFilesAtRisk(), Changes: r.GetChanges()}
 	for _, x := range r.GetFaults() {
 		h.Faults = append(h.Faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})

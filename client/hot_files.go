@@ -4,21 +4,20 @@ import (
 	"context"
 
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // HotFiles are the files that streams of the worker at addr, host:port, read most of lately: bytes by file id. What was read a
 // minute ago counts half.
 func (f *FS) HotFiles(ctx context.Context, addr string) (map[int64]int64, error) {
-	return callProcess(ctx, f, "hot files", addr, func(ctx context.Context, conn *grpc.ClientConn) (map[int64]int64, error) {
-		list, err := clusterpb.NewProcessClient(conn).HotFiles(ctx, &clusterpb.HotFilesRequest{})
-		hot := make(map[int64]int64)
-		for _, one := range list.GetFiles() {
-			hot[one.GetFileId()] = one.GetBytes()
-		}
-		return hot, err
-	})
+	list, err := clusterpb.NewProcessClient(f.toProcess("hot files", addr)).HotFiles(ctx, &clusterpb.HotFilesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	hot := make(map[int64]int64)
+	for _, one := range list.GetFiles() {
+		hot[one.GetFileId()] = one.GetBytes()
+	}
+	return hot, nil
 }
 
 // FilePath is where the file with an id is.

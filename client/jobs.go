@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io/fs"
 	"syscall"
@@ -72,11 +71,9 @@ type LoadSelection struct {
 
 // StartLoad starts a job that caches the files at and below a path.
 func (f *FS) StartLoad(ctx context.Context, path string, o LoadOptions) (Job, error) {
-	var id [16]byte
-	rand.Read(id[:])
 	req := &clusterpb.StartLoadRequest{
-		Path: path, Operation: id[:], Replicas: int32(o.Replicas), Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
-		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires.Milliseconds(),
+		Path: path, Operation: randomID(), Replicas: int32(o.Replicas), Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
+		OverCapacity: o.OverCapacity, Atomic: o.Atomic, ExpiresMs: o.Expires.Milliseconds(), SyncIntervalMs: o.syncIntervalMs(),
 	}
 	if o.Only != nil {
 		req.Path, req.Selection = "", &clusterpb.LoadSelection{Path: path, Hosts: o.Only.Hosts}
@@ -87,12 +84,7 @@ func (f *FS) StartLoad(ctx context.Context, path string, o LoadOptions) (Job, er
 			return Job{}, fmt.Errorf("%w: %w", &fs.PathError{Op: "load", Path: path, Err: syscall.E2BIG}, err)
 		}
 	}
-	if common := o.common(); common != nil {
-		req.SyncIntervalMs = common.SyncIntervalMs
-	}
-	return callJobs(ctx, f, path, func(ctx context.Context, c clusterpb.JobsClient) (*clusterpb.Job, error) {
-		return c.StartLoad(ctx, req)
-	})
+	return callJobs(ctx, f, path, clusterpb.JobsClient.StartLoad, req)
 }
 
 // CopyOptions say how a tree is copied. Zero is what the masters think best.
@@ -108,18 +100,11 @@ type CopyOptions struct {
 
 // StartCopy starts a job that copies what is at src to dst, or moves it there.
 func (f *FS) StartCopy(ctx context.Context, src, dst string, o CopyOptions) (Job, error) {
-	var id [16]byte
-	rand.Read(id[:])
 	req := &clusterpb.StartCopyRequest{
-		Path: src, Target: dst, Operation: id[:], Move: o.Move, Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
-		WriteType: int32(o.Type), DefaultWriteType: int32(o.Default),
+		Path: src, Target: dst, Operation: randomID(), Move: o.Move, Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth,
+		WriteType: int32(o.Type), DefaultWriteType: int32(o.Default), SyncIntervalMs: o.syncIntervalMs(),
 	}
-	if common := o.common(); common != nil {
-		req.SyncIntervalMs = common.SyncIntervalMs
-	}
-	return callJobs(ctx, f, src, func(ctx context.Context, c clusterpb.JobsClient) (*clusterpb.Job, error) {
-		return c.StartCopy(ctx, req)
-	})
+	return callJobs(ctx, f, src, clusterpb.JobsClient.StartCopy, req)
 }
 
 // PersistOptions say how a tree is persisted. Zero is what the masters think best.
@@ -131,43 +116,31 @@ type PersistOptions struct {
 
 // StartPersist starts a job that writes the files at and below path to the under file system that are only cached.
 func (f *FS) StartPersist(ctx context.Context, path string, o PersistOptions) (Job, error) {
-	var id [16]byte
-	rand.Read(id[:])
-	req := &clusterpb.StartPersistRequest{Path: path, Operation: id[:], Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth}
-	return callJobs(ctx, f, path, func(ctx context.Context, c clusterpb.JobsClient) (*clusterpb.Job, error) {
-		return c.StartPersist(ctx, req)
-	})
+	req := &clusterpb.StartPersistRequest{Path: path, Operation: randomID(), Files: int32(o.Files), Batch: int32(o.Batch), Bandwidth: o.Bandwidth}
+	return callJobs(ctx, f, path, clusterpb.JobsClient.StartPersist, req)
 }
 
 // Job tells how far a job is.
 func (f *FS) Job(ctx context.Context, id int64) (Job, error) {
-	return callJobs(ctx, f, fmt.Sprint(id), func(ctx context.Context, c clusterpb.JobsClient) (*clusterpb.Job, error) {
-		return c.GetJob(ctx, &clusterpb.GetJobRequest{Id: id})
-	})
+	return callJobs(ctx, f, fmt.Sprint(id), clusterpb.JobsClient.GetJob, &clusterpb.GetJobRequest{Id: id})
 }
 
 // CancelJob ends a job. What it has done stays.
 func (f *FS) CancelJob(ctx context.Context, id int64) (Job, error) {
-	return callJobs(ctx, f, fmt.Sprint(id), func(ctx context.Context, c clusterpb.JobsClient) (*clusterpb.Job, error) {
-		return c.CancelJob(ctx, &clusterpb.CancelJobRequest{Id: id})
-	})
+	return callJobs(ctx, f, fmt.Sprint(id), clusterpb.JobsClient.CancelJob, &clusterpb.CancelJobRequest{Id: id})
 }
 
 // Jobs lists the jobs that have not ended, and the last ones that have, oldest first.
 func (f *FS) Jobs(ctx context.Context) (jobs []Job, err error) {
-	list, err := callLeader(ctx, f, "job", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.JobList, error) {
-		return clusterpb.NewJobsClient(conn).ListJobs(ctx, &clusterpb.ListJobsRequest{})
-	})
+	list, err := clusterpb.NewJobsClient(f.toLeader("job", "/")).ListJobs(ctx, &clusterpb.ListJobsRequest{})
 	for _, j := range list.GetJobs() {
 		jobs = append(jobs, jobOf(j))
 	}
 	return jobs, err
 }
 
-func callJobs(ctx context.Context, f *FS, path string, call func(context.Context, clusterpb.JobsClient) (*clusterpb.Job, error)) (Job, error) {
-	j, err := callLeader(ctx, f, "job", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.Job, error) {
-		return call(ctx, clusterpb.NewJobsClient(conn))
-	})
+func callJobs[Request any](ctx context.Context, f *FS, path string, call func(clusterpb.JobsClient, context.Context, Request, ...grpc.CallOption) (*clusterpb.Job, error), req Request) (Job, error) {
+	j, err := call(clusterpb.NewJobsClient(f.toLeader("job", path)), ctx, req)
 	return jobOf(j), err
 }
 

@@ -50,7 +50,7 @@ func (w *Writer) LendChecked(file *os.File, n int64, checksums []uint32) {
 		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: w.length, Length: n, WorkerId: at.WorkerID}}
 		req.ClusterId, req.Store.Checksums = w.info.ClusterID, checksums[:min(len(checksums), lentChecksums)]
 		w.lent.copying.Go(func() error {
-			if reply, _, err := w.fs.sockets.send(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, file); !reply.GetStored() {
+			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, file); !reply.GetStored() {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
 				w.lent.failed.Store(true)
 			}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,20 +67,20 @@ func (f *FS) checkStillCached(ctx context.Context, info Info) error {
 			return err
 		}
 	}
-	return &loadError{
+	return &textError{
 		text: fmt.Sprintf("only %d%% of %s stayed in the cache: the workers do not have enough free space for the whole file", now.Percent, info.Path),
 		at:   &fs.PathError{Op: "load", Path: info.Path, Err: syscall.ENOSPC},
 	}
 }
 
-// loadError is an error with words for people, and operation, path and errno for programs.
-type loadError struct {
+// textError is an error with words for people, and operation, path and errno for programs.
+type textError struct {
 	text string
 	at   *fs.PathError
 }
 
-func (e *loadError) Error() string { return e.text }
-func (e *loadError) Unwrap() error { return e.at }
+func (e *textError) Error() string { return e.text }
+func (e *textError) Unwrap() error { return e.at }
 
 // load has one worker fetch n bytes of the block from off.
 func (x *File) load(ctx context.Context, block Block, off, n int64) error {
@@ -92,8 +93,5 @@ func (x *File) load(ctx context.Context, block Block, off, n int64) error {
 		}
 		return err
 	})
-	if full != nil {
-		return full
-	}
-	return err
+	return cmp.Or(full, err)
 }

@@ -52,9 +52,7 @@ func (f *FS) reportLocalReads(ctx context.Context) {
 			Value: proto.Float64(float64(bytes)), MetricType: pb.MetricType_COUNTER.Enum(),
 		}},
 	}}}}
-	_, err := callLeader(ctx, f, "report metrics", "/", func(ctx context.Context, conn *grpc.ClientConn) (*pb.MetricsHeartbeatPResponse, error) {
-		return pb.NewMetricsMasterClientServiceClient(conn).MetricsHeartbeat(ctx, request)
-	})
+	_, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("report metrics", "/")).MetricsHeartbeat(ctx, request)
 	if err != nil {
 		f.localReads.Add(bytes) // for the next report
 		f.cfg.Log.Debug("cannot report metrics", "err", err)

@@ -290,10 +290,7 @@ func (m *masters) noLeaderError(op string, last error) error {
 			reason += "; a master runs, but knows no leader: start those that are missing, or see its log"
 		}
 	}
-	return &unreachableError{
-		text: fmt.Sprintf("cannot reach a leading master at %s: %s", strings.Join(m.addresses(), ", "), reason),
-		at:   &fs.PathError{Op: op, Path: strings.Join(m.addresses(), ","), Err: syscall.ETIMEDOUT},
-	}
+	return unreachable(op, strings.Join(m.addresses(), ","), syscall.ETIMEDOUT, fmt.Sprintf("cannot reach a leading master at %s: %s", strings.Join(m.addresses(), ", "), reason))
 }
 
 // closedError is the error of a call on a client that is closed.
@@ -302,13 +299,9 @@ func (m *masters) closedError(op string) error {
 }
 
 type unreachableError struct {
-	text    string
-	at      *fs.PathError
+	textError
 	refused bool // nobody listened anywhere
 }
-
-func (e *unreachableError) Error() string { return e.text }
-func (e *unreachableError) Unwrap() error { return e.at }
 
 // How long any master is waited for.
 const (

@@ -20,10 +20,7 @@ func (f *FS) Mkdir(ctx context.Context, path string, o MkdirOptions) error {
 	if o.CacheOnly {
 		ctx = wire.WithWriteWish(ctx, wire.WriteWish{Chosen: pb.WritePType_MUST_CACHE})
 	}
-	return change(ctx, f, "mkdir", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CreateDirectory(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("mkdir", path).CreateDirectory, req)
 }
 
 // NewDirectory is Mkdir of one directory that must not exist, and tells what was made. The Info is zero if the masters do not say.

@@ -26,11 +26,8 @@ func partsOf(rel string) []string {
 // add notes that a path may exist, and gives what is known below it.
 func (t *nameTree) add(rel string) *nameTree {
 	for _, name := range partsOf(rel) {
-		if t.names == nil {
-			t.names = make(map[string]*nameTree)
-		}
 		if t.names[name] == nil {
-			t.names[strings.Clone(name)] = &nameTree{}
+			setKey(&t.names, strings.Clone(name), &nameTree{})
 		}
 		t = t.names[name]
 	}
@@ -65,4 +62,12 @@ func (t *nameTree) note(rel string, is outcome) {
 	default:
 		*t.add(rel) = nameTree{whole: is == emptyDir}
 	}
+}
+
+// setKey sets a key of a map, which it makes if that is nil.
+func setKey[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
 }

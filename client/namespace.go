@@ -87,19 +87,13 @@ func (f *FS) CreateNamespace(ctx context.Context, name, ufs string, o NamespaceO
 		ReadOnly: &o.ReadOnly, Shared: &o.Shared, Properties: o.Options, Secrets: o.Secrets,
 		WritePType: pb.WritePType(o.Write).Enum(), ReadPType: pb.ReadPType(o.Read).Enum(), CommonOptions: newOperation(),
 	}}
-	return change(ctx, f, "create", "/"+name, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CreateNamespace(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("create", "/"+name).CreateNamespace, req)
 }
 
 // DeleteNamespace takes a namespace away. The under file system is not touched.
 func (f *FS) DeleteNamespace(ctx context.Context, name string) error {
 	req := &pb.DeleteNamespacePRequest{Namespace: &name, Options: &pb.DeleteNamespacePOptions{CommonOptions: newOperation()}}
-	return change(ctx, f, "delete", "/"+name, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.DeleteNamespace(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("delete", "/"+name).DeleteNamespace, req)
 }
 
 // UpdateNamespace changes how a namespace is mounted.
@@ -107,10 +101,7 @@ func (f *FS) UpdateNamespace(ctx context.Context, name string, o NamespaceChange
 	req := &pb.UpdateNamespacePRequest{Namespace: &name, Options: &pb.UpdateNamespacePOptions{
 		ReadOnly: o.ReadOnly, Shared: o.Shared, Properties: o.Options, Secrets: o.Secrets, CommonOptions: newOperation(),
 	}}
-	return change(ctx, f, "update", "/"+name, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.UpdateNamespace(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("update", "/"+name).UpdateNamespace, req)
 }
 
 // SetNamespacePolicy changes what a namespace says of its files.
@@ -133,10 +124,7 @@ func (f *FS) SetNamespacePolicy(ctx context.Context, name string, o NamespacePol
 		options.TtlAction = pb.TtlAction(*o.Action).Enum()
 	}
 	req := &pb.SetNamespaceAttributePRequest{Namespace: &name, Options: options}
-	return change(ctx, f, "set", "/"+name, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.SetNamespaceAttribute(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("set", "/"+name).SetNamespaceAttribute, req)
 }
 
 // noTTL is the time to live, on the wire, of what lives for ever.
@@ -145,13 +133,11 @@ const noTTL = -1
 // StatNamespace tells of one namespace.
 func (f *FS) StatNamespace(ctx context.Context, name string) (Namespace, error) {
 	req := &pb.StatNamespacePRequest{Namespace: &name}
-	return callLeader(ctx, f, "stat", "/"+name, func(ctx context.Context, conn *grpc.ClientConn) (Namespace, error) {
-		resp, err := pb.NewFileSystemMasterClientServiceClient(conn).StatNamespace(ctx, req)
-		if err != nil {
-			return Namespace{}, err
-		}
-		return namespaceOf(resp.GetFileInfo()), nil
-	})
+	resp, err := f.files("stat", "/"+name).StatNamespace(ctx, req)
+	if err != nil {
+		return Namespace{}, err
+	}
+	return namespaceOf(resp.GetFileInfo()), nil
 }
 
 // Namespaces are all namespaces, by name.

@@ -21,22 +21,18 @@ func (i Info) Object() *clusterpb.ObjectDescription {
 
 func operationID() []byte { return []byte(rand.Text()[:16]) }
 
-// callObjects makes a call about the path of a request.
-func callObjects[Request interface{ GetPath() string }, Reply any](ctx context.Context, f *FS, op string, req Request,
-	call func(clusterpb.ObjectsClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
-) (Reply, error) {
-	return callLeader(ctx, f, op, req.GetPath(), func(ctx context.Context, conn *grpc.ClientConn) (Reply, error) {
-		return call(clusterpb.NewObjectsClient(conn), ctx, req)
-	})
+// objects returns the leader's object service.
+func (f *FS) objects(op, path string) clusterpb.ObjectsClient {
+	return clusterpb.NewObjectsClient(f.toLeader(op, path))
 }
 
-// changeObject is callObjects for a call that has a write type.
+// changeObject runs a call of the object service that has a write type.
 func changeObject[Request interface{ GetPath() string }, Reply any](ctx context.Context, f *FS, op string, req Request,
 	call func(clusterpb.ObjectsClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
 ) (Reply, error) {
 	ctx, done := f.changing(ctx, req.GetPath())
 	defer done()
-	return callObjects(ctx, f, op, req, call)
+	return call(f.objects(op, req.GetPath()), ctx, req)
 }
 
 // CheckObject fails if [FS.PutObject] would, as far as that is known before the bytes are written.
@@ -65,17 +61,12 @@ func (f *FS) MarkDirectory(ctx context.Context, req *clusterpb.MarkDirectoryRequ
 // DescribeObject tells the headers and tags of a version of a file, also those that only its bucket has.
 func (f *FS) DescribeObject(ctx context.Context, info Info, present bool) (*clusterpb.DescribedObject, error) {
 	req := &clusterpb.DescribeObjectRequest{Path: info.Path, Id: info.ID, Present: present}
-	return callLeader(history.Pin(ctx, info.ClusterID), f, "stat", info.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DescribedObject, error) {
-		return clusterpb.NewDescriptionsClient(conn).DescribeObject(ctx, req)
-	})
+	return clusterpb.NewDescriptionsClient(f.toLeader("stat", info.Path)).DescribeObject(history.Pin(ctx, info.ClusterID), req)
 }
 
 // TagObject replaces the tags of a file.
 func (f *FS) TagObject(ctx context.Context, req *clusterpb.TagObjectRequest) error {
-	_, err := callLeader(ctx, f, "tag", req.GetPath(), func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ObjectsReply, error) {
-		return clusterpb.NewDescriptionsClient(conn).TagObject(ctx, req)
-	})
-	return err
+	return change(ctx, clusterpb.NewDescriptionsClient(f.toLeader("tag", req.GetPath())).TagObject, req)
 }
 
 // DeleteObject removes a file, or the object that a directory is, and the directories above that only it has implied.
@@ -87,7 +78,7 @@ func (f *FS) DeleteObject(ctx context.Context, req *clusterpb.DeleteObjectReques
 
 // ListObjects lists a page of a tree in S3's order.
 func (f *FS) ListObjects(ctx context.Context, req *clusterpb.ListObjectsRequest) (*clusterpb.ObjectPage, error) {
-	return callObjects(ctx, f, "list", req, clusterpb.ObjectsClient.ListObjects)
+	return f.objects("list", req.GetPath()).ListObjects(ctx, req)
 }
 
 // StartMultipart begins an upload in parts, and returns its id.
@@ -105,23 +96,21 @@ func (f *FS) PlacePart(ctx context.Context, req *clusterpb.PlacePartRequest) (*c
 // AddPart gives an upload a part that was written under an id of [FS.Reserve].
 func (f *FS) AddPart(ctx context.Context, req *clusterpb.AddPartRequest) error {
 	req.Operation = operationID()
-	_, err := callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.AddPart)
-	return err
+	return change(ctx, f.objects("upload", req.GetPath()).AddPart, req)
 }
 
 // ListParts describes an upload, and lists its parts.
 func (f *FS) ListParts(ctx context.Context, req *clusterpb.ListPartsRequest) (*clusterpb.PartPage, error) {
-	return callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.ListParts)
+	return f.objects("upload", req.GetPath()).ListParts(ctx, req)
 }
 
 // AbortMultipart removes an upload and frees its parts.
 func (f *FS) AbortMultipart(ctx context.Context, req *clusterpb.AbortMultipartRequest) error {
 	req.Operation = operationID()
-	_, err := callObjects(ctx, f, "upload", req, clusterpb.ObjectsClient.AbortMultipart)
-	return err
+	return change(ctx, f.objects("upload", req.GetPath()).AbortMultipart, req)
 }
 
 // ListMultiparts lists the uploads below a directory that the caller may use.
 func (f *FS) ListMultiparts(ctx context.Context, req *clusterpb.ListMultipartsRequest) (*clusterpb.MultipartPage, error) {
-	return callObjects(ctx, f, "list", req, clusterpb.ObjectsClient.ListMultiparts)
+	return f.objects("list", req.GetPath()).ListMultiparts(ctx, req)
 }

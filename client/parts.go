@@ -18,7 +18,6 @@ import (
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -69,9 +68,7 @@ func (x *File) layoutAt(ctx context.Context, off int64) (*layout, error) {
 	}
 	l := &layout{from: off}
 	var err error
-	l.FileLayout, err = callLeader(history.Pin(ctx, x.info.ClusterID), x.fs, "read", x.info.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FileLayout, error) {
-		return clusterpb.NewFilesClient(conn).Layout(ctx, &clusterpb.LayoutRequest{FileId: x.info.ID, Offset: off})
-	})
+	l.FileLayout, err = clusterpb.NewFilesClient(x.fs.toLeader("read", x.info.Path)).Layout(history.Pin(ctx, x.info.ClusterID), &clusterpb.LayoutRequest{FileId: x.info.ID, Offset: off})
 	if err != nil {
 		return nil, err
 	}
@@ -110,11 +107,9 @@ func (x *File) openPart(l *layout, id int64) (*File, error) {
 	case part == nil:
 		return nil, &fs.PathError{Op: "read", Path: x.info.Path, Err: syscall.EPROTO}
 	case p.files[id] == nil:
-		if p.files == nil {
-			p.files = make(map[int64]*File)
-		}
 		f := x.fs.OpenInfo(infoOf(part.GetInfo()))
-		f.checked, p.files[id] = x.checked, f
+		f.checked = x.checked
+		setKey(&p.files, id, f)
 	}
 	return p.files[id], nil
 }
@@ -213,7 +208,11 @@ func (x *File) Pieces(ctx context.Context) iter.Seq2[Piece, error] {
 
 // InfoOfPatched is the patched version that the masters describe to a worker.
 func InfoOfPatched(source *clusterpb.FileSource) (Info, error) {
+	return decodeInfo(source.GetPatched())
+}
+
+func decodeInfo(encoded []byte) (Info, error) {
 	var info pb.FileInfo
-	err := proto.Unmarshal(source.GetPatched(), &info)
+	err := proto.Unmarshal(encoded, &info)
 	return infoOf(&info), err
 }

@@ -12,8 +12,6 @@ import (
 	"goosefs/internal/extent"
 	"goosefs/internal/history"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // Span is the bytes of a file from one offset up to another.
@@ -72,9 +70,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)
 	}
 	ctx, _ = f.changingAs(ctx, path, f.cfg.Writes, cmp.Or(p.Default, MustCache)) // it adds no name
-	reply, err := callLeader(ctx, f, "write", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.PatchedFile, error) {
-		return clusterpb.NewFilesClient(conn).Patch(ctx, req)
-	})
+	reply, err := clusterpb.NewFilesClient(f.toLeader("write", path)).Patch(ctx, req)
 	if err != nil {
 		return Patched{}, f.noteContentRefused(err)
 	}
@@ -102,9 +98,7 @@ func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, 
 	req := &clusterpb.LinkRequest{Number: file.FileNumber(), Revision: file.Revision, Path: path, Bytes: copied.message(), Operation: operationID()}
 	ctx, done := f.changingAs(history.Pin(ctx, file.ClusterID), path, f.cfg.Writes, cmp.Or(otherwise, MustCache))
 	defer done()
-	reply, err := callLeader(ctx, f, "link", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FoundFile, error) {
-		return clusterpb.NewFilesClient(conn).Link(ctx, req)
-	})
+	reply, err := clusterpb.NewFilesClient(f.toLeader("link", path)).Link(ctx, req)
 	if err != nil {
 		return Info{}, f.noteContentRefused(err)
 	}
@@ -113,9 +107,7 @@ func (f *FS) Link(ctx context.Context, file Info, path string, copied NewBytes, 
 
 // Find describes a file or directory by its number, wherever it is. A file that has lost its last name is found while a mount has it open.
 func (f *FS) Find(ctx context.Context, number int64) (Info, error) {
-	reply, err := callLeader(ctx, f, "stat", fmt.Sprint("file ", number), func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.FoundFile, error) {
-		return clusterpb.NewFilesClient(conn).Find(ctx, &clusterpb.FindRequest{Number: number})
-	})
+	reply, err := clusterpb.NewFilesClient(f.toLeader("stat", fmt.Sprint("file ", number))).Find(ctx, &clusterpb.FindRequest{Number: number})
 	if err != nil {
 		return Info{}, err
 	}

@@ -7,7 +7,6 @@ import (
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pathsettings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -51,16 +50,11 @@ func (c SettingsChange) Request(path string) *clusterpb.ChangeSettingsRequest {
 
 // ChangeSettings changes what is set for a path.
 func (f *FS) ChangeSettings(ctx context.Context, path string, c SettingsChange) error {
-	_, err := callLeader(ctx, f, "set", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.PathSettings, error) {
-		return clusterpb.NewPathsClient(conn).ChangeSettings(ctx, c.Request(path))
-	})
-	return err
+	return change(ctx, clusterpb.NewPathsClient(f.toLeader("set", path)).ChangeSettings, c.Request(path))
 }
 
 // PathSettings tells what is set for all paths.
 func (f *FS) PathSettings(ctx context.Context) (PathSettings, error) {
-	list, err := callLeader(ctx, f, "settings", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.PathSettingsList, error) {
-		return clusterpb.NewPathsClient(conn).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
-	})
+	list, err := clusterpb.NewPathsClient(f.toLeader("settings", "/")).ListSettings(ctx, &clusterpb.ListSettingsRequest{})
 	return pathsettings.From(list), err
 }

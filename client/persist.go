@@ -8,7 +8,6 @@ import (
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -22,9 +21,7 @@ type PersistTries struct {
 
 // PersistTries tells how the tries to persist a file went that is not persisted.
 func (f *FS) PersistTries(ctx context.Context, path string) (PersistTries, error) {
-	t, err := callLeader(ctx, f, "persist", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.PersistenceTries, error) {
-		return clusterpb.NewClusterClient(conn).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
-	})
+	t, err := clusterpb.NewClusterClient(f.toLeader("persist", path)).Persistence(ctx, &clusterpb.PersistenceRequest{Path: path})
 	return PersistTries{Failed: t.GetFailed(), Reason: t.GetReason(), Errno: syscall.Errno(t.GetErrno()), Stuck: t.GetStuck()}, err
 }
 
@@ -36,19 +33,14 @@ func (f *FS) PersistAfter(ctx context.Context, path string, wait time.Duration) 
 	req := &pb.ScheduleAsyncPersistencePRequest{Path: &path, Options: &pb.ScheduleAsyncPersistencePOptions{
 		CommonOptions: newOperation(), PersistenceWaitTime: proto.Int64(wait.Milliseconds()),
 	}}
-	return change(ctx, f, "persist", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.ScheduleAsyncPersistence(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("persist", path).ScheduleAsyncPersistence, req)
 }
 
 // FailedPersistence names files that could not be brought into the under file system so far. They are tried again.
 func (f *FS) FailedPersistence(ctx context.Context) (paths []string, err error) {
 	for marker := ""; ; {
 		req := &pb.ListFailedPersistencePRequest{Marker: proto.String(marker)}
-		resp, err := callLeader(ctx, f, "persist", "/", func(ctx context.Context, conn *grpc.ClientConn) (*pb.ListFailedPersistencePResponse, error) {
-			return pb.NewFileSystemMasterClientServiceClient(conn).ListFailedPersistence(ctx, req)
-		})
+		resp, err := f.files("persist", "/").ListFailedPersistence(ctx, req)
 		if err != nil {
 			return nil, err
 		}

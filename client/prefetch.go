@@ -48,9 +48,8 @@ func (f *FS) connOfWorker(ctx context.Context, op string, worker int64) (*grpc.C
 	i := slices.IndexFunc(live, func(l Location) bool { return l.WorkerID == worker })
 	if i < 0 {
 		f.workers.expireList()
-		return nil, &fs.PathError{Op: op, Path: fmt.Sprint("files on worker ", worker), Err: syscall.EHOSTDOWN}
 	}
-	if f.workers.failedLately(live[i]) {
+	if i < 0 || f.workers.failedLately(live[i]) {
 		return nil, &fs.PathError{Op: op, Path: fmt.Sprint("files on worker ", worker), Err: syscall.EHOSTDOWN}
 	}
 	return f.workers.conn(live[i])
@@ -58,8 +57,6 @@ func (f *FS) connOfWorker(ctx context.Context, op string, worker int64) (*grpc.C
 
 // FindSources is [FS.Source] for many files. It leaves out those that are gone or not persisted.
 func (f *FS) FindSources(ctx context.Context, files []int64) ([]*clusterpb.FileSource, error) {
-	return callLeader(ctx, f, "source", fmt.Sprint(len(files), " files"), func(ctx context.Context, conn *grpc.ClientConn) ([]*clusterpb.FileSource, error) {
-		found, err := clusterpb.NewFileSourcesClient(conn).FindSources(ctx, &clusterpb.FileIDs{Ids: files})
-		return found.GetSources(), err
-	})
+	found, err := clusterpb.NewFileSourcesClient(f.toLeader("source", fmt.Sprint(len(files), " files"))).FindSources(ctx, &clusterpb.FileIDs{Ids: files})
+	return found.GetSources(), err
 }

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"io/fs"
 	"sync"
@@ -15,8 +14,6 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
 )
 
 // A file can be written before it has a name: [FS.Reserve] gives it an id, [FS.Fill] writes its bytes, and [FS.Publish] gives it a
@@ -48,9 +45,7 @@ func (f *FS) Reserve(ctx context.Context) (Info, error) {
 		r.mu.ids = nil
 	}
 	if len(r.mu.ids) == 0 || time.Since(r.mu.since) > reservedFor {
-		reply, err := callLeader(ctx, f, "create", "a new file", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ReservedIDs, error) {
-			return clusterpb.NewWritesClient(conn).Reserve(ctx, &clusterpb.ReserveRequest{})
-		})
+		reply, err := clusterpb.NewWritesClient(f.toLeader("create", "a new file")).Reserve(ctx, &clusterpb.ReserveRequest{})
 		if err != nil {
 			return Info{}, err
 		}
@@ -70,10 +65,7 @@ func (f *FS) Discard(ctx context.Context, written Info) error {
 	for at := int64(0); at < written.Length; at += written.BlockSize {
 		req.BlockIds = append(req.BlockIds, wire.BlockID(written.ID, at/written.BlockSize))
 	}
-	return change(history.Pin(ctx, written.ClusterID), f, "discard", written.Path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.RemoveBlocks(ctx, req)
-		return err
-	})
+	return change(history.Pin(ctx, written.ClusterID), f.files("discard", written.Path).RemoveBlocks, req)
 }
 
 // Over says what a published file may take the place of.
@@ -108,13 +100,11 @@ type Publication struct {
 // Publish gives a written file its path, in one step: whoever opens the path gets what was there or the new file, whole. If its
 // write type has it in the under file system when it is closed, Publish returns when it is there.
 func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
-	var operation [16]byte
-	rand.Read(operation[:])
 	if p.Mode == 0 {
 		p.Mode = 0o666 &^ f.cfg.Umask
 	}
 	req := &clusterpb.PublishRequest{
-		Path: p.Path, Operation: operation[:], Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
+		Path: p.Path, Operation: randomID(), Id: p.Written.ID, Length: p.Written.Length, Over: clusterpb.PublishRequest_Over(p.Over),
 		Replaces: p.Replaces, Mode: p.Mode, WriteType: int32(cmp.Or(f.cfg.Writes, p.Default)), Unfinished: p.Unfinished, Content: p.Content,
 		Claim: p.Claim, Directory: p.Directory, Owner: p.Owner, Group: p.Group, Quiet: p.Quiet && f.watches.Load() == 1,
 	}
@@ -131,21 +121,18 @@ func (f *FS) Publish(ctx context.Context, p Publication) (Info, error) {
 	}
 	ctx, done := f.changingAs(history.Pin(ctx, p.Written.ClusterID), p.Path, f.cfg.Writes, cmp.Or(p.Default, MustCache))
 	defer done()
-	info, err := callLeader(ctx, f, "publish", p.Path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
-		reply, err := call(clusterpb.NewWritesClient(conn), ctx, req)
-		if err != nil {
-			return Info{}, err
-		}
-		if at := reply.GetInfo().GetPath(); at != p.Path {
-			f.note(at, mayExist, time.Time{})
-		}
-		leased(reply.GetLease())
-		return infoOf(reply.GetInfo()), nil
-	})
+	reply, err := call(clusterpb.NewWritesClient(f.toLeader("publish", p.Path)), ctx, req)
 	if len(p.Content) > 0 && errors.Is(err, errors.ErrUnsupported) {
 		f.reserved.contentRefused.Store(time.Now().UnixNano())
 	}
-	return info, err
+	if err != nil {
+		return Info{}, err
+	}
+	if at := reply.GetInfo().GetPath(); at != p.Path {
+		f.note(at, mayExist, time.Time{})
+	}
+	leased(reply.GetLease())
+	return infoOf(reply.GetInfo()), nil
 }
 
 // MaxContent is the length of the longest [Publication.Content].

@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // Quota is how many bytes the files below a directory may have together, and how many they have. Bytes is 0 without a limit.
@@ -16,8 +14,6 @@ func (f *FS) Quota(ctx context.Context, path string) (Quota, error) { return f.Q
 
 // QuotaFor is Quota for a caller that wants room for more bytes: if the answer says that they do not fit, it is up to date.
 func (f *FS) QuotaFor(ctx context.Context, path string, more int64) (Quota, error) {
-	reply, err := callLeader(ctx, f, "quota", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.QuotaUsage, error) {
-		return clusterpb.NewPathsClient(conn).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
-	})
+	reply, err := clusterpb.NewPathsClient(f.toLeader("quota", path)).GetQuota(ctx, &clusterpb.GetQuotaRequest{Path: path, More: more})
 	return Quota{reply.GetBytes(), reply.GetUsed()}, err
 }

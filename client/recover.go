@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -13,7 +12,6 @@ import (
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -78,10 +76,7 @@ func (f *FS) Recover(ctx context.Context, survivor string, force bool) (Recovery
 	}
 	r, err := f.askRecovery(ctx, survivor, mode)
 	if err == nil && r.Began.IsZero() {
-		err = &unreachableError{
-			text: r.Survivor + " has a newer journal than " + survivor + ": recover from that master",
-			at:   &fs.PathError{Op: "recover", Path: survivor, Err: syscall.ESTALE},
-		}
+		err = unreachable("recover", survivor, syscall.ESTALE, r.Survivor+" has a newer journal than "+survivor+": recover from that master")
 	}
 	return r, err
 }
@@ -92,14 +87,12 @@ const recoveryWithin = 6 * time.Second
 func (f *FS) askRecovery(ctx context.Context, addr string, mode clusterpb.RecoverRequest_Mode) (Recovery, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
 	defer cancel()
-	plan, err := callMaster(ctx, f.masters, addr, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.RecoveryPlan, error) {
-		return clusterpb.NewAdminClient(conn).Recover(ctx, &clusterpb.RecoverRequest{Mode: mode})
-	})
+	plan, err := clusterpb.NewAdminClient(f.toMaster(addr)).Recover(ctx, &clusterpb.RecoverRequest{Mode: mode})
 	switch {
 	case wire.Unreached(err), status.Code(err) == codes.DeadlineExceeded:
 		return Recovery{}, noSurvivor(addr)
 	case status.Code(err) == codes.Unimplemented:
-		return Recovery{}, &unreachableError{text: "the master at " + addr + " runs a version without recovery: upgrade it first", at: &fs.PathError{Op: "recover", Path: addr, Err: syscall.ENOTSUP}}
+		return Recovery{}, unreachable("recover", addr, syscall.ENOTSUP, "the master at "+addr+" runs a version without recovery: upgrade it first")
 	case err != nil:
 		return Recovery{}, wire.FromStatus("recover", addr, err)
 	}
@@ -121,5 +114,5 @@ func epochTime(epoch uint64) time.Time {
 }
 
 func noSurvivor(at string) error {
-	return &unreachableError{text: "no master with a journal answers at " + at, at: &fs.PathError{Op: "recover", Path: at, Err: syscall.EHOSTUNREACH}}
+	return unreachable("recover", at, syscall.EHOSTUNREACH, "no master with a journal answers at "+at)
 }

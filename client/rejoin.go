@@ -8,8 +8,6 @@ import (
 
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // Rejoin has the master at an address for clients leave a cluster, set its journal aside, and join the masters that it lists. It returns
@@ -17,9 +15,7 @@ import (
 func (f *FS) Rejoin(ctx context.Context, master, cluster string) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryWithin)
 	defer cancel()
-	_, err := callMaster(ctx, f.masters, master, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.RejoinReply, error) {
-		return clusterpb.NewMembershipClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{ClusterId: cluster})
-	})
+	_, err := clusterpb.NewMembershipClient(f.toMaster(master)).Rejoin(ctx, &clusterpb.RejoinRequest{ClusterId: cluster})
 	switch {
 	case err == nil:
 		return nil

@@ -58,10 +58,7 @@ func (w *Writer) restore(blocks []writtenBlock) error {
 				}
 			}
 		case w.hasAll() || time.Now().After(end):
-			return &unreachableError{
-				text: fmt.Sprintf("lost a worker that %s was written to", w.info.Path),
-				at:   &fs.PathError{Op: "write", Path: w.info.Path, Err: syscall.EIO},
-			}
+			return unreachable("write", w.info.Path, syscall.EIO, fmt.Sprintf("lost a worker that %s was written to", w.info.Path))
 		default:
 			sleep(w.ctx, w.fs.cfg.RetryPauseMax)
 		}
@@ -135,12 +132,11 @@ func (w *Writer) writeAgain(b missingBlock) error {
 	if err != nil {
 		return err
 	}
+	defer to.cancel() // a committed stream has ended already
 	if err := w.repeat(from, min(from+w.info.BlockSize, w.length), to.write); err != nil {
-		to.cancel()
 		return err
 	}
 	if err := to.commit(); err != nil {
-		to.cancel()
 		return err
 	}
 	b.at = append(b.left, to.workers()...)

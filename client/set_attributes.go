@@ -33,10 +33,7 @@ func (f *FS) SetAttributes(ctx context.Context, path string, a Attributes) error
 	if a.Quiet {
 		ctx = f.quietly(ctx)
 	}
-	return change(ctx, f, "setattribute", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.SetAttribute(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("setattribute", path).SetAttribute, req)
 }
 
 func unixMilli(t *time.Time) *int64 {

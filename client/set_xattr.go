@@ -10,8 +10,5 @@ import (
 // cannot be set: EPERM.
 func (f *FS) SetXattr(ctx context.Context, path string, set map[string][]byte, remove ...string) error {
 	req := &pb.SetAttributePRequest{Path: &path, Options: &pb.SetAttributePOptions{SetXattr: set, RemoveXattr: remove, CommonOptions: newOperation()}}
-	return change(ctx, f, "setxattr", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.SetAttribute(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("setxattr", path).SetAttribute, req)
 }

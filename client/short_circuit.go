@@ -5,12 +5,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/extent"
 	"goosefs/internal/pack"
 	"goosefs/internal/pagecache"
 	"goosefs/wire/clusterpb"
@@ -84,7 +85,7 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 // is left alone for a while.
 func (x *File) requestRange(ctx context.Context, at localWorker, req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 	req.ClusterId, req.FileId, req.Worker, req.Near, req.CachedOnly = x.info.ClusterID, x.info.ID, at.address, at.near, true
-	reply, file, err := x.fs.sockets.request(ctx, x.fs, at.socket, shortCircuitTimeout, req)
+	reply, file, err := x.fs.sockets.request(ctx, x.fs, at.socket, shortCircuitTimeout, req, nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) && ctx.Err() == nil {
 		x.fs.workers.suspects.add(at.address)
 	}
@@ -147,10 +148,7 @@ func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutRepl
 	default:
 		l.dropLocked(at)
 		d = &borrowedFile{f: file, once: pagecache.NewReader(file), id: reply.GetLent()}
-		if l.mu.files == nil {
-			l.mu.files = make(map[string]*borrowedFile)
-		}
-		l.mu.files[at] = d
+		setKey(&l.mu.files, at, d)
 	}
 	if n := reply.GetReady(); n > 0 && d != nil && d.id == reply.GetLent() {
 		d.ready = d.ready.with(off, off+n)
@@ -167,10 +165,7 @@ func (l *shortCircuit) backedOff(at string) bool {
 func (l *shortCircuit) backOff(at string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.refused == nil {
-		l.mu.refused = make(map[string]time.Time)
-	}
-	l.mu.refused[at] = time.Now()
+	setKey(&l.mu.refused, at, time.Now())
 	l.dropLocked(at)
 }
 
@@ -192,45 +187,21 @@ func (l *shortCircuit) close() {
 	}
 }
 
-// byteRange is the range [off, end).
-type byteRange struct{ off, end int64 }
-
 // byteRanges are ranges in order, apart from each other.
-type byteRanges []byteRange
-
-// find is the first that ends at or behind off.
-func (e byteRanges) find(off int64) int {
-	i, _ := slices.BinarySearchFunc(e, off, func(x byteRange, off int64) int {
-		if x.end < off {
-			return -1
-		}
-		return 1
-	})
-	return i
-}
+type byteRanges extent.Spans
 
 // from is how many bytes there are from off on.
 func (e byteRanges) from(off int64) int64 {
-	i := e.find(off)
-	if i < len(e) && e[i].end == off {
-		i++
+	if to, in := extent.Spans(e).Next(off, math.MaxInt64); in {
+		return to - off
 	}
-	if i == len(e) || e[i].off > off {
-		return 0
-	}
-	return e[i].end - off
+	return 0
 }
 
 // with adds a range.
 func (e byteRanges) with(off, end int64) byteRanges {
-	first := e.find(off)
-	last := first
-	for last < len(e) && e[last].off <= end {
-		off, end = min(off, e[last].off), max(end, e[last].end)
-		last++
+	if all := extent.Spans(e).Add(off, end); len(all) <= maxExtents {
+		return byteRanges(all)
 	}
-	if last == first && len(e) >= maxExtents {
-		return byteRanges{{off, end}}
-	}
-	return slices.Replace(e, first, last, byteRange{off, end})
+	return byteRanges{{From: off, To: end}}
 }

@@ -173,14 +173,12 @@ func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
 func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRequest) (*os.File, error) {
 	req.Id = b.id
 	asked := time.Now()
-	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req})
+	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req}, nil)
 	if err == nil && (reply.GetPack() != b.id || (file != nil) != (req.GetOpen() != clusterpb.PackRequest_NONE)) {
 		err = errors.New("the worker does not lend the pack: " + reply.GetRefused())
 	}
 	if err != nil {
-		if file != nil {
-			file.Close()
-		}
+		file.Close() // nil is fine
 		return nil, err
 	}
 	b.confirm(asked)

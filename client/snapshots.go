@@ -32,9 +32,7 @@ func (f *FS) CreateSnapshot(ctx context.Context, path, name string, o SnapshotOp
 	if !o.At.IsZero() {
 		req.Id, req.Past = "", &clusterpb.PastInstant{Id: req.Id, TimeMs: o.At.UnixMilli()}
 	}
-	return callLeader(ctx, f, "snapshot", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.CreatedSnapshot, error) {
-		return clusterpb.NewSnapshotsClient(conn).CreateSnapshot(ctx, req)
-	})
+	return clusterpb.NewSnapshotsClient(f.toLeader("snapshot", path)).CreateSnapshot(ctx, req)
 }
 
 // SnapshotList returns the list of a snapshot, as it is stored.
@@ -60,17 +58,12 @@ func (f *FS) SnapshotList(ctx context.Context, name string) ([]byte, error) {
 
 // VerifySnapshot says which files of a snapshot cannot be read from its source now.
 func (f *FS) VerifySnapshot(ctx context.Context, name string) (*clusterpb.VerifiedSnapshot, error) {
-	return callLeader(ctx, f, "verify", name, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.VerifiedSnapshot, error) {
-		return clusterpb.NewSnapshotsClient(conn).VerifySnapshot(ctx, &clusterpb.SnapshotName{Name: name})
-	})
+	return clusterpb.NewSnapshotsClient(f.toLeader("verify", name)).VerifySnapshot(ctx, &clusterpb.SnapshotName{Name: name})
 }
 
 // RestoreFile has the store copy a file of a snapshot to target, in place of the file with the id replaces, if that is not 0. ENOTSUP says
 // that the caller has to copy it.
 func (f *FS) RestoreFile(ctx context.Context, path, target string, replaces int64) error {
 	req := &clusterpb.RestoreFileRequest{Path: path, Target: target, Replaces: replaces}
-	_, err := callLeader(ctx, f, "restore", target, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.RestoredFile, error) {
-		return clusterpb.NewSnapshotsClient(conn).RestoreFile(ctx, req)
-	})
-	return err
+	return change(ctx, clusterpb.NewSnapshotsClient(f.toLeader("restore", target)).RestoreFile, req)
 }

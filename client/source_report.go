@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // SourceReport says how masters and workers have used the under file systems.
@@ -64,9 +62,7 @@ func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
 			r.Changes = append(r.Changes, change)
 		}
 	}
-	workers, err := callLeader(ctx, f, "workers", "/", func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.WorkerList, error) {
-		return clusterpb.NewClusterClient(conn).ListWorkers(ctx, &clusterpb.ListWorkersRequest{})
-	})
+	workers, err := clusterpb.NewClusterClient(f.toLeader("workers", "/")).ListWorkers(ctx, &clusterpb.ListWorkersRequest{})
 	for _, w := range workers.GetWorkers() {
 		if c := w.GetCounters(); c.GetSinceMs() > 0 {
 			r.Workers++
@@ -79,9 +75,7 @@ func (f *FS) SourceReport(ctx context.Context) (SourceReport, error) {
 func (f *FS) sourcesOf(ctx context.Context, master string) (*clusterpb.SourcesReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	return callMaster(ctx, f.masters, master, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.SourcesReport, error) {
-		return clusterpb.NewClusterClient(conn).Sources(ctx, &clusterpb.SourcesRequest{})
-	})
+	return clusterpb.NewClusterClient(f.toMaster(master)).Sources(ctx, &clusterpb.SourcesRequest{})
 }
 
 // add takes in what one process counted.

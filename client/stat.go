@@ -26,13 +26,11 @@ func (f *FS) Stat(ctx context.Context, path string, o StatOptions) (Info, error)
 // statAlone asks the leader for one path.
 func (f *FS) statAlone(ctx context.Context, path string, o StatOptions) (Info, error) {
 	req := &pb.GetStatusPRequest{Path: &path, Options: &pb.GetStatusPOptions{CommonOptions: o.common()}}
-	return callLeader(ctx, f, "stat", path, func(ctx context.Context, conn *grpc.ClientConn) (Info, error) {
-		resp, err := pb.NewFileSystemMasterClientServiceClient(conn).GetStatus(ctx, req)
-		if err != nil {
-			return Info{}, err
-		}
-		return infoOf(resp.GetFileInfo()), nil
-	})
+	resp, err := f.files("stat", path).GetStatus(ctx, req)
+	if err != nil {
+		return Info{}, err
+	}
+	return infoOf(resp.GetFileInfo()), nil
 }
 
 // StatBatch is [FS.Stat] of many paths in one call. It gives those that exist, in the order of paths, and the names of
@@ -41,16 +39,14 @@ func (f *FS) StatBatch(ctx context.Context, paths []string, o StatOptions) (info
 	if len(paths) == 0 {
 		return nil, nil, nil
 	}
-	resp, err := callLeader(ctx, f, "stat", paths[0], func(ctx context.Context, conn *grpc.ClientConn) (*pb.GetStatusBatchPResponse, error) {
-		return statBatch(ctx, conn, paths, o)
-	})
+	resp, err := statBatch(ctx, f.toLeader("stat", paths[0]), paths, o)
 	for _, p := range resp.GetFileInfos() {
 		infos = append(infos, infoOf(p))
 	}
 	return infos, resp.GetFailedPaths(), err
 }
 
-func statBatch(ctx context.Context, conn *grpc.ClientConn, paths []string, o StatOptions) (*pb.GetStatusBatchPResponse, error) {
+func statBatch(ctx context.Context, conn grpc.ClientConnInterface, paths []string, o StatOptions) (*pb.GetStatusBatchPResponse, error) {
 	req := &pb.GetStatusBatchPRequest{Paths: paths, Options: &pb.GetStatusPOptions{CommonOptions: o.common()}}
 	return pb.NewFileSystemMasterClientServiceClient(conn).GetStatusBatch(ctx, req)
 }
@@ -88,4 +84,8 @@ func followerRead[T any](ctx context.Context, f *FS, op, path string, call func(
 		return reply, false, nil
 	}
 	return reply, true, cmp.Or(f.endedBy(op, path, err), wire.FromStatus(op, path, err))
+}
+
+func (o StatOptions) syncIntervalMs() *int64 {
+	return cmp.Or(o.common(), &pb.FileSystemMasterCommonPOptions{}).SyncIntervalMs
 }

@@ -57,11 +57,8 @@ type speed struct {
 func (s *suspects) add(address string) {
 	s.mu.Lock()
 	_, known := s.lastAsked[address]
-	if s.lastAsked == nil {
-		s.lastAsked, s.since = make(map[string]time.Time), make(map[string]time.Time)
-	}
-	if s.lastAsked[address] = time.Now(); !known {
-		s.since[address] = time.Now()
+	if setKey(&s.lastAsked, address, time.Now()); !known {
+		setKey(&s.since, address, time.Now())
 	}
 	s.mu.Unlock()
 	if !known {
@@ -142,11 +139,8 @@ func (s *suspects) comparisonDue(address string, took time.Duration, now time.Ti
 		return false
 	}
 	if one == nil {
-		if s.speeds == nil {
-			s.speeds = make(map[string]*speed)
-		}
 		one = new(speed)
-		s.speeds[address] = one
+		setKey(&s.speeds, address, one)
 	}
 	one.slow++
 	if _, suspect := s.lastAsked[address]; suspect || s.comparing || one.slow < slowReads || now.Sub(one.compared) < one.pause {

@@ -31,24 +31,10 @@ func (f *FS) Symlink(ctx context.Context, target, path string, o SymlinkOptions)
 	}
 	ctx, done := f.changing(ctx, path)
 	defer done()
-	return change(ctx, f, "symlink", path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.CreateSymlink(ctx, req)
-		return err
-	})
+	return change(ctx, f.files("symlink", path).CreateSymlink, req)
 }
 
 // linkError is the error of an operation on a link that wants a file's bytes.
 func linkError(op, path, target string) error {
-	return &linkedError{at: &fs.PathError{Op: op, Path: path, Err: syscall.EINVAL}, target: target}
+	return &textError{fmt.Sprintf("%s is a symbolic link to %s: use the path of its target", path, target), &fs.PathError{Op: op, Path: path, Err: syscall.EINVAL}}
 }
-
-// linkedError has words for people, and operation, path and errno for programs.
-type linkedError struct {
-	at     *fs.PathError
-	target string
-}
-
-func (e *linkedError) Error() string {
-	return fmt.Sprintf("%s is a symbolic link to %s: use the path of its target", e.at.Path, e.target)
-}
-func (e *linkedError) Unwrap() error { return e.at }

@@ -43,7 +43,7 @@ func (f *FS) CreateFile(ctx context.Context, path string, o CreateOptions) (*Wri
 	if err != nil {
 		return nil, err
 	}
-	info, err := f.create(ctx, path, kind, o)
+	info, err := f.create(ctx, "create", path, kind, o)
 	if err != nil {
 		return nil, err
 	}
@@ -187,10 +187,7 @@ func (w *Writer) Cancel() error {
 	for _, b := range w.blocks {
 		req.BlockIds = append(req.BlockIds, b.id)
 	}
-	err := change(ctx, w.fs, "cancel", w.info.Path, func(ctx context.Context, c pb.FileSystemMasterClientServiceClient) error {
-		_, err := c.RemoveBlocks(ctx, req)
-		return err
-	})
+	err := change(ctx, w.fs.files("cancel", w.info.Path).RemoveBlocks, req)
 	return errors.Join(err, w.fs.removeVersion(ctx, w.info))
 }
 

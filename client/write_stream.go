@@ -181,15 +181,11 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 
 // tooFew is the error when so many workers could be reached of those that are wanted. last is why another was not.
 func (w *Writer) tooFew(found, wanted int, last error) error {
-	reason := "no worker is registered; start one: goosefs worker"
-	if last != nil {
-		reason = wire.Reason(last)
-	}
-	text := fmt.Sprintf("no available GooseFS worker found to write %s: %s", w.info.Path, reason)
+	text := noWorkerText("write", w.info.Path, last)
 	if wanted > 1 {
 		text = fmt.Sprintf("%s needs copies on %d workers on different hosts (goosefs.user.file.replication.durable), and only %d can be reached", w.info.Path, wanted, found)
 	}
-	return &unreachableError{text: text, at: &fs.PathError{Op: "write", Path: w.info.Path, Err: syscall.EIO}}
+	return unreachable("write", w.info.Path, syscall.EIO, text)
 }
 
 // byRank orders workers for a key: each key has an order of its own, which changes little when workers come and go.
@@ -282,10 +278,7 @@ func (s *outStream) cancel() { s.end() }
 
 func (s *outStream) failed(err error) error {
 	if wire.Unreached(err) {
-		return &unreachableError{
-			text: fmt.Sprintf("lost the worker that %s was written to: %s", s.path, wire.Reason(err)),
-			at:   &fs.PathError{Op: "write", Path: s.path, Err: syscall.EIO},
-		}
+		return unreachable("write", s.path, syscall.EIO, fmt.Sprintf("lost the worker that %s was written to: %s", s.path, wire.Reason(err)))
 	}
 	err = wire.FromStatus("write", s.path, err)
 	if errors.Is(err, syscall.ENOSPC) {

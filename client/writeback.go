@@ -11,8 +11,6 @@ import (
 
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
 )
 
 // Backlog is what under file systems have yet to follow, at and below a path.
@@ -79,9 +77,7 @@ func (f *FS) Backlog(ctx context.Context, path string, most int) (Backlog, error
 }
 
 func (f *FS) askBacklog(ctx context.Context, req *clusterpb.BacklogRequest) (*clusterpb.BacklogReport, error) {
-	return callLeader(ctx, f, "backlog", req.Path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.BacklogReport, error) {
-		return clusterpb.NewWritebackClient(conn).Backlog(ctx, req)
-	})
+	return clusterpb.NewWritebackClient(f.toLeader("backlog", req.Path)).Backlog(ctx, req)
 }
 
 func backlogOf(report *clusterpb.BacklogReport) Backlog {
@@ -116,18 +112,14 @@ const (
 
 // Resolve decides the parked changes at and below path. It returns the first of them, and the number of all.
 func (f *FS) Resolve(ctx context.Context, path string, keep Keep) (first []LoggedChange, count int64, err error) {
-	reply, err := callLeader(ctx, f, "resolve", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.ResolveReply, error) {
-		return clusterpb.NewWritebackClient(conn).Resolve(ctx, &clusterpb.ResolveRequest{Path: path, Keep: keep})
-	})
+	reply, err := clusterpb.NewWritebackClient(f.toLeader("resolve", path)).Resolve(ctx, &clusterpb.ResolveRequest{Path: path, Keep: keep})
 	return loggedChanges(reply.GetChanges()), reply.GetCount(), err
 }
 
 // DiscardMount takes the mount at path away together with its pending changes, and counts what is lost by that. Masters without the
 // write-back log answer ENOTSUP.
 func (f *FS) DiscardMount(ctx context.Context, path string) (changes, bytes int64, err error) {
-	reply, err := callLeader(ctx, f, "unmount", path, func(ctx context.Context, conn *grpc.ClientConn) (*clusterpb.DiscardMountReply, error) {
-		return clusterpb.NewWritebackClient(conn).DiscardMount(ctx, &clusterpb.DiscardMountRequest{Path: path})
-	})
+	reply, err := clusterpb.NewWritebackClient(f.toLeader("unmount", path)).DiscardMount(ctx, &clusterpb.DiscardMountRequest{Path: path})
 	return reply.GetChanges(), reply.GetBytes(), err
 }
 
@@ -218,9 +210,7 @@ func (f *FS) Drain(ctx context.Context, path string, patience time.Duration, pro
 
 // unpersistedOfOlderMasters is the backlog as far as masters without the log tell it: its count is a lower bound.
 func (f *FS) unpersistedOfOlderMasters(ctx context.Context) (Backlog, error) {
-	reply, err := callLeader(ctx, f, "flush", "/", func(ctx context.Context, conn *grpc.ClientConn) (*pb.CheckPersistenceDonePResponse, error) {
-		return pb.NewFileSystemMasterClientServiceClient(conn).CheckPersistenceDone(ctx, &pb.CheckPersistenceDonePRequest{})
-	})
+	reply, err := f.files("flush", "/").CheckPersistenceDone(ctx, &pb.CheckPersistenceDonePRequest{})
 	if err != nil || reply.GetDone() {
 		return Backlog{}, err
 	}

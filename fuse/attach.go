@@ -24,14 +24,11 @@ type attachment struct {
 
 // attach mounts with the given options and returns the connection to the kernel.
 func (a attachment) attach(o Options) (fd int, err error) {
-	switch {
-	case a.dead:
+	if a.dead {
 		o.Log.Warn("removing the dead mount of an earlier goosefs process", "at", a.point)
 		fd, err = a.replace(o)
-	case a.helper == "":
+	} else {
 		fd, err = a.mount(o)
-	default:
-		fd, err = a.mountByHelper(o)
 	}
 	if err != nil {
 		return -1, &fs.PathError{Op: "mount", Path: a.point, Err: err}
@@ -39,8 +36,11 @@ func (a attachment) attach(o Options) (fd int, err error) {
 	return fd, nil
 }
 
-// mount mounts by mount(2), as root.
+// mount mounts by the helper or, as root, by mount(2).
 func (a attachment) mount(o Options) (fd int, err error) {
+	if a.helper != "" {
+		return a.mountByHelper(o)
+	}
 	fd, err = syscall.Open("/dev/fuse", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
@@ -148,10 +148,7 @@ func (a attachment) detach(ctx context.Context, lazy bool) error {
 		flags, words = unix.MNT_DETACH, []string{"-u", "-z"}
 	}
 	err := unix.Unmount(a.point, flags|unix.UMOUNT_NOFOLLOW)
-	if err != unix.EPERM {
-		return err
-	}
-	if a.helper == "" {
+	if err != unix.EPERM || a.helper == "" {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, a.helper, append(words, "--", a.point)...).CombinedOutput()

@@ -94,15 +94,17 @@ func (n node) missed() {
 
 // listNames lists the directory for the directory cache, up to so many entries.
 func (n node) listNames(most int) {
-	kept := false
-	if at := n.path(); at != "" {
-		n.m.stats.lists.Add(1)
-		kept = n.m.listAndCache(n.m.serving, at, n.ino(), func(client.Info, error) bool {
-			most--
-			return most >= 0
-		})
-	}
-	n.m.autoLists.ended(n.id, kept)
+	at := n.path()
+	n.m.autoLists.ended(n.id, at != "" && n.m.listUpTo(n.m.serving, at, n.ino(), most))
+}
+
+// listUpTo caches the listing of a directory, unless it has more than most entries.
+func (m *view) listUpTo(ctx context.Context, at string, ino uint64, most int) (kept bool) {
+	m.stats.lists.Add(1)
+	return m.listAndCache(ctx, at, ino, func(client.Info, error) bool {
+		most--
+		return most >= 0
+	})
 }
 
 // listAndCache lists a directory, and puts the listing into the directory cache if it comes whole. Each entry is told, or the error

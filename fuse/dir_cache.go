@@ -118,18 +118,14 @@ func (c *dirCache) forget(at string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetBelowLocked(path.Clean("/" + at))
-	if dir := path.Dir(path.Clean("/" + at)); c.walkLocked(dir, false) != nil {
-		c.forgetLocked(dir)
-	}
+	c.forgetLocked(path.Dir(path.Clean("/" + at)))
 }
 
 // forgetListing drops the listing of a directory alone.
 func (c *dirCache) forgetListing(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if dir = path.Clean("/" + dir); c.walkLocked(dir, false) != nil {
-		c.forgetLocked(dir)
-	}
+	c.forgetLocked(path.Clean("/" + dir))
 }
 
 // clear drops all.
@@ -159,8 +155,10 @@ func (c *dirCache) dropAllLocked(m *cacheNode) {
 
 // forgetLocked drops one listing.
 func (c *dirCache) forgetLocked(at string) {
-	c.dropLocked(c.walkLocked(at, false))
-	c.pruneLocked(at)
+	if m := c.walkLocked(at, false); m != nil {
+		c.dropLocked(m)
+		c.pruneLocked(at)
+	}
 }
 
 func (c *dirCache) dropLocked(m *cacheNode) {
@@ -198,11 +196,8 @@ func (c *dirCache) walkLocked(at string, create bool) *cacheNode {
 			if !create {
 				return nil
 			}
-			if m.below == nil {
-				m.below = make(map[string]*cacheNode)
-			}
 			next = &cacheNode{}
-			m.below[part] = next
+			setKey(&m.below, part, next)
 		}
 		m = next
 	}

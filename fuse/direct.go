@@ -95,9 +95,7 @@ func (w *openMode) rejoin(ctx context.Context, file File, ours *os.File) (*os.Fi
 	now := stampOf(ours) // before the question, so that what is changed after it is seen next time
 	f, _ := ask(ctx, file)
 	same := f != nil && sameFile(f, ours)
-	if f != nil {
-		f.Close()
-	}
+	f.Close() // nil is fine
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if same {
@@ -179,14 +177,11 @@ func ask(ctx context.Context, file File) (*os.File, error) {
 	return nil, errNoDirect
 }
 
-type reason string
-
-func (r reason) Error() string { return string(r) }
-
-const (
-	errOtherWay   reason = "the file is already open through the mount"
-	errNoDirect   reason = "the file has no descriptor"
-	errStaleInode reason = "another process changed the worker's file while it was open"
+// Reasons why a file is not read directly.
+var (
+	errOtherWay   = errors.New("the file is already open through the mount")
+	errNoDirect   = errors.New("the file has no descriptor")
+	errStaleInode = errors.New("another process changed the worker's file while it was open")
 )
 
 // wantsDirect says if a file is to be read directly if it can be.

@@ -43,10 +43,7 @@ func (f *fences) pass(paths []string, stream uint64) {
 		if len(f.passed) >= mostPast {
 			f.forgotten, f.passed = slices.MaxFunc(slices.Collect(maps.Keys(f.passed)), compareFences), nil
 		}
-		if f.passed == nil {
-			f.passed = make(map[string]bool)
-		}
-		f.passed[p] = true
+		setKey(&f.passed, p, true)
 	}
 	if f.more != nil {
 		close(f.more)

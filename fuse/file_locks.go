@@ -69,16 +69,7 @@ func (l *fileLocks) has(node uint64) bool {
 	return l.mu.files[node] != nil
 }
 
-// SetLk takes a lock at once or not at all, or gives one up.
-func (s *fileSystem) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return s.setLock(cancel, in, false)
-}
-
-// SetLkw waits for a lock.
-func (s *fileSystem) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return s.setLock(cancel, in, true)
-}
-
+// setLock takes a lock, or gives one up. Without wait it takes it at once or not at all.
 func (s *fileSystem) setLock(cancel <-chan struct{}, in *gofuse.LkIn, wait bool) gofuse.Status {
 	l := s.m.locks
 	if l == nil {

@@ -7,14 +7,9 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// fileSystem answers the kernel for one view: each operation is a method, in a file of its own. Those that it has not are refused.
+// fileSystem answers the kernel for one view: each operation is a method, in a file of its own. The [router] refuses all others.
 type fileSystem struct {
-	readOnly
 	m *view
-}
-
-func newFileSystem(m *view) *fileSystem {
-	return &fileSystem{readOnly{gofuse.NewDefaultRawFileSystem()}, m}
 }
 
 // Forget notes that the kernel has dropped a node, which it was told of so many times.

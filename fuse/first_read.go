@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
 
@@ -13,31 +12,11 @@ import (
 )
 
 // firstReads are the times at which files were first read. An older answer still says that no worker has the file.
-type firstReads struct {
-	mu    sync.Mutex
-	nodes map[uint64]int64 // Unix nanoseconds
-}
-
-func (r *firstReads) note(node uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.nodes == nil {
-		r.nodes = make(map[uint64]int64)
-	}
-	r.nodes[node] = time.Now().UnixNano()
-}
+type firstReads struct{ lockedMap[uint64, int64] } // Unix nanoseconds, by node
 
 // since says whether a file was read after an answer about it came.
 func (r *firstReads) since(node uint64, a *answer) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return a != nil && r.nodes[node] > a.learned.UnixNano()
-}
-
-func (r *firstReads) drop(node uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.nodes, node)
+	return a != nil && r.of(node) > a.learned.UnixNano()
 }
 
 // firstBlockCached says if a worker has bytes of the file's beginning.
@@ -62,7 +41,7 @@ func (h *handle) firstRead(ctx context.Context) error {
 	m, began := h.n.m, time.Now()
 	err := prepareFile(ctx, k.file)
 	if err == nil || errors.Is(err, io.EOF) {
-		m.firstReads.note(h.n.id)
+		m.firstReads.set(h.n.id, time.Now().UnixNano())
 		m.prefetcher.waited(time.Since(began))
 		return nil
 	}

@@ -22,10 +22,7 @@ func (s *fileSystem) Fsync(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Status 
 	if !f.IsOpen() {
 		do = f.Publish
 	}
-	if err := n.publish(f, do); err != nil {
-		return status(s.m.failed("write", n.path(), err))
-	}
-	return gofuse.OK
+	return status(n.outcome("write", n.publish(f, do)))
 }
 
 // FsyncDir returns when the masters have the names of the new files in a directory. Other changes of names are on their disks already.
@@ -35,8 +32,5 @@ func (s *fileSystem) FsyncDir(_ <-chan struct{}, in *gofuse.FsyncIn) gofuse.Stat
 	}
 	n := node{s.m, in.NodeId}
 	dir, _ := n.version()
-	if err := s.m.changes.files.AnnounceIn(context.Background(), dir.ID); err != nil {
-		return status(s.m.failed("fsync", n.path(), err))
-	}
-	return gofuse.OK
+	return status(n.outcome("fsync", s.m.changes.files.AnnounceIn(context.Background(), dir.ID)))
 }

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -31,18 +32,11 @@ func (k *kernelListings) ofLocked(dir uint64) *kernelListing {
 	if l != nil {
 		return l
 	}
-	if k.nodes == nil {
-		k.nodes = make(map[uint64]*kernelListing)
-	}
 	if len(k.nodes) >= kernelListingsMax {
-		for node, l := range k.nodes {
-			if l.filling == 0 {
-				delete(k.nodes, node)
-			}
-		}
+		maps.DeleteFunc(k.nodes, func(_ uint64, l *kernelListing) bool { return l.filling == 0 })
 	}
 	l = &kernelListing{}
-	k.nodes[dir] = l
+	setKey(&k.nodes, dir, l)
 	return l
 }
 

@@ -2,6 +2,8 @@ package fuse
 
 import (
 	"cmp"
+	"context"
+	"sync/atomic"
 	"time"
 
 	"goosefs/fuse/mountinfo"
@@ -21,12 +23,7 @@ func (n node) isLastClose(thread uint32) bool {
 
 // provenWithin is false if the answer takes too long.
 func provenWithin(wait time.Duration, is func() bool) bool {
-	answer := make(chan bool, 1)
-	go func() { answer <- is() }()
-	select {
-	case proven := <-answer:
-		return proven
-	case <-time.After(wait):
-		return false
-	}
+	var proven atomic.Bool
+	runFor(context.Background(), wait, func() { proven.Store(is()) })
+	return proven.Load()
 }

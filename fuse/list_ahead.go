@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"goosefs/client"
 	"goosefs/fuse/internal/prefetch"
 	"goosefs/internal/namesonly"
 )
@@ -97,12 +96,7 @@ func subdirsOf(entries *encodedDir) []subdir {
 func (p *prefetcher) listAhead(m *view, at string, ino uint64) {
 	ctx, cancel := context.WithTimeout(m.serving, prefetchTimeout)
 	defer cancel()
-	m.stats.lists.Add(1)
-	left := listAheadEntries
-	m.listAndCache(namesonly.Ask(ctx), at, ino, func(client.Info, error) bool {
-		left--
-		return left >= 0
-	})
+	m.listUpTo(namesonly.Ask(ctx), at, ino, listAheadEntries)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.listing--

@@ -78,7 +78,7 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 			n.m.nodes.loseName(n.id, name)
 		}
 		if n.m.changes != nil {
-			n.m.absent.add(n.id, name, asked)
+			n.m.absent.setBounded(dirEntry{n.id, name}, absence{asked, time.Now()}, absentMax)
 		}
 		return errno
 	}
@@ -132,7 +132,7 @@ func (n node) tell(info client.Info, name string, asked moment, learned time.Tim
 	if !n.m.nodes.told(n.id, name, child.id, typeOf(info), lengthInRow(info), info.BlockSize) {
 		return syscall.ENOMEM
 	}
-	n.m.absent.drop(n.id, name)
+	n.m.absent.drop(dirEntry{n.id, name})
 	child.learn(info, asked, learned)
 	if at := n.m.pushes.of(n.id).entries(); asked < at {
 		n.m.pushes.note(child.id, at, false) // it was not there to be told when something in this directory changed

@@ -30,26 +30,16 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	if err != nil && !(repeated(&in.InHeader) && errnoOf(err) == syscall.EEXIST) {
 		return status(dir.refuseChange("mkdir", in.Pid, at, err))
 	}
-	if !info.Dir {
-		return status(dir.tellNewDirectory(ctx, at, name, in.Caller, mode, out))
+	if !info.Dir { // older masters do not say what they have made
+		errno = dir.tellNew(ctx, at, name, in.Caller, mode, out)
+	} else {
+		s.m.changes.files.MadeDirectory(at)
+		dir.created(at, info.Created)
+		errno = dir.tell(dir.owned(ctx, name, info, in.Caller, mode), name, asked, time.Now(), out)
 	}
-	s.m.changes.files.MadeDirectory(at)
-	dir.created(at, info.Created)
-	if errno := dir.tell(dir.owned(ctx, name, info, in.Caller, mode), name, asked, time.Now(), out); errno != 0 {
-		return status(errno)
-	}
-	if info.Persistence == "PERSISTED" { // the masters may not know that it is empty there
+	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") { // the masters may not know that it is empty there
+		// Until a directory is listed, they ask the under file system twice for each name that is made in it.
 		node{s.m, out.NodeId}.listNames(autoListEntries)
 	}
-	return gofuse.OK
-}
-
-// tellNewDirectory is for masters that do not say what they have made.
-func (n node) tellNewDirectory(ctx context.Context, at, name string, caller gofuse.Caller, mode uint32, out *gofuse.EntryOut) syscall.Errno {
-	errno := n.tellNew(ctx, at, name, caller, mode, out)
-	if errno == 0 {
-		// Until a directory is listed, they ask the under file system twice for each name that is made in it.
-		node{n.m, out.NodeId}.listNames(autoListEntries)
-	}
-	return errno
+	return status(errno)
 }

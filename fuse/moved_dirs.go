@@ -40,14 +40,11 @@ func (d *movedDirs) add(node uint64, from knownNode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
-	if d.nodes == nil {
-		d.nodes = map[uint64]move{}
-	}
 	if now.Sub(d.swept) > movedFor {
 		maps.DeleteFunc(d.nodes, func(_ uint64, m move) bool { return now.Sub(m.at) > movedFor })
 		d.swept = now
 	}
-	d.nodes[node] = move{now, from}
+	setKey(&d.nodes, node, move{now, from})
 	d.last.Store(&now)
 }
 

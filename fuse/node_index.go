@@ -70,8 +70,12 @@ func (t *nodeTable) linkNameLocked(at uint32) {
 
 // unlinkLocked makes a row be found no longer.
 func (t *nodeTable) unlinkLocked(at uint32) {
-	r := t.row(at)
 	t.unlinkNameLocked(at)
+	t.unlinkNodeLocked(at)
+}
+
+func (t *nodeTable) unlinkNodeLocked(at uint32) {
+	r := t.row(at)
 	t.cutLocked(t.nodeSlot(r.node), at, nextNode)
 	t.count--
 	t.live -= int64(r.size())
@@ -140,12 +144,7 @@ func (t *nodeTable) indexLocked() {
 	t.count, t.used, t.live = 0, 0, 0
 	for at, r := range t.all() {
 		if old := t.findLocked(r.node); old != 0 { // a process was killed when it moved the row
-			t.cutLocked(t.nodeSlot(r.node), old, nextNode)
-			t.count--
-			t.live -= int64(t.row(old).size())
-			if t.row(old).used {
-				t.used--
-			}
+			t.unlinkNodeLocked(old)
 			t.row(old).node = 0
 		}
 		r.first = 0

@@ -46,26 +46,20 @@ func (n *notifier) attributes(node uint64, kind uint32) (known bool) {
 	if kind == unix.S_IFDIR {
 		from = 0
 	}
-	return n.invalidate(node, from) != gofuse.ENOENT
-}
-
-func (n *notifier) invalidate(node uint64, from int64) gofuse.Status {
-	n.busy.RLock()
-	defer n.busy.RUnlock()
-	return n.InodeNotify(node, from, 0)
+	return n.pagesIn(node, from, 0) != gofuse.ENOENT
 }
 
 // pages has the kernel drop those of a file.
-func (n *notifier) pages(node uint64) { n.invalidate(node, 0) }
+func (n *notifier) pages(node uint64) { n.pagesIn(node, 0, 0) }
 
 // pagesFrom has it drop those from an offset on.
-func (n *notifier) pagesFrom(node uint64, off int64) { n.invalidate(node, off) }
+func (n *notifier) pagesFrom(node uint64, off int64) { n.pagesIn(node, off, 0) }
 
-// pagesIn has it drop those of a range.
-func (n *notifier) pagesIn(node uint64, off, length int64) {
+// pagesIn has it drop those of a range. A length of 0 reaches to the end; a negative offset drops only the attributes.
+func (n *notifier) pagesIn(node uint64, off, length int64) gofuse.Status {
 	n.busy.RLock()
 	defer n.busy.RUnlock()
-	n.InodeNotify(node, off, length)
+	return n.InodeNotify(node, off, length)
 }
 
 // lengthen has the kernel take a file for at least so long. It drops attributes that cross a notice or a write, and yet gives them to stat:

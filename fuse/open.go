@@ -176,7 +176,7 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 		s.closeWriter(in)
 		return
 	}
-	h, passed := s.m.handles.removeFile(in.Fh), in.Fh&handlePassed != 0
+	h, passed := s.m.handles.files.drop(in.Fh), in.Fh&handlePassed != 0
 	if h != nil {
 		if h.direct != nil && passed {
 			h.countPassthrough()

@@ -69,9 +69,8 @@ type openNodes struct {
 
 // find gives the record of a node, or nil if it is not open.
 func (t *openNodes) find(node uint64) *openNode {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.nodes[node]
+	o, _ := t.count(node)
+	return o
 }
 
 // count is find that also says how often the node is open.
@@ -110,11 +109,8 @@ func (n node) hold(ctx context.Context) *openNode {
 	t.mu.Lock()
 	o := t.nodes[n.id]
 	if o == nil {
-		if t.nodes == nil {
-			t.nodes = make(map[uint64]*openNode)
-		}
 		o = &openNode{number: number}
-		t.nodes[n.id] = o
+		setKey(&t.nodes, n.id, o)
 	}
 	o.opens++
 	if t.mu.Unlock(); n.m.session != nil {

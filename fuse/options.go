@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"path"
@@ -116,42 +117,16 @@ func (o Options) WithDefaults() (full Options, ignored []string, err error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	if o.FsName == "" {
-		o.FsName = subtype
-	}
-	o.AttrTimeout = lifetimeOr(o.AttrTimeout, defaultLifetime)
-	o.EntryTimeout = lifetimeOr(o.EntryTimeout, defaultLifetime)
-	o.NegativeTimeout = lifetimeOr(o.NegativeTimeout, unconfirmed)
-	if o.MaxRead <= 0 {
-		o.MaxRead = maxRequest
-	}
-	if o.MaxReadAhead == 0 {
-		o.MaxReadAhead = maxRequest
-	}
-	if o.MaxBackground <= 0 {
-		o.MaxBackground = background
-	}
-	if o.Memory <= 0 {
-		o.Memory = memory
-	}
-	if o.Passthrough == 0 {
-		o.Passthrough = passthroughFrom
-	}
-	if o.WriteType == 0 {
-		o.WriteType = client.AsyncThrough
-	}
-	if o.UnmountWait == 0 {
-		o.UnmountWait = unmountWait
-	}
+	o.FsName = cmp.Or(o.FsName, subtype)
+	o.AttrTimeout = max(0, cmp.Or(o.AttrTimeout, defaultLifetime))
+	o.EntryTimeout = max(0, cmp.Or(o.EntryTimeout, defaultLifetime))
+	o.NegativeTimeout = max(0, cmp.Or(o.NegativeTimeout, unconfirmed))
+	o.MaxRead = cmp.Or(max(o.MaxRead, 0), maxRequest)
+	o.MaxReadAhead = cmp.Or(o.MaxReadAhead, maxRequest)
+	o.MaxBackground = cmp.Or(max(o.MaxBackground, 0), background)
+	o.Memory = cmp.Or(max(o.Memory, 0), memory)
+	o.Passthrough = cmp.Or(o.Passthrough, passthroughFrom)
+	o.WriteType = cmp.Or(o.WriteType, client.AsyncThrough)
+	o.UnmountWait = cmp.Or(o.UnmountWait, unmountWait)
 	return o, ignored, nil
-}
-
-func lifetimeOr(d, otherwise time.Duration) time.Duration {
-	switch {
-	case d == 0:
-		return otherwise
-	case d < 0:
-		return 0
-	}
-	return d
 }

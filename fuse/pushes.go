@@ -1,12 +1,7 @@
 package fuse
 
-import "sync"
-
 // pushes has the moments of the last pushes about nodes that the kernel knows. What was asked before them is not to be believed.
-type pushes struct {
-	mu    sync.Mutex
-	nodes map[uint64]push
-}
+type pushes struct{ lockedMap[uint64, push] }
 
 type push struct {
 	self  moment // about the node; for a directory also about something in it
@@ -16,23 +11,6 @@ type push struct {
 
 	cuts      uint32    // how often a file has become shorter
 	shortened lengthNow // at which the kernel was last seen to have no greater length
-}
-
-func (p *pushes) of(node uint64) push {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.nodes[node]
-}
-
-func (p *pushes) change(node uint64, do func(*push)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.nodes == nil {
-		p.nodes = make(map[uint64]push)
-	}
-	last := p.nodes[node]
-	do(&last)
-	p.nodes[node] = last
 }
 
 func (p *pushes) note(node uint64, at moment, below bool) {
@@ -59,9 +37,3 @@ func (p *pushes) noteShortened(node uint64, at lengthNow) {
 
 // entries is the moment of the last change of something in a directory.
 func (p push) entries() moment { return max(p.self, p.names) }
-
-func (p *pushes) drop(node uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.nodes, node)
-}

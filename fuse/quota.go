@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -34,8 +33,7 @@ type quotas struct {
 	tree  quotaTeller  // nil: there are none
 	grown atomic.Int64 // bytes by which all files have grown
 
-	mu    sync.Mutex
-	paths map[string]knownQuota
+	paths lockedMap[string, knownQuota]
 }
 
 type knownQuota struct {
@@ -46,7 +44,7 @@ type knownQuota struct {
 }
 
 func (q *quotas) fill(ctx context.Context, path string, out *gofuse.StatfsOut) {
-	quota := q.known(path)
+	quota := q.paths.of(path)
 	if time.Now().After(quota.until) {
 		quota = q.ask(ctx, path, 0)
 	}
@@ -59,7 +57,7 @@ func (q *quotas) fill(ctx context.Context, path string, out *gofuse.StatfsOut) {
 
 // allow says whether a file in a directory may grow by more bytes. It then has so many unpublished ones. Only a fresh answer refuses.
 func (q *quotas) allow(dir string, more, unpublished int64) bool {
-	grown, quota := q.grown.Add(more), q.known(dir)
+	grown, quota := q.grown.Add(more), q.paths.of(dir)
 	if time.Now().Before(quota.until) && (quota.stale || quota.Bytes == 0 || quota.Used+max(unpublished, grown-quota.grown) <= quota.Bytes) {
 		return true
 	}
@@ -69,30 +67,19 @@ func (q *quotas) allow(dir string, more, unpublished int64) bool {
 	return quota.stale || quota.Bytes == 0 || quota.Used+unpublished <= quota.Bytes
 }
 
-func (q *quotas) known(path string) knownQuota {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.paths[path]
-}
-
 // ask gives the quota at a path or, if no master answers in time, what it last was.
 func (q *quotas) ask(ctx context.Context, path string, unpublished int64) (quota knownQuota) {
 	if q.tree == nil || path == "" {
 		return quota
 	}
-	quota = q.known(path)
+	quota = q.paths.of(path)
 	quota.grown = q.grown.Load() - unpublished
 	if now, err := q.tree.QuotaFor(ctx, path, unpublished); err == nil {
 		quota.Quota, quota.stale, quota.until = now, false, time.Now().Add(capacityAge)
 	} else {
 		quota.stale, quota.until = true, time.Now().Add(quotaPause)
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.paths == nil || len(q.paths) >= quotasMax {
-		q.paths = make(map[string]knownQuota)
-	}
-	q.paths[path] = quota
+	q.paths.setBounded(path, quota, quotasMax)
 	return quota
 }
 
@@ -121,8 +108,5 @@ func (n node) resize(f *draft.File, length int64, set func(int64) error) syscall
 	if err == nil {
 		err = set(length)
 	}
-	if err != nil {
-		return n.m.failed("truncate", n.path(), err)
-	}
-	return 0
+	return n.outcome("truncate", err)
 }

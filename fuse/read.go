@@ -40,7 +40,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 }
 
 func (n node) read(ctx context.Context, fh uint64, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	h := n.m.handles.file(fh)
+	h := n.m.handles.files.of(fh)
 	for try := 0; ; try++ {
 		if f := n.draft(); f != nil {
 			return n.readDraft(ctx, f, buf, off, fh&handleWritten == 0)

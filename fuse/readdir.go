@@ -149,7 +149,7 @@ func (h *dirHandle) dot(off uint64) client.Info {
 
 // ReleaseDir closes a directory.
 func (s *fileSystem) ReleaseDir(in *gofuse.ReleaseIn) {
-	if h := s.m.handles.removeDir(in.Fh); h != nil {
+	if h := s.m.handles.dirs.drop(in.Fh); h != nil {
 		h.close()
 	}
 }

@@ -104,11 +104,8 @@ func (s *readers) acquire(n node, version readVersion, unopened bool, open func(
 		k.retired, k = true, nil
 	}
 	if k == nil {
-		if s.mu.nodes == nil {
-			s.mu.nodes = make(map[uint64]*nodeReader)
-		}
 		k = &nodeReader{n: n, file: open(), version: version, counted: unopened}
-		if s.mu.nodes[n.id] = k; unopened {
+		if setKey(&s.mu.nodes, n.id, k); unopened {
 			n.m.stats.opens.Add(1)
 			n.m.stats.openNow.Add(1)
 		}
@@ -172,7 +169,7 @@ func (s *readers) sweep() {
 	var off []File
 	for back := s.mu.idle.Back(); back != nil; back = s.mu.idle.Back() {
 		k := back.Value.(*nodeReader)
-		if time.Since(k.since) < idleFileTimeout {
+		if !s.mu.closed && time.Since(k.since) < idleFileTimeout {
 			break
 		}
 		off = append(off, s.removeLocked(k))
@@ -186,12 +183,8 @@ func (s *readers) sweep() {
 func (s *readers) close() {
 	s.mu.Lock()
 	s.mu.closed = true
-	var off []File
-	for s.mu.idle.Len() > 0 {
-		off = append(off, s.removeLocked(s.mu.idle.Back().Value.(*nodeReader)))
-	}
 	s.mu.Unlock()
-	closeAll(off)
+	s.sweep()
 }
 
 func closeAll(files []File) {

@@ -10,16 +10,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Unlink removes a file or a link.
-func (s *fileSystem) Unlink(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
-	return status(s.remove(cancel, header, name))
-}
-
-// Rmdir removes an empty directory.
-func (s *fileSystem) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
-	return status(s.remove(cancel, header, name))
-}
-
+// remove removes a file, a link or an empty directory.
 func (s *fileSystem) remove(cancel <-chan struct{}, header *gofuse.InHeader, name string) syscall.Errno {
 	ctx, stop := s.m.change(cancel, header)
 	defer stop()

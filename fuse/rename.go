@@ -60,7 +60,7 @@ func (s *fileSystem) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName
 		return status(from.again(in.Pid, s.m.failed("rename", src, err), err == syscall.ESTALE))
 	}
 	lost = true
-	s.m.absent.drop(to.id, newName)
+	s.m.absent.drop(dirEntry{to.id, newName})
 	if replaced, ok := s.m.nodes.child(to.id, newName); ok && replaced.node != moved.node {
 		s.m.pushes.note(replaced.node, s.m.trust.tick(), false)
 	}

@@ -33,10 +33,7 @@ func (a attachment) replace(o Options) (fd int, err error) {
 	if beneath {
 		return fd, nil
 	}
-	if a.helper == "" {
-		return a.mount(o)
-	}
-	return a.mountByHelper(o)
+	return a.mount(o)
 }
 
 // moveMountBeneath is MOVE_MOUNT_BENEATH of linux/mount.h.

@@ -220,8 +220,6 @@ func (n node) lookupAgain(ctx context.Context, thread uint32, name string, out *
 
 // untell takes back an entry that the kernel does not get.
 func (m *view) untell(out *gofuse.EntryOut) {
-	if m.nodes.forget(out.NodeId, 1) {
-		m.forgotten(out.NodeId)
-	}
+	m.kernel.Forget(out.NodeId, 1)
 	*out = gofuse.EntryOut{}
 }

@@ -64,12 +64,12 @@ func (r *router) Rename(cancel <-chan struct{}, in *gofuse.RenameIn, oldName, ne
 
 func (r *router) Unlink(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
 	defer since(time.Now(), r.unlink)
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Unlink(cancel, header, name) })
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
 }
 
 func (r *router) Rmdir(cancel <-chan struct{}, header *gofuse.InHeader, name string) gofuse.Status {
 	defer since(time.Now(), r.rmdir)
-	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return s.Rmdir(cancel, header, name) })
+	return r.serve(header.NodeId, func(s *fileSystem) gofuse.Status { return status(s.remove(cancel, header, name)) })
 }
 
 func (r *router) SetAttr(cancel <-chan struct{}, in *gofuse.SetAttrIn, out *gofuse.AttrOut) gofuse.Status {
@@ -99,11 +99,11 @@ func (r *router) FsyncDir(cancel <-chan struct{}, in *gofuse.FsyncIn) gofuse.Sta
 }
 
 func (r *router) SetLk(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetLk(cancel, in) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.setLock(cancel, in, false) })
 }
 
 func (r *router) SetLkw(cancel <-chan struct{}, in *gofuse.LkIn) gofuse.Status {
-	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.SetLkw(cancel, in) })
+	return r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.setLock(cancel, in, true) })
 }
 
 func (r *router) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.LkOut) gofuse.Status {
@@ -112,35 +112,28 @@ func (r *router) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.LkOu
 
 func (r *router) Readlink(cancel <-chan struct{}, header *gofuse.InHeader) (target []byte, code gofuse.Status) {
 	defer since(time.Now(), r.readLink)
-	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
-		target, code = s.Readlink(cancel, header)
-		return code
-	})
-	return target, code
+	return serveValue(r, header.NodeId, func(s *fileSystem) ([]byte, gofuse.Status) { return s.Readlink(cancel, header) })
 }
 
 func (r *router) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string, dest []byte) (size uint32, code gofuse.Status) {
 	defer since(time.Now(), r.getXAttr)
-	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
-		size, code = s.GetXAttr(cancel, header, attr, dest)
-		return code
-	})
-	return size, code
+	return serveValue(r, header.NodeId, func(s *fileSystem) (uint32, gofuse.Status) { return s.GetXAttr(cancel, header, attr, dest) })
 }
 
 func (r *router) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (size uint32, code gofuse.Status) {
-	code = r.serve(header.NodeId, func(s *fileSystem) (code gofuse.Status) {
-		size, code = s.ListXAttr(cancel, header, dest)
-		return code
-	})
-	return size, code
+	return serveValue(r, header.NodeId, func(s *fileSystem) (uint32, gofuse.Status) { return s.ListXAttr(cancel, header, dest) })
 }
 
 func (r *router) Write(cancel <-chan struct{}, in *gofuse.WriteIn, data []byte) (written uint32, code gofuse.Status) {
 	defer since(time.Now(), r.write)
-	code = r.serve(in.NodeId, func(s *fileSystem) (code gofuse.Status) {
-		written, code = s.Write(cancel, in, data)
+	return serveValue(r, in.NodeId, func(s *fileSystem) (uint32, gofuse.Status) { return s.Write(cancel, in, data) })
+}
+
+// serveValue is [router.serve] for a request whose answer has a value.
+func serveValue[T any](r *router, node uint64, answer func(*fileSystem) (T, gofuse.Status)) (value T, code gofuse.Status) {
+	code = r.serve(node, func(s *fileSystem) (code gofuse.Status) {
+		value, code = answer(s)
 		return code
 	})
-	return written, code
+	return value, code
 }

@@ -112,10 +112,7 @@ func (s *fileSystem) truncate(ctx context.Context, n node, in *gofuse.SetAttrIn,
 		if errno := n.resize(f, size, f.Truncate); errno != 0 {
 			return errno
 		}
-		if err := f.ShareCut(context.Background()); err != nil {
-			return s.m.failed("truncate", n.path(), err)
-		}
-		return 0
+		return n.outcome("truncate", f.ShareCut(context.Background()))
 	}
 	info, err := n.enterAsWriter(ctx, &gofuse.OpenIn{InHeader: in.InHeader})
 	if err != nil {

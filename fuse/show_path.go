@@ -3,7 +3,6 @@ package fuse
 import (
 	"context"
 	"path"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -21,7 +20,7 @@ const (
 // showPath has the kernel look up a directory that has just been moved. Until then getcwd gives its old path, which may lead to another one.
 func (n node) showPath(ctx context.Context) {
 	from, moved := n.m.movedDirs.origin(n.id)
-	if !moved || n.m.renames.has(n.id) { // the kernel moves that one when it has the answer
+	if !moved || n.m.renames.nodes.of(n.id) { // the kernel moves that one when it has the answer
 		return
 	}
 	began := time.Now()
@@ -53,21 +52,16 @@ func (n node) lookUp(name string) error {
 
 // renames are those that programs of this host make.
 type renames struct {
-	nodes sync.Map                  // that are being renamed
+	nodes lockedMap[uint64, bool]   // that are being renamed
 	ended atomic.Pointer[time.Time] // the last one; nil: none has
 }
 
 func (r *renames) begin(node uint64) (end func()) {
-	r.nodes.Store(node, true)
+	r.nodes.set(node, true)
 	return func() {
-		r.nodes.Delete(node)
+		r.nodes.drop(node)
 		r.ended.Store(new(time.Now()))
 	}
-}
-
-func (r *renames) has(node uint64) bool {
-	_, has := r.nodes.Load(node)
-	return has
 }
 
 func (r *renames) endedWithin(d time.Duration) bool {

@@ -31,7 +31,7 @@ type lastChange struct {
 
 // noteChange is called before a thread changes an open file. The handle and the lock owner are 0 if the request has none.
 func (n node) noteChange(fh uint64, thread uint32, owner uint64) {
-	n.m.handles.writer(fh).authors.Add(authors.Caller{Thread: thread, Table: owner})
+	n.m.handles.writers.of(fh).authors.Add(authors.Caller{Thread: thread, Table: owner})
 	if o := n.m.openNodes.find(n.id); o != nil && n.m.locks != nil {
 		o.changed.thread.Store(thread)
 		o.changed.at.Store(n.m.locks.taken.Load())

@@ -54,9 +54,9 @@ type view struct {
 
 // newView prepares a view of the mount's present history. Its handles are those of a process with a number.
 func (m *Mounted) newView(process uint32) *view {
-	v := &view{Mounted: m, handles: newHandles(uint64(process))}
+	v := &view{Mounted: m, handles: &handles{process: uint64(process)}}
 	v.serving, v.cancel = context.WithCancel(context.Background())
-	v.kernel, v.invalidator, v.dirs.most = newFileSystem(v), newInvalidator(v), m.opts.Memory/listingsShare
+	v.kernel, v.invalidator, v.dirs.most = &fileSystem{v}, newInvalidator(v), m.opts.Memory/listingsShare
 	number, name := m.kept.presentHistory()
 	v.inodes.history = number
 	tree := m.views.source
@@ -197,4 +197,12 @@ func (m *Mounted) failed(op, path string, err error) syscall.Errno {
 		m.log.Warn("request failed", "op", op, "path", path, "errno", errno, "err", err)
 	}
 	return errno
+}
+
+// outcome is [Mounted.failed] for an operation on n that may have succeeded.
+func (n node) outcome(op string, err error) syscall.Errno {
+	if err == nil {
+		return 0
+	}
+	return n.m.failed(op, n.path(), err)
 }

@@ -10,7 +10,7 @@ import (
 
 // What a process had of a file that it wrote may be gone with it. Programs are told, and not that all is well.
 func TestWriterOfDeadProcess(t *testing.T) {
-	before, now := newHandles(1), &fileSystem{m: &view{Mounted: &Mounted{}, handles: newHandles(2), changes: &changes{files: draft.New(nil, draft.Options{})}}}
+	before, now := &handles{process: 1}, &fileSystem{m: &view{Mounted: &Mounted{}, handles: &handles{process: 2}, changes: &changes{files: draft.New(nil, draft.Options{})}}}
 	fh := before.addWriter(nil, false)
 	if _, status := now.Write(nil, &gofuse.WriteIn{Fh: fh}, []byte("x")); status != gofuse.EIO {
 		t.Errorf("write: %v", status)

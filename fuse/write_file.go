@@ -93,7 +93,7 @@ func (s *fileSystem) openDraft(info client.Info, request uint64) *draft.File {
 // writer gives a file that is open for writing, whichever process of the mount opened it; nil: it is not, or what that process had of it
 // is gone.
 func (s *fileSystem) writer(id, fh uint64) *draft.File {
-	if f := s.m.handles.writer(fh).file; f != nil || fh&handleWritten == 0 || fh>>handleProcess == s.m.handles.process {
+	if f := s.m.handles.writers.of(fh).file; f != nil || fh&handleWritten == 0 || fh>>handleProcess == s.m.handles.process {
 		return f
 	}
 	if f := (node{s.m, id}).draft(); f != nil && f.Resumed() {
@@ -114,7 +114,7 @@ func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out
 		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO
 	}
 	if out.Fh = s.m.handles.addWriter(f, direct); thread != 0 {
-		s.m.handles.writer(out.Fh).authors.Add(authors.Caller{Thread: thread})
+		s.m.handles.writers.of(out.Fh).authors.Add(authors.Caller{Thread: thread})
 	}
 }
 
@@ -209,7 +209,7 @@ func (s *fileSystem) Flush(_ <-chan struct{}, in *gofuse.FlushIn) gofuse.Status 
 		return gofuse.ENOSYS
 	}
 	defer s.m.locks.closed(in.NodeId, in.Fh, in.LockOwner, true) // when others can see what was written
-	if s.m.handles.writer(in.Fh).authors.Excludes(authors.Caller{Thread: in.Pid, Table: in.LockOwner}) {
+	if s.m.handles.writers.of(in.Fh).authors.Excludes(authors.Caller{Thread: in.Pid, Table: in.LockOwner}) {
 		return gofuse.OK
 	}
 	return s.publish(in.NodeId, in.Fh, in.Pid)
@@ -228,10 +228,7 @@ func (s *fileSystem) publish(id, fh uint64, thread uint32) gofuse.Status {
 	flush := func(ctx context.Context, path string) error {
 		return f.Flush(ctx, path, func() bool { return n.isLastClose(thread) })
 	}
-	if err := n.publish(f, flush); err != nil {
-		return status(s.m.failed("write", n.path(), err))
-	}
-	return gofuse.OK
+	return status(n.outcome("write", n.publish(f, flush)))
 }
 
 // share publishes what this mount has written to a file, if anything, without a wait for the under file system.
@@ -261,7 +258,7 @@ func (n node) publish(f *draft.File, do func(ctx context.Context, path string) e
 func (s *fileSystem) closeWriter(in *gofuse.ReleaseIn) {
 	f := s.writer(in.NodeId, in.Fh)
 	n := node{s.m, in.NodeId}
-	if s.m.handles.removeWriter(in.Fh) != nil {
+	if s.m.handles.writers.drop(in.Fh).file != nil {
 		defer s.m.stats.openNow.Add(-1)
 		defer n.release()
 	}

@@ -48,11 +48,9 @@ func xattr(info client.Info, name string) (value string, ok bool) {
 // holders are the hosts that hold a part of the file, in the order of its blocks.
 func holders(info client.Info) []string {
 	var hosts []string
-	seen := make(map[string]bool)
 	for _, b := range info.Blocks {
 		for _, l := range b.Locations {
-			if l.Cached() && !seen[l.Host] {
-				seen[l.Host] = true
+			if l.Cached() && !slices.Contains(hosts, l.Host) {
 				hosts = append(hosts, l.Host)
 			}
 		}
@@ -60,26 +58,12 @@ func holders(info client.Info) []string {
 	return hosts
 }
 
-// storedXattr is the value of an attribute that the masters keep, by its name here.
-func storedXattr(info client.Info, attr string) (value string, ok bool) {
-	name, ok := strings.CutPrefix(attr, userPrefix)
-	if !ok {
-		return "", false
-	}
-	b, ok := info.Xattr[name]
-	return string(b), ok
-}
-
 // GetXAttr asks the tree anew: what is cached changes all the time. Names that nobody can have cost no call.
 func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string, dest []byte) (uint32, gofuse.Status) {
-	size, errno := node{s.m, header.NodeId}.getXAttr(request(cancel, header), header.Pid, attr, dest)
-	return size, status(errno)
-}
-
-func (n node) getXAttr(ctx context.Context, thread uint32, attr string, dest []byte) (uint32, syscall.Errno) {
+	n, ctx, thread := node{s.m, header.NodeId}, request(cancel, header), header.Pid
 	acl := n.m.opts.ACL && (attr == aclAccess || attr == aclDefault)
 	if !acl && (!strings.HasPrefix(attr, userPrefix) || !n.m.opts.XAttrs) {
-		return 0, syscall.ENODATA
+		return 0, gofuse.ENODATA
 	}
 	kind := n.kind()
 	name, ours := strings.CutPrefix(attr, xattrPrefix)
@@ -88,7 +72,7 @@ func (n node) getXAttr(ctx context.Context, thread uint32, attr string, dest []b
 	}
 	info, err := n.ask(ctx, thread)
 	if err != nil {
-		return 0, n.refuse("getxattr", thread, err)
+		return 0, status(n.refuse("getxattr", thread, err))
 	}
 	if acl {
 		list := info.ACL
@@ -96,16 +80,16 @@ func (n node) getXAttr(ctx context.Context, thread uint32, attr string, dest []b
 			list = info.DefaultACL
 		}
 		if len(list) == 0 {
-			return 0, syscall.ENODATA
+			return 0, gofuse.ENODATA
 		}
 		return fit(encodeACL(list), dest)
 	}
 	if !ours {
-		value, ok := storedXattr(info, attr)
+		value, ok := info.Xattr[strings.TrimPrefix(attr, userPrefix)]
 		if !ok {
-			return 0, syscall.ENODATA
+			return 0, gofuse.ENODATA
 		}
-		return fit(value, dest)
+		return fit(string(value), dest)
 	}
 	value, _ := xattr(info, name)
 	if kind == syscall.S_IFREG && name == "read" {
@@ -126,17 +110,13 @@ func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
 
 // ListXAttr lists the attributes that the masters keep. Ours are not listed: cp -a would copy them, and rsync -X would try to remove them.
 func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (uint32, gofuse.Status) {
-	size, errno := node{s.m, header.NodeId}.listXAttr(request(cancel, header), header.Pid, dest)
-	return size, status(errno)
-}
-
-func (n node) listXAttr(ctx context.Context, thread uint32, dest []byte) (uint32, syscall.Errno) {
+	n, ctx, thread := node{s.m, header.NodeId}, request(cancel, header), header.Pid
 	if n.kind() == syscall.S_IFLNK {
 		return 0, 0 // the kernel lets links have no attributes of users
 	}
 	info, err := n.ask(ctx, thread)
 	if err != nil {
-		return 0, n.refuse("listxattr", thread, err)
+		return 0, status(n.refuse("listxattr", thread, err))
 	}
 	var all strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(info.Xattr)) {
@@ -154,9 +134,9 @@ func validXattrName(name string) bool {
 }
 
 // fit copies a value to dest and gives its size; ERANGE tells the caller to bring a larger buffer.
-func fit(value string, dest []byte) (uint32, syscall.Errno) {
+func fit(value string, dest []byte) (uint32, gofuse.Status) {
 	if len(dest) < len(value) {
-		return uint32(len(value)), syscall.ERANGE
+		return uint32(len(value)), gofuse.ERANGE
 	}
 	return uint32(copy(dest, value)), 0
 }

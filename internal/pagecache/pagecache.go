@@ -107,9 +107,7 @@ func (r *Reader) readDirect(p []byte, off int64) int {
 // Close closes what the reader has opened.
 func (r *Reader) Close() {
 	r.open.Do(func() {})
-	if r.direct != nil {
-		r.direct.Close()
-	}
+	r.direct.Close() // nil is fine
 }
 
 // control calls do with the descriptor of a file, which is not closed meanwhile.

@@ -14,13 +14,10 @@ type epochs struct {
 func (e *epochs) note(cluster string, epoch uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if epoch <= e.mu.latest[cluster] {
-		return
-	}
 	if e.mu.latest == nil {
 		e.mu.latest = make(map[string]uint64)
 	}
-	e.mu.latest[cluster] = epoch
+	e.mu.latest[cluster] = max(e.mu.latest[cluster], epoch)
 }
 
 func (e *epochs) latest(cluster string) uint64 {

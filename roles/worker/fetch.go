@@ -49,7 +49,7 @@ func (f *fetcher) fetch(worker context.Context, src *source, fl *fill.Flight) er
 			}
 			silence.Stop()
 			src.toSource.Paused.Add(1)
-			pause(ctx, ufs.Throttled(err))
+			ufs.Sleep(ctx, ufs.Throttled(err))
 			src.toSource.Paused.Add(-1)
 			silence.Reset(f.patience)
 			tries, waits = 0, waits+1
@@ -72,7 +72,7 @@ func (f *fetcher) fetch(worker context.Context, src *source, fl *fill.Flight) er
 		case !ufs.Retryable(err) || tries >= flightTries || src.breaker.Resting():
 			return sourceFailed(err)
 		default:
-			pause(ctx, retryPause<<max(0, tries-1))
+			ufs.Sleep(ctx, retryPause<<max(0, tries-1))
 		}
 	}
 }
@@ -170,13 +170,4 @@ func end(r io.Reader) error {
 		return nil
 	}
 	return err
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

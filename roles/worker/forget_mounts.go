@@ -1,16 +1,15 @@
 package worker
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // forgetMounts has the masters asked anew where files of these mounts come from, and by which options.
 func (s *sources) forgetMounts(ids []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for file, src := range s.mu.files {
-		if slices.Contains(ids, src.GetMountId()) {
-			delete(s.mu.files, file)
-		}
-	}
+	maps.DeleteFunc(s.mu.files, func(_ int64, src *source) bool { return slices.Contains(ids, src.GetMountId()) })
 	for _, id := range ids {
 		if m := s.mu.ufs[id]; m != nil {
 			m.Retire()

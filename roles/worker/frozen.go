@@ -127,15 +127,11 @@ func (f frozenFiles) readWritten(ctx context.Context, src *source, p []byte, off
 
 // readAll fills p from off on.
 func readAll(ctx context.Context, file *client.File, p []byte, off int64) error {
-	for len(p) > 0 {
-		n, err := file.ReadAt(ctx, p, off)
-		p, off = p[n:], off+int64(n)
-		switch {
-		case err != nil && !errors.Is(err, io.EOF):
-			return err
-		case err != nil && len(p) > 0, n == 0 && len(p) > 0:
-			return io.ErrUnexpectedEOF
-		}
+	switch n, err := file.ReadAt(ctx, p, off); {
+	case err != nil && !errors.Is(err, io.EOF):
+		return err
+	case n < len(p):
+		return io.ErrUnexpectedEOF
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/ufs"
 	"goosefs/wire"
 )
 
@@ -39,7 +40,7 @@ func (w *Worker) HandOver(ctx context.Context, patience time.Duration, progress 
 	defer asked.stop()
 	var wait stopWait
 	var told time.Time
-	for ; ; pause(ctx, handOverPause) {
+	for ; ; ufs.Sleep(ctx, handOverPause) {
 		how := w.leaving.departure()
 		if how.GetDone() {
 			return nil
@@ -143,7 +144,7 @@ func (w *Worker) watchBacklog(ctx context.Context) *backlogWatch {
 		}
 	}
 	w.wg.Go(func() {
-		for ; ctx.Err() == nil; pause(ctx, leavingPause) {
+		for ; ctx.Err() == nil; ufs.Sleep(ctx, leavingPause) {
 			round, end := context.WithCancel(ctx)
 			silence := time.AfterFunc(flushRound, end)
 			err := w.masters.Flush(round, "/", func(left client.Backlog) {

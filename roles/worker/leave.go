@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -93,7 +94,7 @@ const leavingPause = time.Second
 // handOver has others copy what only this worker has, until nothing is left and what clients were writing is over.
 func (w *Worker) handOver(ctx context.Context, written <-chan struct{}) {
 	w.reports.flush(ctx) // of two workers that leave at once, at most one may count on the other's copy
-	for limit := time.Now().Add(writesDrainFor); ; pause(ctx, leavingPause) {
+	for limit := time.Now().Add(writesDrainFor); ; ufs.Sleep(ctx, leavingPause) {
 		idle := time.Now().After(limit)
 		select {
 		case <-written:
@@ -229,18 +230,11 @@ func (w *Worker) emptyIfLeft() {
 	if !left {
 		return
 	}
-	for _, id := range w.cachedFiles() {
+	files := map[int64]bool{}
+	for b := range w.cache.Blocks() {
+		files[b.FileID] = true
+	}
+	for id := range files {
 		w.cache.Drop(id)
 	}
-}
-
-func (w *Worker) cachedFiles() (ids []int64) {
-	seen := map[int64]bool{}
-	for b := range w.cache.Blocks() {
-		if !seen[b.FileID] {
-			seen[b.FileID] = true
-			ids = append(ids, b.FileID)
-		}
-	}
-	return ids
 }

@@ -55,11 +55,8 @@ func (s *blockService) OpenLocalBlock(stream grpc.BidiStreamingServer[pb.OpenLoc
 	if err := stream.Send(reply); err != nil {
 		return err
 	}
-	for { // its end is the end of the lock, be it in good order or not
-		if _, err := stream.Recv(); err != nil {
-			return nil
-		}
-	}
+	discard(stream) // its end is the end of the lock, be it in good order or not
+	return nil
 }
 
 // openBlockFile opens the file that has a block at off, once all length bytes of the block are cached and verified. The

@@ -167,7 +167,7 @@ func (s *blockService) sendWritten(stream readStream, req *pb.ReadRequest) (sent
 }
 
 // discard takes acknowledgements off a stream, until it ends.
-func discard(stream readStream) {
+func discard[Request, Reply any](stream grpc.BidiStreamingServer[Request, Reply]) {
 	for {
 		if _, err := stream.Recv(); err != nil {
 			return

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"goosefs/ufs"
 )
 
 // registeredPoll is the time between two looks at the streams to the masters.
@@ -12,7 +14,7 @@ const registeredPoll = 50 * time.Millisecond
 // AwaitRegistration returns when a master has taken in what this worker holds. It fails when ctx ends.
 func (w *Worker) AwaitRegistration(ctx context.Context) error {
 	for !slices.ContainsFunc(w.reports.masters(), (*masterAcks).isConnected) {
-		if pause(ctx, registeredPoll); ctx.Err() != nil {
+		if !ufs.Sleep(ctx, registeredPoll) {
 			return ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -57,7 +58,7 @@ const learnMastersEvery = 10 * time.Second
 // followMasters reports to masters that come later, too.
 func (r *reporter) followMasters() {
 	w := r.worker
-	for pause(w.ctx, learnMastersEvery); w.ctx.Err() == nil; pause(w.ctx, learnMastersEvery) {
+	for ufs.Sleep(w.ctx, learnMastersEvery) {
 		if err := w.masters.LearnMasters(w.ctx); err == nil {
 			r.reportTo(w.masters.Masters())
 		}
@@ -103,7 +104,7 @@ func (r *reporter) run(m *masterAcks) {
 		if wasUp := m.disconnected(); wasUp || first {
 			w.log.Info("stopped reporting to a master", "master", m.master, "reason", wire.Reason(err))
 		}
-		pause(w.ctx, reportPause)
+		ufs.Sleep(w.ctx, reportPause)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/ufs"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -72,7 +73,7 @@ func (h *shortCircuit) serve() {
 			return
 		}
 		if err != nil { // out of descriptors, for example
-			pause(h.worker.ctx, reportPause)
+			ufs.Sleep(h.worker.ctx, reportPause)
 			continue
 		}
 		if !h.accepts(conn) {
@@ -112,13 +113,9 @@ func (h *shortCircuit) serveConn(conn *net.UnixConn) {
 			return
 		}
 		reply, f := h.answer(conn, &req, lent)
-		if lent != nil {
-			lent.Close()
-		}
+		lent.Close() // nil is fine
 		err = wire.SendPacket(conn, reply, f)
-		if f != nil {
-			f.Close() // the other end has its own by now
-		}
+		f.Close() // the other end has its own by now
 		if err != nil {
 			return
 		}

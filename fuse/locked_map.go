@@ -1,0 +1,57 @@
+package fuse
+
+import (
+	"math"
+	"sync"
+)
+
+// lockedMap is a map that is safe for concurrent use. The zero value is empty. A missing key has the zero value.
+type lockedMap[K comparable, V any] struct {
+	mu     sync.RWMutex
+	values map[K]V
+}
+
+func (m *lockedMap[K, V]) of(key K) V {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.values[key]
+}
+
+func (m *lockedMap[K, V]) set(key K, value V) { m.setBounded(key, value, math.MaxInt) }
+
+// setBounded is set that first empties a map with limit keys or more.
+func (m *lockedMap[K, V]) setBounded(key K, value V, limit int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.values == nil || len(m.values) >= limit {
+		m.values = make(map[K]V)
+	}
+	m.values[key] = value
+}
+
+// change updates a value under the lock, and returns the result.
+func (m *lockedMap[K, V]) change(key K, do func(*V)) V {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	value := m.values[key]
+	do(&value)
+	setKey(&m.values, key, value)
+	return value
+}
+
+// drop removes a key, and returns its value.
+func (m *lockedMap[K, V]) drop(key K) V {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	value := m.values[key]
+	delete(m.values, key)
+	return value
+}
+
+// setKey sets a key of a map, which it makes if that is nil.
+func setKey[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = make(map[K]V)
+	}
+	(*m)[key] = value
+}

@@ -8,8 +8,8 @@ type awaited struct {
 	Range
 }
 
-// Await says that a reader is going to read a range, however slowly. Until the next call or the release of the handle, its blocks with
-// unread bytes are evicted only for a write that finds no other room.
+// Await says that a reader is going to read a range, however slowly. Until the next call or the release of the handle, its blocks
+// are evicted only for a write that finds no other room.
 func (f *File) Await(off, n int64) {
 	e := f.entry
 	e.mu.Lock()
@@ -28,9 +28,9 @@ func (f *File) Await(off, n int64) {
 	}
 }
 
-// awaitedLocked reports whether a reader waits for bytes of the block. The caller holds dir.mu.
-func (k *block) awaitedLocked() bool {
+// isAwaited reports whether a reader waits for bytes of the block.
+func (k *block) isAwaited() bool {
 	e := k.body.entry
 	all, start := e.awaited.Load(), k.index*e.info.BlockSize
-	return all != nil && k.use.unread > 0 && slices.ContainsFunc(*all, func(a awaited) bool { return a.Off < start+k.length() && start < a.Off+a.Len })
+	return all != nil && slices.ContainsFunc(*all, func(a awaited) bool { return a.Off < start+k.length() && start < a.Off+a.Len })
 }

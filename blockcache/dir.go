@@ -329,7 +329,7 @@ func (d *dir) candidateLocked(r *row) candidate {
 	}
 	c.index, c.bytes, c.inUse = k.index, k.charge.Load(), k.inUse()
 	c.busy = !k.isPinned() && !k.near.Load() && d.busyLocked(r, k.use, c.inUse)
-	c.awaited = !k.isPinned() && !k.near.Load() && k.awaitedLocked()
+	c.awaited = !k.isPinned() && !k.near.Load() && k.isAwaited()
 	if !r.is(rowPacked) {
 		c.block = k
 	}

@@ -76,7 +76,7 @@ func (w *Worker) complete(ctx context.Context, id int64) error {
 		return err
 	}
 	_, _, err = w.fills.Speculate(ctx, &x.File, fill.Hint{Ranges: gaps, Whole: true})
-	w.fills.Consume(id, x.Info.Length) // no reader waits for it
+	w.fills.Consume(id, 0, x.Info.Length) // no reader waits for it
 	return err
 }
 

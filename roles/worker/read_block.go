@@ -198,7 +198,9 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 			}
 			gaps := at.Cached.Missing(at.off, n)
 			if missed.note(gaps, at.off+n); len(gaps) > 0 {
-				if err := s.fills.Start(ctx, &at.File, at.off, n); err != nil {
+				done, err := s.fills.Start(ctx, &at.File, at.off, n)
+				defer done()
+				if err != nil {
 					return err
 				}
 			}

@@ -77,7 +77,7 @@ func (w *Worker) openRange(ctx context.Context, req *clusterpb.HandoutRequest) (
 			w.verify(x, off, n)
 			continue
 		}
-		w.fills.Consume(x.Info.ID, ready)
+		w.fills.Consume(x.Info.ID, off, ready)
 		return &clusterpb.HandoutReply{Here: f != nil, Ready: ready, Lent: uint64(lent)}, f, err
 	}
 }

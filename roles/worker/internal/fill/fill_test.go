@@ -2,7 +2,6 @@ package fill
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -79,6 +78,14 @@ func (b *bench) speculate(x *File, whole bool) int64 {
 		b.t.Error(err)
 	}
 	return reached
+}
+
+func (b *bench) start(x *File) (done func()) {
+	done, err := b.Start(b.t.Context(), x, 0, x.Info.Length)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return done
 }
 
 func (b *bench) settle() {
@@ -210,10 +217,22 @@ func TestLongQueue(t *testing.T) {
 		}
 		b.delay = 4 * time.Second
 		x := b.open(1, 16*mib)
-		if err := errors.Join(b.Start(t.Context(), near, 0, 1), b.Start(t.Context(), x, 0, 16*mib)); err != nil {
-			t.Fatal(err)
-		}
+		defer b.start(near)()
+		defer b.start(x)()
 		b.read(x, 15*mib, mib)
+	})
+}
+
+func TestDemandOutlastsAnEviction(t *testing.T) {
+	simulate(t, 1024, func(t *testing.T, b *bench) {
+		x := b.open(1, 4*mib)
+		done := b.start(x)
+		time.Sleep(time.Second)
+		b.cache.DropBlock(1, 0)
+		b.read(x, 0, 4*mib)
+		if done(); b.bytes != 4*mib || b.Flights() > 0 {
+			t.Errorf("%d bytes were fetched, and %d flights are left", b.bytes, b.Flights())
+		}
 	})
 }
 

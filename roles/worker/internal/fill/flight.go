@@ -22,7 +22,7 @@ const (
 	reading     interest = iota // until it leaves
 	loading                     // until it leaves; it needs the bytes stored
 	speculating                 // until the file is released
-	expecting                   // it is about to read
+	expecting                   // until it leaves; it is about to read
 )
 
 // Flight is the fetch of one range. Its bytes are written, verified, stored and released, in this order, and readers see those between
@@ -52,7 +52,7 @@ type Flight struct {
 	written, verified, stored, released int64
 	served                              int64 // bytes that readers have copied
 	storing, speculative, discarded     bool
-	readers, loaders                    int
+	readers, loaders, expecters         int
 	demanded                            time.Time     // last
 	err                                 error         // why no more bytes come
 	changed                             chan struct{} // nil: nobody waits
@@ -152,11 +152,18 @@ func (fl *Flight) wantedLocked() bool {
 	return fl.readers > 0 || fl.storing && (fl.loaders > 0 || fl.speculative) || time.Since(fl.demanded) <= abandonAfter
 }
 
+// spent reports whether the cache has taken all bytes, and no stream is about to read them. A small cache may evict them first.
+func (fl *Flight) spent() bool {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	return fl.stored == fl.size() && (fl.expecters == 0 || fl.priority != Demand)
+}
+
 // enter registers an interest, unless the flight cannot serve it.
 func (fl *Flight) enter(w want) bool {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
-	if w.off < fl.off+fl.released || w.interest == loading && !fl.storing {
+	if w.off < fl.off+fl.released || w.interest == loading && (!fl.storing || w.off < fl.off+fl.stored) {
 		return false
 	}
 	switch w.interest {
@@ -165,6 +172,8 @@ func (fl *Flight) enter(w want) bool {
 		fl.notifyLocked()
 	case loading:
 		fl.loaders++
+	case expecting:
+		fl.expecters++
 	case speculating:
 		fl.speculative = true
 	}
@@ -182,6 +191,8 @@ func (fl *Flight) leave(i interest) {
 		fl.demanded = time.Now()
 	case loading:
 		fl.loaders--
+	case expecting:
+		fl.expecters--
 	case speculating:
 		fl.speculative = false
 	}

@@ -22,7 +22,7 @@ const (
 func (s *Scheduler) Read(ctx context.Context, x *File, p []byte, off, end int64, beat func() error) (n int, hits int64, err error) {
 	for {
 		if n, err = x.Cached.ReadAt(p, off); n > 0 {
-			return n, int64(n) - s.Consume(x.Info.ID, int64(n)), nil
+			return n, int64(n) - s.Consume(x.Info.ID, off, int64(n)), nil
 		}
 		if !errors.Is(err, blockcache.ErrMiss) {
 			return 0, 0, err
@@ -37,7 +37,7 @@ func (s *Scheduler) Read(ctx context.Context, x *File, p []byte, off, end int64,
 		n, err = s.await(ctx, fl, p, off, beat)
 		s.leave(fl, reading)
 		if err != ErrAbandoned {
-			s.Consume(x.Info.ID, int64(n))
+			s.Consume(x.Info.ID, off, int64(n))
 			return n, 0, err
 		}
 	}
@@ -72,12 +72,18 @@ func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, 
 	}
 }
 
-// Start queues the missing bytes of a range that the caller is about to read.
-func (s *Scheduler) Start(ctx context.Context, x *File, off, n int64) error {
-	w := want{off: off, end: off + n, position: off, size: s.options.Range, interest: expecting}
-	x.Cached.Await(off, n)
-	_, err := s.joinAll(ctx, x, w)
-	return err
+// Start queues the missing bytes of a range that the caller is about to read. It calls done when it has, also after an error.
+func (s *Scheduler) Start(ctx context.Context, x *File, off, n int64) (done func(), err error) {
+	flights, err := s.joinAll(ctx, x, want{off: off, end: off + n, position: off, size: s.options.Range, interest: expecting})
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, fl := range flights {
+			if fl.leave(expecting); fl.spent() {
+				s.dropRetainedLocked(fl)
+			}
+		}
+	}, err
 }
 
 // Ensure fetches the missing bytes of a range, and returns when the cache has stored them.

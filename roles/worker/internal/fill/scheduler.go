@@ -30,7 +30,7 @@ var (
 )
 
 const (
-	retainFor   = 5 * time.Second // how long bytes that were not stored wait for their readers
+	retainFor   = 5 * time.Second // how long a complete flight waits for its readers
 	refusalMemo = time.Second     // how long nothing is speculated after the cache refused bytes
 )
 
@@ -94,7 +94,7 @@ type Scheduler struct {
 	flights  map[int64][]*Flight // by file id
 	pools    [kinds]pool
 	polling  bool      // a timer will dispatch
-	retained []*Flight // complete but not stored, oldest first
+	retained []*Flight // complete but not spent, oldest first
 	held     int64     // their bytes
 }
 
@@ -249,12 +249,12 @@ func (s *Scheduler) run(ctx context.Context, fl *Flight) {
 	}
 	s.mu.Unlock()
 	s.backlog.Add(fl.memory)
-	stored := awaitStored()
+	awaitStored()
 	s.backlog.Add(-fl.memory)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if stored || err != nil || ctx.Err() != nil {
+	if fl.spent() || err != nil || ctx.Err() != nil {
 		s.unlistLocked(fl)
 		fl.discard()
 		return
@@ -264,17 +264,20 @@ func (s *Scheduler) run(ctx context.Context, fl *Flight) {
 	time.AfterFunc(retainFor, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for slices.Contains(s.retained, fl) {
-			s.trimLocked(s.held - 1)
-		}
+		s.dropRetainedLocked(fl)
 	})
 }
 
 // trimLocked drops the oldest retained flights until at most limit bytes are left.
 func (s *Scheduler) trimLocked(limit int64) {
 	for s.held > max(limit, 0) {
-		fl := s.retained[0]
-		s.retained, s.held = s.retained[1:], s.held-fl.size()
+		s.dropRetainedLocked(s.retained[0])
+	}
+}
+
+func (s *Scheduler) dropRetainedLocked(fl *Flight) {
+	if i := slices.Index(s.retained, fl); i >= 0 {
+		s.retained, s.held = slices.Delete(s.retained, i, i+1), s.held-fl.size()
 		s.unlistLocked(fl)
 		fl.discard()
 	}

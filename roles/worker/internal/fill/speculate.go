@@ -2,15 +2,19 @@ package fill
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/extent"
 )
 
-// reservationIdle ends the reservation of a reader that has left without a word.
-const reservationIdle = 5 * time.Minute
+const (
+	reservationIdle = 5 * time.Minute // ends the reservation of a reader that has left without a word
+	passed          = 32 << 20        // unread bytes so far behind a sequential reader were skipped
+)
 
 // Hint names ranges of a file that a reader is expected to want.
 type Hint struct {
@@ -24,6 +28,7 @@ type Hint struct {
 func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int64, reserved bool, err error) {
 	last := h.Ranges[len(h.Ranges)-1]
 	reached = last.Off + last.Len
+	s.unread.take(x.Info.ID, h.Position-passed-(reached-h.Position)/2, h.Position-passed)
 	behind := h.Position % x.Info.BlockSize // the cache evicts whole blocks, so what was read of this one stays with the readahead
 	for _, gap := range x.Cached.Missing(h.Position-behind, behind) {
 		behind -= gap.Len
@@ -40,26 +45,22 @@ func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int
 	if reached < x.Info.Length && reached-h.Position > 2*w.size {
 		reached -= reached % w.size
 	}
+	var admitted []blockcache.Range
 	w.admit = func(r blockcache.Range, origin Origin) bool {
 		if r.Len > allowed || origin.Rangeless && r.Off-h.Position >= r.Len { // each further request would send all before it again
 			reached = r.Off
 			return false
 		}
-		allowed -= r.Len
+		allowed, admitted = allowed-r.Len, append(admitted, r)
 		return true
 	}
 	for _, r := range h.Ranges {
-		before := allowed
 		w.off, w.end = r.Off, min(r.Off+r.Len, reached)
-		_, err = s.joinAll(ctx, x, w)
-		if allowed < before {
-			s.unread.add(s, x.Info, before-allowed)
-		}
-		if err != nil {
+		if _, err = s.joinAll(ctx, x, w); err != nil {
 			break
 		}
 	}
-	return reached, s.unread.await(x.Info.ID, h.Position, last.Off+last.Len), err
+	return reached, s.unread.add(s, x.Info, admitted), err
 }
 
 // usage is what the reservations take, as seen by one file.
@@ -81,12 +82,12 @@ func allowance(u usage, room, behind, length int64, whole bool) int64 {
 	return 0
 }
 
-// Consume notes that a reader got n bytes of a file, and returns how many of them were fetched ahead of it.
-func (s *Scheduler) Consume(file, n int64) int64 { return s.unread.take(file, n) }
+// Consume notes that a reader got a range of a file, and returns how many of its bytes were fetched ahead of it.
+func (s *Scheduler) Consume(file, off, n int64) int64 { return s.unread.take(file, off, off+n) }
 
 // Release ends the reservation of a file whose reader has left, and drops its speculation that has not started.
 func (s *Scheduler) Release(file int64) {
-	s.unread.take(file, s.unread.usage(file).own)
+	s.unread.take(file, 0, math.MaxInt64)
 	s.mu.Lock()
 	flights := slices.Clone(s.flights[file])
 	s.mu.Unlock()
@@ -105,6 +106,7 @@ type reservations struct {
 }
 
 type reservation struct {
+	unread extent.Spans
 	bytes  int64
 	cached *blockcache.File
 	idle   *time.Timer
@@ -119,59 +121,64 @@ func (r *reservations) usage(file int64) usage {
 	return usage{0, r.total, int64(len(r.files))}
 }
 
-func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, n int64) {
+// add reserves ranges of a file, and reports whether it has a reservation.
+func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, ranges []blockcache.Range) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if len(ranges) == 0 {
+		return r.files[file.ID] != nil
+	}
 	if r.files[file.ID] == nil {
 		cached, err := s.cache.Acquire(file)
 		if err != nil {
-			return // its flights fail to store for the same reason
+			return false // its flights fail to store for the same reason
 		}
 		if r.files == nil {
 			r.files = make(map[int64]*reservation)
 		}
 		r.files[file.ID] = &reservation{cached: cached, idle: time.AfterFunc(reservationIdle, func() { s.Release(file.ID) })}
 	}
-	r.files[file.ID].bytes += n
-	r.total += n
-}
-
-// await has the cache keep the unread bytes of a range, and reports whether the file has a reservation.
-func (r *reservations) await(file, off, end int64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	one := r.files[file]
-	if one != nil {
-		one.cached.Await(off, end-off)
+	one := r.files[file.ID]
+	for _, added := range ranges {
+		one.unread = one.unread.Add(added.Off, added.Off+added.Len)
 	}
-	return one != nil
+	r.recountLocked(file.ID)
+	return true
 }
 
-func (r *reservations) take(file, n int64) int64 {
+// take ends the reservation of a range, and returns how many of its bytes had one.
+func (r *reservations) take(file, off, end int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.takeLocked(file, n)
-}
-
-func (r *reservations) takeLocked(file, n int64) int64 {
 	one := r.files[file]
-	if one == nil {
+	if one == nil || off >= end {
 		return 0
 	}
-	n = min(n, one.bytes)
-	one.idle.Reset(reservationIdle)
-	if one.bytes, r.total = one.bytes-n, r.total-n; one.bytes == 0 {
+	one.unread = one.unread.Without(off, end)
+	return -r.recountLocked(file)
+}
+
+// recountLocked follows a change of a file's unread bytes, and returns by how many they have grown.
+func (r *reservations) recountLocked(file int64) (grown int64) {
+	one := r.files[file]
+	grown = one.unread.Bytes() - one.bytes
+	switch one.bytes, r.total = one.bytes+grown, r.total+grown; {
+	case one.bytes == 0:
 		one.idle.Stop()
 		one.cached.Release()
 		delete(r.files, file)
+	case grown != 0:
+		one.idle.Reset(reservationIdle)
+		one.cached.Await(one.unread[0].From, one.unread.End()-one.unread[0].From)
 	}
-	return n
+	return grown
 }
 
 func (r *reservations) clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for file, one := range r.files {
-		r.takeLocked(file, one.bytes)
+		one.unread = nil
+		r.recountLocked(file)
 	}
 }

@@ -2,6 +2,7 @@ package fill
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"goosefs/blockcache"
@@ -14,8 +15,8 @@ const (
 )
 
 // startStoring passes the flight's bytes to the cache as they arrive, unless too many wait for the disks already. What it returns is for
-// after the fetch, and reports whether all were stored. A single piece is stored only then, which saves a goroutine.
-func (fl *Flight) startStoring(ctx context.Context) (await func() bool) {
+// after the fetch. A single piece is stored only then, which saves a goroutine.
+func (fl *Flight) startStoring(ctx context.Context) (await func()) {
 	s := fl.scheduler
 	fl.mu.Lock()
 	if fl.storing && fl.loaders == 0 && s.backlog.Load() >= s.options.Memory/2 {
@@ -25,22 +26,22 @@ func (fl *Flight) startStoring(ctx context.Context) (await func() bool) {
 	storing := fl.storing
 	fl.mu.Unlock()
 	if !storing {
-		return func() bool { return false }
+		return func() {}
 	}
 	cached, err := s.cache.Acquire(fl.info)
 	if err != nil {
 		fl.noteStored(0, false)
-		return func() bool { return false }
+		return func() {}
 	}
 	if fl.size() <= fl.piece {
-		return func() bool { return fl.store(ctx, cached) }
+		return func() { fl.store(ctx, cached) }
 	}
-	result := make(chan bool, 1)
-	go func() { result <- fl.store(ctx, cached) }()
-	return func() bool { return <-result }
+	var storer sync.WaitGroup
+	storer.Go(func() { fl.store(ctx, cached) })
+	return storer.Wait
 }
 
-func (fl *Flight) store(ctx context.Context, cached *blockcache.File) bool {
+func (fl *Flight) store(ctx context.Context, cached *blockcache.File) {
 	defer cached.Release()
 	if !fl.near() {
 		defer cached.Own(fl.off, fl.size()) // what came as a near copy meanwhile
@@ -48,14 +49,13 @@ func (fl *Flight) store(ctx context.Context, cached *blockcache.File) bool {
 	for at := int64(0); at < fl.size(); at += fl.piece {
 		p := fl.awaitPiece(at)
 		if p == nil {
-			return false
+			return
 		}
 		kept := fl.put(ctx, cached, at, p)
 		if fl.noteStored(len(p), kept); !kept {
-			return false
+			return
 		}
 	}
-	return true
 }
 
 // awaitPiece returns the piece at an offset of the flight once all of it is verified, or nil if it never will be.

@@ -25,7 +25,7 @@ func masterAddresses() []Property {
 		{Name: "goosefs.master.embedded.journal.bind.host", Scope: Master, Default: "${goosefs.master.bind.host}",
 			Meaning: "The address a master listens on for the other masters."},
 		{Name: "goosefs.master.embedded.journal.addresses", Type: Addresses,
-			Meaning: "The masters that replicate the namespace, as host:port,host:port, in the same order on every master. Use an odd number. Not set: a single master."},
+			Meaning: "The masters that replicate the namespace, as host:port,host:port, in the same order on every master. Use an odd number. Not set: the hosts of goosefs.master.rpc.addresses if there are several, or else a single master."},
 		{Name: "goosefs.master.embedded.journal.port", Type: Port, Default: "9202", Scope: Master,
 			Meaning: "The port for the other masters."},
 	}

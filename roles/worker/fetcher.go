@@ -12,6 +12,7 @@ import (
 	"goosefs/client"
 	"goosefs/roles/worker/internal/fill"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/wire"
 )
 
@@ -92,7 +93,7 @@ func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, 
 	switch sequential, _ := src.UFS().(ufs.Sequential); {
 	case owner != nil:
 		o.Link = &src.toPeers
-	case src.patched():
+	case src.patched(), frozen.Is(src.uri):
 		o.Link = &src.toParts
 	case sequential != nil:
 		o.Rangeless = sequential.Sequential()

@@ -18,7 +18,7 @@ type Kind int
 const (
 	Source Kind = iota // an under file system
 	Peer               // other workers; the bytes are stored as near copies
-	Parts              // the parts of a patched version
+	Parts              // the files that a patched version or an image consists of
 	kinds
 )
 

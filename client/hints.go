@@ -95,7 +95,9 @@ func (x *File) sendLastHints(complete bool) {
 	x.mu.reserved = nil
 	x.mu.Unlock()
 	if complete {
-		if local := x.localWorker(x.fs.ctx, x.block(0)); local.socket != "" {
+		local := x.localWorker(x.fs.ctx, x.block(0))
+		foreign := func(b Block) bool { return len(b.Locations) == 0 || b.Locations[0].address() != local.address }
+		if local.socket != "" && (len(x.fs.workers.here(x.fs.ctx)) > 0 || !slices.ContainsFunc(x.info.Blocks, foreign)) { // near copies may be off
 			hints[local.address] = &clusterpb.ReadHint{Kind: clusterpb.ReadHint_COMPLETE}
 		}
 	}

@@ -111,7 +111,7 @@ func (x *file) explain(err error) error {
 	switch {
 	case x.src == nil:
 	case err == fill.ErrNotStored:
-		return readErrorf(x.src.GetPath(), syscall.ENOSPC, "cannot cache %s: %v", x.src.GetPath(), err)
+		return readErrorf(x.src.GetPath(), syscall.ENOSPC, "cannot cache %s: the worker's cache has no room for its bytes, or the file was freed meanwhile", x.src.GetPath())
 	case errors.Is(err, fill.ErrCrowded):
 		return readErrorf(x.src.GetPath(), syscall.EIO, "cannot read from the under file system: %s: %v", x.src.GetPath(), err)
 	}

@@ -25,7 +25,7 @@ import (
 var (
 	ErrStopping  = status.Error(codes.Unavailable, "the worker is stopping") // for clients the same as no answer
 	ErrAbandoned = errors.New("no reader waits for the data")                // only seen by [Origin.Fetch]
-	ErrNotStored = errors.New("the worker's cache has no room for its bytes, or the file was freed meanwhile")
+	ErrNotStored = errors.New("the cache did not store the bytes")
 	ErrCrowded   = errors.New("too many reads of it are waiting")
 )
 

@@ -217,7 +217,7 @@ record:
 	$(GO) test -count=1 -run 'TestRecord$$' ./roles/wiretest -record $(CURDIR)/bin/clients
 
 # chaos has real masters killed, cut off, paused and robbed of their disks, for an hour, or DURATION=10m; needs root. It
-# writes its table to docs/chaos.md.
+# writes its table to docs/internals/testing.md.
 chaos:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestChaos$$' ./test/chaos -for $(or $(DURATION),1h) -docs $(CURDIR)/docs
 
@@ -243,20 +243,20 @@ coherence:
 mount-chaos:
 	GOOSEFS_TEST_MOUNT_FOR=$(or $(DURATION),10m) $(GO) test -count=1 -timeout 0 -v -run 'TestMountOutlivesItsProcesses$$' ./test/e2e
 
-# failover kills the leader 100 times, or KILLS=20, and writes to docs/performance.md how long nobody was answered.
+# failover kills the leader 100 times, or KILLS=20, and writes to docs/internals/performance.md how long nobody was answered.
 failover:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestFailover$$' ./test/chaos -kills $(or $(KILLS),100) -docs $(CURDIR)/docs
 
-# eviction writes the hit ratios of the eviction policies to docs/eviction.md.
+# eviction writes the hit ratios of the eviction policies to docs/internals/performance.md.
 eviction:
 	$(GO) test -count=1 -v -run 'TestTraces$$' ./blockcache -docs $(CURDIR)/docs
 
 # bench measures goosefs beside JuiceFS, rclone and the local disk: about half an hour on a quiet machine. Each part writes its table
-# to docs/performance.md when it ends, and with it the headline, the chart and the README's figures. A part that fails or is skipped keeps
+# to docs/internals/performance.md when it ends, and with it the headline, the chart and the README's figures. A part that fails or is skipped keeps
 # its old table, and is named at the end. PARTS="Training Writes" chooses parts, and ROUNDS=1 the rounds of Training. QUICK=1 runs a small
 # share of each, and MOUNT=rclone one mount: both only print. It needs root, nginx and curl, and installs JuiceFS below bin. It uses rclone and
 # redis-server if they are installed.
-PARTS ?= Training Workday Secured Cached First Writes Proxy Spark
+PARTS ?= Training Slower Workday Secured Cached First Writes Proxy Spark
 PART_LIMIT ?= 30m
 bench: build
 	-tools/prepare
@@ -274,7 +274,7 @@ bench-long:
 	$(MAKE) bench PARTS="Hosts Frozen Names Crowd Mapped Memory"
 
 # bench-clients has GooseFS's own Python clients write and read files of 64 MiB and 1 GiB through goosefs local, beside plain copies,
-# and prints the table of docs/performance.md: some three minutes. The disk of DIR=/tmp needs 10 GB.
+# and prints the table of docs/internals/performance.md: some three minutes. The disk of DIR=/tmp needs 10 GB.
 bench-clients: build
 	tools/clients
 	python3 -B test/clients/python/throughput.py $(if $(DIR),--dir $(DIR)) $(CURDIR)/goosefs
@@ -289,7 +289,7 @@ bench-listing: build
 	$(GO) test -count=1 -timeout 0 -v -run 'Test$(if $(KIND),Million,(Bucket|Million))$$' ./test/speed -args -- -program $(CURDIR)/goosefs -objects $(or $(OBJECTS),1000000) $(if $(KIND),-mount $(KIND))
 	$(if $(filter-out hdfs,$(KIND)),,tools/hadoop && GOOSEFS_TEST_NAMES=$(or $(OBJECTS),1000000) $(GO) test -count=1 -timeout 0 -v -run 'TestManyNames$$' ./ufs/hdfs)
 
-# microbench times what is done for each read, 10 times or COUNT=5, for bin/benchstat: see docs/performance.md.
+# microbench times what is done for each read, 10 times or COUNT=5, for bin/benchstat: see docs/internals/performance.md.
 microbench:
 	@$(GO) test -run '^$$' -bench '^Benchmark(Frame|Window|Checksum|ReadAt|Touch)$$' -benchtime 0.2s -count $(or $(COUNT),10) ./blockcache ./client/... ./roles/worker
 

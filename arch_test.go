@@ -122,7 +122,7 @@ func TestImports(t *testing.T) {
 					continue
 				}
 				if !test && !within(ours, rule) && !slices.ContainsFunc(mayImport[rule], func(p string) bool { return within(ours, p) }) {
-					t.Errorf("%s imports goosefs/%s: %s may import only itself and %v (see docs/architecture.md)", file, ours, rule, mayImport[rule])
+					t.Errorf("%s imports goosefs/%s: %s may import only itself and %v (see docs/internals/architecture.md)", file, ours, rule, mayImport[rule])
 				}
 				continue
 			}

@@ -23,19 +23,25 @@ var (
 	codeSpan = regexp.MustCompile("`([^`]+)`")
 	fileName = regexp.MustCompile(`^[\w.-]+(/[\w.-]+)*/?$`)
 	testName = regexp.MustCompile(`\bTest[A-Z]\w+`)
-	// What differs from one message to the next, in docs/troubleshooting.md.
+	// What differs from one message to the next, in docs/operate/troubleshooting.md.
 	placeholder = regexp.MustCompile(`…|\b[A-Z]\b`)
 )
 
 // pages are all pages but the changelog, which may name what is gone.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	names, err := filepath.Glob("docs/*.md")
+	var names []string
+	err := filepath.WalkDir("docs", func(name string, _ os.DirEntry, err error) error {
+		if strings.HasSuffix(name, ".md") {
+			names = append(names, name)
+		}
+		return err
+	})
 	if err != nil || len(names) < 5 {
 		t.Fatalf("found %v, %v", names, err)
 	}
 	texts := make(map[string]string)
-	for _, name := range append(names, "README.md", "CONTRIBUTING.md") {
+	for _, name := range append(names, "README.md", "CONTRIBUTING.md", "SECURITY.md") {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -193,7 +199,7 @@ func anchors(text string) (all []string) {
 	return all
 }
 
-// TestTroubleshootingHasRealMessages wants each message in docs/troubleshooting.md to be in a string of the program.
+// TestTroubleshootingHasRealMessages wants each message in docs/operate/troubleshooting.md to be in a string of the program.
 func TestTroubleshootingHasRealMessages(t *testing.T) {
 	var texts []string
 	for _, file := range codeOf(t, inProgram) {
@@ -201,7 +207,7 @@ func TestTroubleshootingHasRealMessages(t *testing.T) {
 	}
 	code := strings.Join(texts, "\x00")
 	messages, inMessages := 0, false
-	for line := range strings.Lines(pages(t)["docs/troubleshooting.md"]) {
+	for line := range strings.Lines(pages(t)["docs/operate/troubleshooting.md"]) {
 		cell, _, _ := strings.Cut(strings.TrimPrefix(line, "|"), "|")
 		inMessages = strings.HasPrefix(line, "|") && (inMessages || strings.TrimSpace(cell) == "message")
 		if !inMessages {
@@ -211,7 +217,7 @@ func TestTroubleshootingHasRealMessages(t *testing.T) {
 			longest := slices.MaxFunc(placeholder.Split(m[1], -1), func(a, b string) int { return len(a) - len(b) })
 			messages++
 			if !strings.Contains(code, strings.TrimSpace(longest)) {
-				t.Errorf("no message of the program has %q: docs/troubleshooting.md should say what it says now", longest)
+				t.Errorf("no message of the program has %q: docs/operate/troubleshooting.md should say what it says now", longest)
 			}
 		}
 	}
@@ -220,9 +226,9 @@ func TestTroubleshootingHasRealMessages(t *testing.T) {
 	}
 }
 
-// TestCommandsAreListed wants docs/commands.md to name each command of a user.
+// TestCommandsAreListed wants docs/reference/commands.md to name each command of a user.
 func TestCommandsAreListed(t *testing.T) {
-	text := pages(t)["docs/commands.md"]
+	text := pages(t)["docs/reference/commands.md"]
 	var walk func(prefix string, commands []*cli.Command)
 	walk = func(prefix string, commands []*cli.Command) {
 		for _, c := range commands {
@@ -233,9 +239,35 @@ func TestCommandsAreListed(t *testing.T) {
 			}
 			_, short, _ := strings.Cut(name, " ") // fs, fsadmin and ns have a table of their own
 			if c.Name != "help" && !strings.Contains(text, "`"+name+"`") && !strings.Contains(text, "`goosefs "+name+"`") && !strings.Contains(text, "`"+short+"`") {
-				t.Errorf("docs/commands.md does not list goosefs %s", name)
+				t.Errorf("docs/reference/commands.md does not list goosefs %s", name)
 			}
 		}
 	}
 	walk("", shell.Commands(shell.Deps{}))
+}
+
+// TestMessagesNameRealPages checks that each page named in a string of the program exists.
+func TestMessagesNameRealPages(t *testing.T) {
+	pageName := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
+	all, named := pages(t), 0
+	for _, file := range codeOf(t, inProgram) {
+		for _, name := range pageName.FindAllString(strings.Join(stringsOf(file), " "), -1) {
+			named++
+			if all[name] == "" {
+				t.Errorf("package %s names %s, which does not exist", file.Name, name)
+			}
+		}
+	}
+	if named == 0 {
+		t.Error("the test no longer finds the pages that messages name")
+	}
+}
+
+// TestClusterPageHasTheTestedLines ties the start page to the README's four lines, which TestReadmeOnThreeHosts runs.
+func TestClusterPageHasTheTestedLines(t *testing.T) {
+	all := pages(t)
+	lines := regexp.MustCompile(`(?m)^    goosefs master .*\n(    .*\n){3}`).FindString(all["README.md"])
+	if lines == "" || !strings.Contains(all["docs/start/cluster.md"], lines) {
+		t.Errorf("docs/start/cluster.md lacks the README's lines:\n%s", lines)
+	}
 }

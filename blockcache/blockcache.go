@@ -14,8 +14,8 @@ const ChunkSize = 64 << 10
 
 // Policies for Options.Policy.
 const (
-	ADAPTIVE = "ADAPTIVE" // keep what is read again, and let the rest pass through, see docs/eviction.md
-	TINYLFU  = "TINYLFU"  // evict the block that was used least often lately, see docs/eviction.md
+	ADAPTIVE = "ADAPTIVE" // keep what is read again, and let the rest pass through, see docs/guides/cache.md
+	TINYLFU  = "TINYLFU"  // evict the block that was used least often lately, see docs/guides/cache.md
 	LRU      = "LRU"      // evict the block that was read or put longest ago
 	NONE     = "NONE"     // evict nothing; stop admitting when full
 )

@@ -140,4 +140,45 @@
 // compete with older entries only when it evicts by itself, and what it evicts is no
 // longer ranked. Its sketch is seeded at random, so no two runs are alike, and a touch
 // took 2.3 times as long.
+//
+// # Decisions
+//
+//   - Who notices a hung disk or a slow worker? Workers probe their disks and report. Clients hedge late reads and compare workers by pings
+//     (stall.go, client/suspects.go, client/hedge.go).
+//
+// # Restarts
+//
+// Each directory has a catalog of its blocks, which a start reads in one pass. It also holds what the policy has learned, as of the last
+// stop or checkpoint. Checkpoints are made every minute, or less often if they would take more than 1 % of the time.
+//
+// What the worker does after
+//
+//   - a stop or a kill: reads the catalog, the names in its folders, and the indexes of files that are partly cached, not persisted, or not
+//     packed and newer than the checkpoint.
+//   - a power cut: also finds the packed files that the catalog lacks, while it serves. What the disk has lost fails its checksums and is
+//     fetched again.
+//   - an upgrade, or damage to the catalog: reads the indexes of files that are not packed, and scans the pack while it serves.
+//
+// Blocks that other workers fetched while their holder was away are freed when it is back. A file is verified before programs read it
+// directly again. Each open has a growing part of it verified, so a look at a footer costs 1 MiB.
+//
+// # Hard disks
+//
+// Once reads of a disk take as long as seeks, neighbors in a pack and streams through the worker are read 8 MiB at a time. Large files that
+// programs on the worker's host read directly get the kernel's readahead: raise it with blockdev --setra 16384 DEVICE. The syncs of a
+// written block share one commit of the file system's journal. Each directory has its own evictor.
+//
+// # The scrubber
+//
+// A worker verifies every byte that it sends, but direct reads from its files, by the kernel or a client, are not verified. So each worker
+// reads its whole cache from the disk and compares it with the checksums. The rate is goosefs.worker.scrub.rate: by default 4 MB a second,
+// or 1 TB in three days. It reads packs in order, and at most 16 other files a second. On a hard disk that has readers it slows down to an
+// eighth. A pass starts at most every goosefs.worker.scrub.interval, with open and unpersisted files first. It does not affect the order of
+// eviction.
+//
+// What becomes of a damaged chunk of
+//
+//   - a persisted file: dropped, and fetched again at the next read. Programs that have the file open may read the wrong bytes until then.
+//   - an unpersisted file: written again if the page cache still has the right bytes. Otherwise the block is read from another worker, and
+//     the leader restores its copies. Without a whole copy the file is lost.
 package blockcache

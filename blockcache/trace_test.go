@@ -287,7 +287,7 @@ func (p *paper) kept(ids []int64) float64 {
 }
 
 // TestTraces runs each policy on each trace, and says what has to be true of the hit ratios. `make eviction` puts them
-// into docs/eviction.md.
+// into docs/internals/performance.md.
 func TestTraces(t *testing.T) {
 	ratios := map[string]map[string]float64{}
 	for _, trace := range traces {
@@ -338,7 +338,7 @@ func TestTraces(t *testing.T) {
 		}
 	}
 	if *docs != "" {
-		if err := publishRatios(filepath.Join(*docs, "eviction.md"), ratios); err != nil {
+		if err := publishRatios(filepath.Join(*docs, "internals", "performance.md"), ratios); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -24,4 +24,7 @@
 // under file system (write.go, write_stream.go).
 //
 // Paths are absolute, with slashes. Errors carry operation, path and errno; their texts are those of GooseFS.
+//
+// Which worker gets a written block? The first that answers and has room, in an order given by a hash of the block's id. A mount first
+// offers its draft file to a worker on its host (write_stream.go, lend.go).
 package client

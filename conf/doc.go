@@ -1,7 +1,7 @@
 // Package conf is the one table of properties and the one reader of them.
 //
 // A property has a name (goosefs.worker.rpc.port), a type, a default and a
-// meaning; [Table] lists them all, and getConf, validation and docs/config.md
+// meaning; [Table] lists them all, and getConf, validation and docs/reference/properties.md
 // are made from that list. Nothing else in the project knows a property's name
 // and default at once: the packages below the roles take Options structs.
 //

@@ -16,7 +16,7 @@ type Flag struct {
 	Usage    string
 	Env      string // the variable that stands for it, if any
 
-	sets   string // the properties, for docs/config.md
+	sets   string // the properties, for docs/reference/properties.md
 	expand func(flagUse) ([]Pair, error)
 }
 

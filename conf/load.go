@@ -205,7 +205,7 @@ func inspect(s *schema, set map[string]setting) []Warning {
 	}
 	slices.Sort(ignored)
 	if len(ignored) > 0 {
-		warnings = append(warnings, Warning{Text: "GooseFS properties without effect here (docs/config.md says why): " + strings.Join(ignored, ", ")})
+		warnings = append(warnings, Warning{Text: "GooseFS properties without effect here (docs/reference/properties.md says why): " + strings.Join(ignored, ", ")})
 	}
 	slices.Sort(foreign)
 	if len(foreign) > 0 {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Markdown is docs/config.md, made from the table.
+// Markdown is docs/reference/properties.md, made from the table.
 func Markdown() []byte {
 	var b bytes.Buffer
 	b.WriteString(markdownHead)
@@ -25,15 +25,40 @@ func Markdown() []byte {
 		}
 		b.WriteString("| Property | Type | Default | Read by | Meaning |\n| --- | --- | --- | --- | --- |\n")
 		for _, p := range g.rows {
-			fmt.Fprintf(&b, "| `%s` | %v | %s | %v | %s |\n", p.Name, p.Type, code(p.Default), p.Scope, cell(p.describe()))
+			shown := code(p.Default)
+			if p.Name == "goosefs.user.file.metadata.sync.interval" {
+				shown = "`1min` in effect" // the masters give each new source that interval unless the property is set
+			}
+			fmt.Fprintf(&b, "| `%s` | %v | %s | %v | %s |\n", p.Name, p.Type, shown, p.Scope, cell(p.describe()))
 		}
 	}
 	return b.Bytes()
 }
 
+// markdownCommon lists the properties that most clusters set.
+const markdownCommon = "## Start with these\n\n| Property | Sets |\n| --- | --- |\n" +
+	"| `goosefs.master.rpc.addresses` | the masters, for clients and workers |\n" +
+	"| `goosefs.master.embedded.journal.addresses` | the masters, for each other |\n" +
+	"| `goosefs.master.hostname` | this master's name, if it cannot be detected |\n" +
+	"| `goosefs.work.dir` | the folder for the journal and other state |\n" +
+	"| `goosefs.worker.tieredstore.level0.alias` | the medium of the first tier: MEM, SSD or HDD |\n" +
+	"| `goosefs.worker.tieredstore.level0.dirs.path` | its cache folders |\n" +
+	"| `goosefs.worker.tieredstore.level0.dirs.quota` | the size of each |\n" +
+	"| `goosefs.worker.tieredstore.level0.watermark.high.ratio` | where eviction starts |\n" +
+	"| `goosefs.worker.tieredstore.level0.watermark.low.ratio` | where eviction stops |\n" +
+	"| `goosefs.user.file.writetype.default` | whether writes wait for the source |\n" +
+	"| `goosefs.user.file.replication.durable` | how many workers keep a pending file |\n" +
+	"| `goosefs.user.file.metadata.sync.interval` | how soon changes in a source show; a minute unless it is set |\n" +
+	"| `goosefs.security.tls.mode` | TLS between hosts |\n" +
+	"| `goosefs.security.authorization.permission.enabled` | whether owners and modes are enforced |\n" +
+	"| `goosefs.master.daily.backup.enabled` | daily backups of the namespace |\n"
+
 const markdownHead = `# Properties
 
 <!-- Made from the table in conf/ by: go test ./conf -run TestMarkdown -update -->
+
+` + markdownCommon + `
+## Where values come from
 
 ` + "`goosefs getConf`" + ` shows the values that a process would have, ` + "`goosefs getConf --source`" + ` where they come from.
 

@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/config.md anew")
+var update = flag.Bool("update", false, "write docs/reference/properties.md anew")
 
 func TestMarkdown(t *testing.T) {
-	const path = "../docs/config.md"
+	const path = "../docs/reference/properties.md"
 	if *update {
-		if err := os.MkdirAll("../docs", 0o755); err != nil {
+		if err := os.MkdirAll("../docs/reference", 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(path, Markdown(), 0o644); err != nil {

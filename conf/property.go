@@ -22,7 +22,7 @@ const (
 	Octal                 // permission bits
 )
 
-// String names the type as docs/config.md does.
+// String names the type as docs/reference/properties.md does.
 func (t Type) String() string {
 	switch t {
 	case String:
@@ -76,7 +76,7 @@ const (
 	Client              // the shell, the mount, and workers where they act as clients
 )
 
-// String names the scope as docs/config.md does.
+// String names the scope as docs/reference/properties.md does.
 func (s Scope) String() string {
 	switch s {
 	case Master:

@@ -1,19 +1,3 @@
-// Package draft holds the files that are written through a mount.
-//
-// A [File] is a published version, and the changes that nobody else sees yet. Their bytes are in a folder of this host. [File.Publish] sends
-// those to workers, or along if they are few, and has the masters apply them in one step to whichever version the file has by then.
-//
-//	changes.go, write.go   what programs have done, and when they have to wait
-//	truncate.go            changes of the length; superseded.go and overtaken.go are for those that come late
-//	rival.go               two hosts that each write all of a file
-//	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
-//	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
-//	upload.go, spill.go    the way to the workers, and files that fit nowhere
-//	room.go                the wait for room in the cache
-//	follow.go              versions that others have published
-//	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
-//	timer.go, yield.go     open files that are published without being asked
-//	journal.go, resume.go  what outlives the process; older_process.go is for the upgrade of a mount
 package draft
 
 import (

@@ -75,4 +75,48 @@
 //
 // For a small file the two requests OPEN and RELEASE cost more than its bytes. For such files the pages that the kernel
 // cached are faster than passthrough, and a mount without open requests is faster still: see readers.go.
+//
+// # Decisions
+//
+//   - How does an open file survive a takeover? The mount's processes share the connection to the kernel, and memory with the nodes, open
+//     files and locks. The kernel resends unanswered requests to the new process, which finds unpublished writes in a journal in TMPDIR
+//     (kept.go, draft/resume.go, draft/older_process.go).
+//   - How does a mount learn of a change? A mount subscribes to a directory before it asks about it. The leader pushes a change to the
+//     subscribers, and answers the writer when each has acknowledged it or lost its lease (subscriptions.go,
+//     roles/master/internal/sessions/audience.go, tell_kernel.go).
+//   - What if a name changes during a call? The mount answers ESTALE, and the kernel looks the path up once more. The mount holds what that
+//     second try finds. A call to the leader names the directory that it means, and is sent back if that has been moved (retries.go,
+//     by_path.go, moved_dirs.go, show_path.go, roles/master/internal/core/moved.go).
+//   - How does the kernel learn an open file's length? It drops attributes that cross a notice. So the mount raises the length with a
+//     notice of its own, and has the kernel confirm a smaller one before it answers a read short (lengths.go).
+//
+// # Names that change during a call
+//
+// A call by path finds the old or the new file while a name, a link or a directory on the way is being replaced. The mount answers ESTALE,
+// and the kernel looks the path up again, but only once.
+//
+// What a program may see while
+//
+//   - a slow call of its host changes the same directory: stat lags by up to a second. A program outside the mount's PID namespace, as in a
+//     pod, may still find a renamed file by its old name. Any program may get EISDIR for the name of a removed directory.
+//   - other hosts make and remove a name over and over: O_CREAT fails with ESTALE, unless the file's mode admits the caller as its owner,
+//     by its primary group, or as anybody.
+//   - the name is replaced, and the kernel's second try pauses for more than 10 s, or 2 s in a pod: ESTALE.
+//
+// # Directories that are moved or removed
+//
+// Calls in an open directory, or in the working directory, follow it when it is moved. So does getcwd, up to a second later on a busy host.
+// Just before each change the leader checks that no other directory has taken its name. After its removal it is empty, and calls in it fail
+// with ENOENT. mkdir and link may give ESTALE instead while a slow call of the same host changes a directory.
+//
+// The kernel cannot follow a directory to another parent while its host renames anything between two directories. The mount finds a pause
+// between such renames, and holds up the other host's rename for up to 0.5 s for that. If one of them is slow, or several threads rename
+// without a pause, the new path may give ESTALE until they end, and getcwd in it ENOENT. So may a call that does not wait for the move to
+// return.
+//
+// # Lengths of open files
+//
+// The kernel keeps its own length of an open file, and the mount corrects it by the file's path. If a reader is held up inside the kernel
+// while another host shortens the file and any host extends it, reads may see zeros at the old end for a second. Readers that take a lock,
+// or wait for the writer's close, do not cause this.
 package fuse

@@ -90,7 +90,7 @@ func (c *Certificates) findings(now time.Time) (found []Finding) {
 		})
 	}
 	if c.Authority.endsSoon(now) {
-		found = append(found, Finding{Problem: "the authority expires on " + c.Authority.Until.UTC().Format(time.RFC3339), Remedy: "Replace it as docs/security.md describes."})
+		found = append(found, Finding{Problem: "the authority expires on " + c.Authority.Until.UTC().Format(time.RFC3339), Remedy: "Replace it as docs/operate/security.md describes."})
 	}
 	return found
 }

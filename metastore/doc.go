@@ -105,4 +105,13 @@
 // # The database
 //
 // bbolt's NoSync is never used: a power cut would corrupt the file.
+//
+// # Decisions
+//
+//   - What does a rename of a pending file do? The namespace changes at once. If the put has not started, the two records merge into one
+//     put at the new name, and the bucket never sees the old name. Otherwise the move runs after the put (log_merge.go, log_order.go).
+//   - Where is a file read while its rename is pending? At its old name in the source, found by undoing the pending moves (log_names.go,
+//     roles/master/internal/writeback/look.go).
+//   - Where does fs watch get its changes? Each master derives them from the commands that it applies, and keeps the latest in memory. A
+//     cursor counts commands, so every leader knows it (feed.go, roles/master/internal/feed/feed.go).
 package metastore

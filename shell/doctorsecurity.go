@@ -37,7 +37,7 @@ func openingsOf(p process, properties map[string]string) (found []opening) {
 			"When all hosts have certificates, set goosefs.security.tls.mode=REQUIRED."})
 	default:
 		found = append(found, opening{"There is no TLS, so callers on other hosts can act as any user, worker or master",
-			"docs/security.md shows how a running cluster moves to TLS."})
+			"docs/operate/security.md shows how a running cluster moves to TLS."})
 	}
 	if !strings.EqualFold(properties["goosefs.security.authorization.permission.enabled"], "true") {
 		found = append(found, opening{"Permissions are off, so each user who gets in can read and change all files",
@@ -92,7 +92,7 @@ func checkSecurity(ctx context.Context, s *session, c cluster) (healthy bool, er
 		mounts, _ := c.Mounts(ctx) // other checks say that no master answers
 		if paths := withCredentials(mounts); len(paths) > 0 {
 			s.finding("security", "", "The credentials of "+strings.Join(paths, ", ")+" may be in clear in journals and backups, because a master has no key ("+strings.Join(keyless, ", ")+").",
-				"Set "+keyProperty+" on all masters: see docs/security.md.", true)
+				"Set "+keyProperty+" on all masters: see docs/operate/security.md.", true)
 		}
 	}
 	state, _ := leading(ctx, c) // other checks say that no master answers

@@ -13,7 +13,7 @@ func pinVerb() verb {
 	return verb{
 		name: "pin", args: "<path> [medium ...]",
 		summary: "have workers keep what they cache of a file or directory",
-		about: "Workers evict other files first. What is not cached is not loaded: use goosefs fs load. A pin of a directory holds for all below it. " +
+		about: "Workers never evict pinned files. What is not cached is not loaded: use goosefs fs load. A pin of a directory holds for all below it. " +
 			"Media (MEM, SSD, HDD) are noted, and files stay on the tier that they are cached on.",
 		examples: []string{"goosefs fs pin /data/hot"},
 		min:      1, max: -1,

@@ -16,7 +16,7 @@ import (
 func runTestsVerb(name string) verb {
 	return verb{
 		name: name, args: "[--directory <path>] [--operation <operation>] [--readType <type>] [--writeType <type>]",
-		summary: "write and read files in the cluster in each way that there is",
+		summary: "write and read files with every write type and read type",
 		about: "The files are made in the directory default_tests_files below --directory, and removed. " +
 			"Without further flags there are 24 tests: 2 operations, 3 read types, 4 write types. The exit code is 1 if one fails.",
 		examples: []string{"goosefs " + name, "goosefs " + name + " --directory /data --writeType CACHE_THROUGH"},

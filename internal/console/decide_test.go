@@ -116,7 +116,7 @@ func TestDoctorIsAskedSparingly(t *testing.T) {
 
 func TestFindingsOfAVisitor(t *testing.T) {
 	found := []shell.Finding{
-		{Category: "security", Problem: "There is no TLS.", Remedy: "docs/security.md shows how.", Hint: true},
+		{Category: "security", Problem: "There is no TLS.", Remedy: "docs/operate/security.md shows how.", Hint: true},
 		{Category: "security", Problem: "The credentials of /hidden may be in clear.", Hint: true},
 		{Category: "masters", Problem: "A mount is locked", Remedy: "Run goosefs fs updateMount '/hidden'.", Hint: true},
 	}

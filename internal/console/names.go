@@ -32,7 +32,7 @@ func (v *visit) maySee(ctx context.Context, p string) bool {
 // asKnown compares nothing with its source.
 func asKnown() client.StatOptions { return client.StatOptions{MaxAge: -1} }
 
-// hasPath says whether a text of the program may have a path or a URI in it. A slash within a word, as in docs/security.md, is neither.
+// hasPath says whether a text of the program may have a path or a URI in it. A slash within a word, as in docs/operate/security.md, is neither.
 func hasPath(text string) bool {
 	for i := range len(text) {
 		if text[i] == '/' && (i == 0 || !strings.ContainsRune("abcdefghijklmnopqrstuvwxyz", rune(text[i-1]))) {

@@ -1,5 +1,5 @@
 // Package kernel finds out what this host's Linux can do. It tries each ability, and never reads the version: vendors backport features,
-// and filters of system calls hide them. Everything works from Linux 4.18 on; docs/hosts.md says what the later abilities are worth.
+// and filters of system calls hide them. Everything works from Linux 4.18 on; docs/reference/limits.md says what the later abilities are worth.
 package kernel
 
 import (

@@ -30,13 +30,13 @@ func TestInitHas(t *testing.T) {
 }
 
 func TestManualHasEachAbility(t *testing.T) {
-	page, err := os.ReadFile("../../docs/hosts.md")
+	page, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range Abilities() {
 		if row := "| " + a.Name + " | " + a.Since + " | " + a.Without; !strings.Contains(string(page), row) {
-			t.Errorf("docs/hosts.md lacks: %s", row)
+			t.Errorf("docs/reference/limits.md lacks: %s", row)
 		}
 	}
 }

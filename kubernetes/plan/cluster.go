@@ -1,5 +1,26 @@
 // Package plan decides what a Dataset and its GooseFSRuntime mean in Kubernetes: objects go in, objects come out, and nobody is
 // asked. The names, labels and ports are those that Fluid gave them, so that what people wrote around them goes on working.
+//
+// # What runs where
+//
+// For a runtime named hbase:
+//
+//   - StatefulSet hbase-master, services hbase-master-0 …: the masters. The journal of a writable Dataset is on a claim. Otherwise it is in
+//     the pod, and a new pod gets it from the other masters.
+//   - StatefulSet hbase-worker: the workers, as root, with their cache in the nodes' folders of tieredstore.
+//   - DaemonSet hbase-fuse: serves the FUSE mount on each node, without privileges.
+//   - DaemonSet goosefs-csi, in the operator's namespace: the driver csi.goosefs.io, which mounts below /run/goosefs and shows the mounts
+//     to pods; privileged.
+//   - ConfigMap hbase-config: the properties. Masters and workers restart, one after the other, when one of their properties changes.
+//   - Secrets hbase-goosefs-master-tls, -worker-tls and -fuse-tls: the certificates of the pods.
+//   - Secret hbase-secrets-key: the key that encrypts credentials in the masters' journal.
+//   - NetworkPolicy hbase-goosefs: who reaches the masters, workers and mounts.
+//   - PersistentVolume default.hbase, claim hbase: what pods mount. A volume that Fluid or an earlier operator named default-hbase keeps
+//     that name.
+//   - ConfigMap runtime-UID, in the operator's namespace: the operator's record of the runtime: its volume, and its folders on the nodes.
+//   - Secret runtime-UID, in the operator's namespace: the operator's copy of the masters' certificate and authority.
+//   - DaemonSet cleaner-UID, in the operator's namespace: removes the workers' folders from the nodes when the runtime or its namespace is
+//     deleted.
 package plan
 
 import (

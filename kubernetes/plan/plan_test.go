@@ -195,7 +195,7 @@ func TestStatus(t *testing.T) {
 		{"an edit replaces pods", "Bound", Seen{Masters: all, Workers: all, Facts: &Facts{}, NotMounted: "waits", Updating: true}, "Ready", "Updating", "waits", "[Calculating]", nil},
 		{"an election meanwhile", "Updating", Seen{Masters: Count{3, 2}, Workers: all}, "PartialReady", "Updating", "waits for the masters: 2 of 3 are ready", "[Calculating]", nil},
 		{"the edit is done", "Updating", Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{}}, "Ready", "Bound", "programs can use the dataset", "[Calculating]", nil},
-		{"scaled to 0", "Bound", Seen{Masters: all, Mounted: true, Facts: &Facts{}}, "Ready", "Bound", "the runtime is scaled to 0 workers, so programs cannot read files: raise spec.replicas", "[Calculating]", nil},
+		{"scaled to 0", "Bound", Seen{Masters: all, Mounted: true, Facts: &Facts{}}, "Ready", "Bound", "the runtime is scaled to 0 workers, so nothing is cached: raise spec.replicas", "[Calculating]", nil},
 		{"a pod does not start", "Bound", Seen{Masters: Count{1, 0}, Workers: all, PendingPod: "no folder"}, "NotReady", "Bound", "waits for the masters: 0 of 1 are ready; no folder", "[Calculating]", nil},
 		{"empty dataset", "", Seen{Masters: all, Workers: all, Mounted: true, Facts: &Facts{Counted: true}}, "Ready", "Bound", "programs can use the dataset", "0.00B", "0.0%"},
 	} {

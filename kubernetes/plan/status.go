@@ -169,7 +169,7 @@ func (s Seen) ready() condition {
 	case s.lostFiles() != "":
 		return condition{"Ready", "False", "FilesLost", s.lostFiles()}
 	case s.Workers.Desired == 0:
-		return condition{"Ready", "False", "NoWorkers", "the runtime is scaled to 0 workers, so programs cannot read files: raise spec.replicas"}
+		return condition{"Ready", "False", "NoWorkers", "the runtime is scaled to 0 workers, so nothing is cached: raise spec.replicas"}
 	}
 	return condition{"Ready", "True", "Serving", "programs can use the dataset"}
 }

@@ -45,4 +45,15 @@
 // ([core.Core.WriteTypeIn]), but a CreateFile without a write type is MUST_CACHE, because no stream to the under file system would follow it. A file
 // that is not to be cached is marked so, and clients pass that on to workers. Calls of official clients that name no
 // under file system to the worker say nothing of caching, so what they read is kept.
+//
+// # Decisions
+//
+//   - What does fs persist do? The masters log a put, and the worker that holds most of the file uploads it (persist.go,
+//     roles/master/internal/writeback/send.go).
+//   - What does a new leader check? The removed files that workers still hold, and the pinned trees, in the background. Every master keeps
+//     the sums of quotas (orphans.go, metastore/usage.go).
+//   - What if a majority is lost? On request, a survivor continues alone in a new epoch. A master that hears of a later epoch stops serving
+//     (recover.go, fence.go).
+//   - How does a path get its share of the cache? The leader tells the workers the shares. They find each file's by its path, and the
+//     policy keeps queues for each share (cache_shares.go, roles/worker/shares.go, blockcache/parts.go).
 package master

@@ -7,6 +7,16 @@
 // route.go finds the operation of a request, and each operation has a file of its name. Bytes come in through body.go, which returns
 // io.EOF only when all that the client has promised of them holds; until then they have no name. They go out through get_object.go,
 // by sendfile.go where a worker on this host lends them.
+//
+// # Other writers of the source
+//
+// A DELETE and a copy act on the object that the source has now, and fail if it does not answer. If the source has a key whose change is
+// still pending, a DELETE waits for that change.
+//
+// A write compares its key with the source first, so it replaces the version that is there. GET and HEAD look at the source before they
+// answer NoSuchKey. These reads, and ASYNC_THROUGH writes without a condition, wait two seconds for that look at most, and then go by what
+// is known. In a directory that has never been listed too little may be known, and a request then needs the source. Listings, and reads of
+// a cached object, show the changes of others within a minute by default, and at once with bucket events.
 package proxy
 
 import (

@@ -29,4 +29,10 @@
 //	persist.go                     copies a file that is only cached to its under file system
 //	report.go, master_acks.go      tell every master what is cached, and run the masters' commands
 //	switch_cluster.go              drops the cache when the masters belong to another cluster
+//
+// # Decisions
+//
+//   - What is copied to the reader's host? Blocks that workers on other hosts own, if there is free room (near.go, blockcache/near.go).
+//   - Which worker is the copy taken from? The owner names itself or a worker that already has a copy. So it sends a popular file about
+//     once (peers.go).
 package worker

@@ -53,7 +53,7 @@ func TestChaos(t *testing.T) {
 	}
 	fmt.Print(all.String())
 	if said.docs != "" {
-		if err := all.publish(filepath.Join(said.docs, "chaos.md")); err != nil {
+		if err := all.publish(filepath.Join(said.docs, "internals", "testing.md")); err != nil {
 			t.Error(err)
 		}
 	}

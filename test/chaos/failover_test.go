@@ -56,7 +56,7 @@ func TestFailover(t *testing.T) {
 	text := failoverTable(gaps)
 	fmt.Print(text)
 	if said.docs != "" {
-		if err := publish(filepath.Join(said.docs, "performance.md"), "failover", text); err != nil {
+		if err := publish(filepath.Join(said.docs, "internals", "performance.md"), "failover", text); err != nil {
 			t.Error(err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"goosefs/test/need"
 )
 
-// A list as docs/snapshots.md describes it is mounted without a cluster. The mount keeps to it, and reads it anew at each start.
+// A list as docs/guides/snapshots.md describes it is mounted without a cluster. The mount keeps to it, and reads it anew at each start.
 func TestOneLineSnapshot(t *testing.T) {
 	t.Parallel()
 	o := newOneLine(t)

@@ -10,21 +10,21 @@ import (
 	"goosefs/test/wait"
 )
 
-// fromManual returns the first block of docs/install.md that has a text, from the line with that text on.
+// fromManual returns the first block of docs/start/cluster.md that has a text, from the line with that text on.
 func fromManual(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/install.md")
+	page, err := os.ReadFile("../../docs/start/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	block := regexp.MustCompile(`(?m)^    ` + regexp.QuoteMeta(text) + `.*\n(    .*\n)*`).Find(page)
 	if block == nil {
-		t.Fatalf("docs/install.md has no line %q", text)
+		t.Fatalf("docs/start/cluster.md has no line %q", text)
 	}
 	return strings.ReplaceAll("\n"+string(block), "\n    ", "\n")
 }
 
-// TestFromOneHostToThree follows docs/install.md: the package starts a cluster on each host, and the properties for several hosts make one
+// TestFromOneHostToThree follows docs/start/cluster.md: the package starts a cluster on each host, and the properties for several hosts make one
 // of them. It has the namespace of the host that was in use, also without that host.
 func TestFromOneHostToThree(t *testing.T) {
 	s, hosts := bootWithPackage(t, nil), []string{"m1", "m2", "m3"}

@@ -82,7 +82,7 @@ func bootWithPackage(t *testing.T, more map[string]string) *site {
 }
 
 // TestHosts installs the package and what goosefs systemd render writes on four hosts. The dataset is there for programs; a
-// second installation disturbs nothing; what is killed or stuck comes back; what docs/operations.md says works;
+// second installation disturbs nothing; what is killed or stuck comes back; what docs/operate/operations.md says works;
 // programs read and write while each host goes away, comes back and is upgraded; and purging the package leaves the data.
 func TestHosts(t *testing.T) {
 	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtime, "load": load})

@@ -7,7 +7,7 @@ import (
 	"goosefs/test/wait"
 )
 
-// operates does what docs/operations.md says, on hosts that run a cluster: m1, m2 and m3 have masters and workers.
+// operates does what docs/operate/operations.md says, on hosts that run a cluster: m1, m2 and m3 have masters and workers.
 func (s *site) operates(t *testing.T) {
 	const site = "/etc/goosefs/goosefs-site.properties"
 	all := []string{"m1", "m2", "m3"}

@@ -18,7 +18,7 @@ import (
 // Two hosts take turns in a small tree, and keep some of its files open. Each call has the result that it has on a local disk.
 func TestNamesInTurns(t *testing.T) {
 	need.Long(t, "uses much processor time")
-	var alone sync.Mutex // the renames of other seeds could keep the kernel from moving an open directory: see docs/semantics.md
+	var alone sync.Mutex // the renames of other seeds could keep the kernel from moving an open directory: see docs/reference/guarantees.md
 	playSeeds(t, func(s *scene, random *rand.Rand) error {
 		alone.Lock()
 		defer alone.Unlock()

@@ -97,7 +97,7 @@ func (s *scene) begin(random *rand.Rand, name string, content []byte) error {
 }
 
 // Programs work side by side on two mounts, with descriptors, mappings and locks, while the store follows and the cache loses what the store
-// has. Each checks the promises of docs/semantics.md as it goes. In the end both mounts and the store have the same files.
+// has. Each checks the promises of docs/reference/guarantees.md as it goes. In the end both mounts and the store have the same files.
 func TestSharedMounts(t *testing.T) {
 	need.Long(t, "uses much processor time")
 	playSeeds(t, appendRecords, writeRanges, countInTurns, replaceWhileRead, changeNames, growFile, writeByTwoNames, rotateCheckpoints,

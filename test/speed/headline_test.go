@@ -102,7 +102,7 @@ func chart(headline table) string {
 
 // publishHeadline writes what is derived from the tables of the page: its headline, its chart, and the figures of the README.
 func publishHeadline(docs string) error {
-	path := filepath.Join(docs, "performance.md")
+	path := filepath.Join(docs, "internals", "performance.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -114,10 +114,10 @@ func publishHeadline(docs string) error {
 	return errors.Join(
 		publish(path, "headline", figures.String()),
 		publish(filepath.Join(docs, "..", "README.md"), "headline", figures.String()),
-		os.WriteFile(filepath.Join(docs, "performance.svg"), []byte(chart(figures)), 0o644))
+		os.WriteFile(filepath.Join(docs, "internals", "performance.svg"), []byte(chart(figures)), 0o644))
 }
 
-var update = flag.Bool("update", false, "derive the headline, the chart and the README's figures from the tables of docs/performance.md again")
+var update = flag.Bool("update", false, "derive the headline, the chart and the README's figures from the tables of docs/internals/performance.md again")
 
 // README, headline and chart must show the figures of the page's tables.
 func TestHeadlineIsCurrent(t *testing.T) {
@@ -125,40 +125,40 @@ func TestHeadlineIsCurrent(t *testing.T) {
 		must(t, publishHeadline("../../docs"))
 	}
 	const remedy = "run go test ./test/speed -run TestHeadlineIsCurrent -update"
-	figures, err := headline(readText(t, "../../docs/performance.md"))
+	figures, err := headline(readText(t, "../../docs/internals/performance.md"))
 	must(t, err)
-	for _, name := range []string{"README.md", "docs/performance.md"} {
+	for _, name := range []string{"README.md", "docs/internals/performance.md"} {
 		_, text, _, err := section(readText(t, "../../"+name), "headline")
 		must(t, err)
 		if text != figures.String() {
 			t.Errorf("%s has\n%sbut the tables say\n%s%s", name, text, figures, remedy)
 		}
 	}
-	if readText(t, "../../docs/performance.svg") != chart(figures) {
-		t.Errorf("docs/performance.svg shows other figures: %s", remedy)
+	if readText(t, "../../docs/internals/performance.svg") != chart(figures) {
+		t.Errorf("docs/internals/performance.svg shows other figures: %s", remedy)
 	}
 }
 
 // A part's new figure reaches the headline, the chart and the README, also if no peer was measured.
 func TestReportUpdatesHeadline(t *testing.T) {
 	root := t.TempDir()
-	must(t, os.Mkdir(root+"/docs", 0o755))
-	for _, name := range []string{"/README.md", "/docs/performance.md"} {
+	must(t, os.MkdirAll(root+"/docs/internals", 0o755))
+	for _, name := range []string{"/README.md", "/docs/internals/performance.md"} {
 		must(t, os.WriteFile(root+name, []byte(readText(t, "../.."+name)), 0o644))
 	}
 	settings{docs: root + "/docs"}.report(t, "training", captioned("one round", madeUpTraining(76.54, "goosefs")))
 
 	const row = "| 32 shards of 64 MiB, first read, seconds | 76.54 | – | – | – | – |\n"
-	for name, want := range map[string]string{"/README.md": row, "/docs/performance.md": row, "/docs/performance.svg": ">76.54<"} {
+	for name, want := range map[string]string{"/README.md": row, "/docs/internals/performance.md": row, "/docs/internals/performance.svg": ">76.54<"} {
 		if text := readText(t, root+name); !strings.Contains(text, want) {
 			t.Errorf("%s lacks %q:\n%s", name, want, text)
 		}
 	}
-	must(t, xml.Unmarshal([]byte(readText(t, root+"/docs/performance.svg")), new(struct{})))
+	must(t, xml.Unmarshal([]byte(readText(t, root+"/docs/internals/performance.svg")), new(struct{})))
 
-	page := readText(t, root+"/docs/performance.md")
+	page := readText(t, root+"/docs/internals/performance.md")
 	for _, half := range []table{nil, madeUpTraining(1, "JuiceFS")} {
-		if publishPart(root+"/docs", "training", half.String()) == nil || readText(t, root+"/docs/performance.md") != page {
+		if publishPart(root+"/docs", "training", half.String()) == nil || readText(t, root+"/docs/internals/performance.md") != page {
 			t.Errorf("the page took a table without goosefs's figure:\n%s", half)
 		}
 	}

@@ -48,7 +48,6 @@ func TestMapped(t *testing.T) {
 		columns += "--:|--:|"
 	}
 	b.WriteString("\n" + columns + "\n")
-	var reached []string
 	for _, p := range places {
 		url := near
 		if p.late > 0 {
@@ -71,20 +70,18 @@ func TestMapped(t *testing.T) {
 			}
 		}
 		fmt.Fprintf(&b, "| nginx%s | %.2f |", p.name, middle(took[0]))
-		var medians []string
-		for _, mapped := range took[1:] {
+		for i, mapped := range took[1:] {
 			parts := make([]float64, rounds)
 			for round := range parts {
 				parts[round] = mapped[round] / took[0][round]
 			}
 			fmt.Fprintf(&b, " %.2f | %.2f (%.2f – %.2f) |", middle(mapped), middle(parts), slices.Min(parts), slices.Max(parts))
-			medians = append(medians, fmt.Sprintf("%.2f", middle(parts)))
+			what := "a new file, mapped and read in pieces of " + whole(float64(mappings[i].tensor>>10)) + " KiB" + p.name
+			s.reached(t, what, fmt.Sprintf("%.2f", middle(parts)))
 		}
-		reached = append(reached, strings.Join(medians, " / ")+p.name)
 		b.WriteString("\n")
 	}
 	t.Log("\n" + b.String())
-	s.reached(t, "a new file that is mapped, time until all of it is read, times that of reading it in order", strings.Join(reached, "; "))
 }
 
 // readMapped maps a file, and looks at all of its pages, tensor by tensor. It prints the seconds that this takes. It is a process of its own: a page fault stops all of this

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// report prints the table of a part. In a full run it also puts the table between the markers of that name in docs/performance.md, and
+// report prints the table of a part. In a full run it also puts the table between the markers of that name in docs/internals/performance.md, and
 // updates what is derived from the page.
 func (s settings) report(t *testing.T, name, text string) {
 	t.Helper()
@@ -21,7 +21,7 @@ func (s settings) report(t *testing.T, name, text string) {
 
 // publishPart keeps the old table if the new one lacks a figure of the headline, as after a failure halfway.
 func publishPart(docs, name, text string) error {
-	path := filepath.Join(docs, "performance.md")
+	path := filepath.Join(docs, "internals", "performance.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s settings) reached(t *testing.T, what, measured string) {
 	t.Helper()
 	t.Logf("%s: %s", what, measured)
 	if s.docs != "" && s.only == "" {
-		must(t, publishRow(filepath.Join(s.docs, "performance.md"), what, measured, time.Now()))
+		must(t, publishRow(filepath.Join(s.docs, "internals", "performance.md"), what, measured, time.Now()))
 	}
 }
 
@@ -106,10 +106,10 @@ func TestPublishRow(t *testing.T) {
 
 // A full run must not find out at its end that it has no place for a table.
 func TestPageHasPlaceForEachPart(t *testing.T) {
-	page := readText(t, "../../docs/performance.md")
-	for _, name := range []string{"headline", "training", "cached", "first", "workday", "writes", "secured", "proxy", "spark", "failover"} {
+	page := readText(t, "../../docs/internals/performance.md")
+	for _, name := range []string{"headline", "training", "slower", "cached", "first", "workday", "writes", "secured", "proxy", "spark", "failover"} {
 		if _, _, _, err := section(page, name); err != nil {
-			t.Errorf("docs/performance.md: %v", err)
+			t.Errorf("docs/internals/performance.md: %v", err)
 		}
 	}
 	if _, _, _, err := section(page, "nothing"); err == nil {

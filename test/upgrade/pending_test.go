@@ -36,7 +36,7 @@ func TestUpgradeWithPendingWrites(t *testing.T) {
 		g := s3test.StartOn(t, s3, c.addresses["h1"]+":19000", "owner", "owners-secret")
 		gate, closed := gateTo(t, g.Endpoint)
 		c.launchAll(old)
-		c.elect(old, c.hosts[len(c.hosts)-1]) // so that the lead never passes between old masters, see docs/operations.md
+		c.elect(old, c.hosts[len(c.hosts)-1]) // so that the lead never passes between old masters, see docs/operate/upgrade.md
 		c.healthy()
 		stores := map[string]string{"folder": filepath.Join(c.dir, "ufs", "folder")}
 		must(t, os.Mkdir(stores["folder"], 0o755))

@@ -1,32 +1,3 @@
-// Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
-// their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
-//
-// # Keys and names
-//
-// An object's key is the mount's prefix and its name. A directory is a key that ends in a slash (a marker), or the common
-// beginning, up to a slash, of other keys. What a file system cannot show is left out of listings, with one line in the
-// log, and hides nothing beside it:
-//
-//   - an object "a" beside keys below "a/": the directory is shown, the object is not;
-//   - an empty element ("a//b"), "." and "..", control characters, bytes that are not UTF-8, elements above 255 bytes;
-//   - the content of a marker.
-//
-// An empty object "d_$folder$" is a marker, too: see folder_marker.go. scan.go says how listings come into order,
-// late.go how they are corrected where they lag.
-//
-// A directory that only other keys made would vanish with the last of them: removals and renames leave a marker then.
-// Links, modes and times are metadata of objects: marks.go says where they are looked for.
-//
-// # Versions
-//
-// A version is the ETag and the length, on versioned buckets also the version's id. Each range is asked for by If-Match
-// (and the id) and handed over only if the answer has the same ETag, the exact bounds and the exact length.
-//
-// # Writing
-//
-// Parts go up while a file is written, several at once, and become the object in one step at Commit. Nothing is visible
-// before. Rename copies within the store and then deletes. condition.go says how a [ufs.Changer] spares what other programs wrote.
-// splice.go says how an upload takes ranges of objects, describe.go what a copy and a new version keep of an object.
 package object
 
 import (

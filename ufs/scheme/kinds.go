@@ -145,5 +145,5 @@ func Help() string {
 		}
 		text.WriteString("\n")
 	}
-	return text.String() + "Other names of these options, and their defaults: docs/ufs.md"
+	return text.String() + "Other names of these options, and their defaults: docs/guides/sources.md"
 }

@@ -15,7 +15,7 @@ func TestPage(t *testing.T) {
 		if len(k.Options) == 0 {
 			continue
 		}
-		path, mark := "../../docs/ufs-"+k.Name+".md", "<!-- options: "+k.Name+" -->\n"
+		path, mark := "../../docs/reference/sources/"+k.Name+".md", "<!-- options: "+k.Name+" -->\n"
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

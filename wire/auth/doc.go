@@ -23,4 +23,10 @@
 // Official clients look for the leader and list the workers on channels that never authenticate, so masters answer these
 // calls to everybody. Workers take a WriteBlock whose session is lost (Options.Lost), because these clients do not
 // authenticate again for it. The journal's port has no SASL.
+//
+// # Decisions
+//
+//   - How is a caller identified? By the kernel on the same host, by a certificate, or else by the name that it gives (identify.go).
+//   - What does a visitor of the console see? The master makes each call with the visitor's rights. The console then removes the names that
+//     some calls tell every user (act_for.go, internal/console/names.go).
 package auth

@@ -11,4 +11,11 @@
 //   - paths.go, host.go: what frozen states, and folders of this host, add to that.
 //   - capabilities.go: what workers are told.
 //   - acl.go: access control lists, as POSIX evaluates them and as the wire encodes them.
+//
+// # Decisions
+//
+//   - Who checks a read? The leader checks the permissions when a client asks for the file's status, and signs a capability. The worker
+//     verifies that, or asks the leader. In a mount, the kernel checks each program against the modes (authorize.go,
+//     roles/worker/authorize.go).
+//   - Who checks the files of a job, a time to live or a tree? The leader, for each file, as the user who asked for it (uses.go, tree.go).
 package access

@@ -9,4 +9,10 @@
 //   - worker_commands.go: orders to workers, numbered, so that it is known when they are carried out
 //   - free_blocks.go: a call that frees files waits until no worker holds them
 //   - block_locations.go: who holds a block, and when it counts as lost
+//
+// # Decisions
+//
+//   - Which worker serves a read? One that holds the block, or else the owner of its stripe (1 GiB of a file) by consistent hashing,
+//     weighted by quota (registry.go, owners.go, sizes.go).
+//   - When is a worker lost? When its report stream ends, or after goosefs.master.worker.timeout without a report (registry.go).
 package workers

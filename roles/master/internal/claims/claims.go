@@ -5,6 +5,13 @@
 //
 // The claim of a tree also makes exclusive creates safe. Its holder releases it, or loses it after a silence of [Lifetime]. It is saved, so
 // the next leader makes others wait too. The claim of one directory is a short lease: see leases.go.
+//
+// # Decisions
+//
+//   - How does a mount know that a name is free? It asks the leader, unless it holds a lease on the directory's names: a short claim of
+//     depth one (leases.go, draft/create.go).
+//   - How does O_EXCL hold across hosts? The leader decides, unless a mount has claimed the new tree. Then that mount decides, and other
+//     clients wait until it has reported its files (claims.go, draft/claim.go).
 package claims
 
 import (

@@ -4,6 +4,9 @@
 // repeated or forged cannot make the namespace wrong.
 //
 // endpoint.go and queues.go receive notifications, parse.go finds their keys, and hints.go has their paths looked at.
+//
+// What does a bucket event do? Any master passes its key to the leader, which sends one HEAD and loads the answer like any lookup
+// (hints.go, roles/master/internal/metasync/sync_key.go).
 package events
 
 import (

@@ -1,5 +1,8 @@
 // Package forget bounds the namespace. Names that only mirror a source are a cache of it: they are forgotten when they have not been used
 // for long, or when there are too many, and are loaded again by their next user.
+//
+// Which names are forgotten? Idle ones that a new listing would restore. Calls hold the directories that they rely on
+// (roles/master/internal/forget, metastore/forget.go).
 package forget
 
 import (

@@ -4,6 +4,8 @@
 //	faults.go   words what is wrong, from what is known: pure functions
 //	sources.go  probes the sources
 //	proxies.go  takes the heartbeats of proxies
+//
+// Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics (faults.go).
 package health
 
 import (

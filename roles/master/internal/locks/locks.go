@@ -1,4 +1,7 @@
 // Package locks keeps the file locks of one leadership.
+//
+// Where are file locks kept? In the leader's memory. Mounts renew them every few seconds, and a new leader grants none until all could
+// (locks.go, fuse/file_locks.go).
 package locks
 
 import (

@@ -11,6 +11,9 @@
 //	recover_decision.go  whether a survivor may go on alone; epochs.go has what follows from that
 //
 // It knows nothing of the namespace, and changes no folder.
+//
+// How does a new master find its cluster? It asks the configured masters and joins their cluster. If a majority has none, the first by
+// address founds one (search.go).
 package membership
 
 import (

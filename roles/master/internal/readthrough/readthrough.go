@@ -2,6 +2,9 @@
 //
 // It answers a worker's ReadBlock call, so official clients can use it, too, and no credential leaves the servers. Nothing is cached.
 // All reads share one rate and a bounded amount of memory, because the master has to go on answering for the namespace.
+//
+// Who serves reads without a worker, or without a leader? The leader, from the source; a read-only mount, from what it knows
+// (readthrough.go, fuse/outage.go).
 package readthrough
 
 import (

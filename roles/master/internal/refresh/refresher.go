@@ -4,6 +4,9 @@
 // differs is loaded again in the ordinary way, which guards against concurrent writes and notifies the mounts.
 //
 // table.go records what is in use and how old it is, plan.go chooses the requests, and compare.go makes them.
+//
+// How are changes in the source found? The leader notes what is in use, and compares it in the background, by flat listings where they pay.
+// It loads only what differs (table.go, plan.go).
 package refresh
 
 import (

@@ -7,6 +7,24 @@
 //	demand.go     what other writers of a file must publish before a patch
 //	delete.go     who has a file open that is about to be removed; keep.go keeps its bytes
 //	delays.go     mounts that make others wait
+//
+// # Decisions
+//
+//   - What if a mount holds back a new file or a truncation? Before a change that it would collide with, the leader demands that the mount
+//     publish it. Mounts register before they write to a file, and only those are asked. If the mount is too late, its own change fails
+//     (demand.go, roles/master/patch_order.go, draft/yield.go, draft/overtaken.go).
+//
+// # Who waits for whom
+//
+// Mounts must acknowledge a change of
+//
+//   - a file: if they have looked up a name in its directory, have listed that, or have the file open.
+//   - a name: the same, and those that have listed the directory above, which shows its time.
+//   - a directory itself: the same, and those that have used anything below it.
+//
+// A mount stays interested in a directory until its process ends. One that has used more than 64 subdirectories of a directory is
+// interested in that whole tree, and likewise in larger trees beyond 2,048 directories. Its first use of a directory, and its first open of
+// an existing file for writing, each cost one round trip to the leader.
 package sessions
 
 import (

@@ -15,7 +15,7 @@ import (
 	"goosefs/wire"
 )
 
-// A stored list is JSON lines in gzip: a header, and then an item for each entry. docs/snapshots.md describes the fields.
+// A stored list is JSON lines in gzip: a header, and then an item for each entry. docs/guides/snapshots.md describes the fields.
 
 const listFormat = 1
 

@@ -11,6 +11,10 @@
 //     system fails every listing. So an incomplete snapshot shows no partial directory. The last command makes the mount read-only.
 //
 // Files with version ids share their records and cached bytes with other snapshots and with the live tree: see share.go.
+//
+// What is a snapshot? A read-only mount whose entries are all in the namespace, each with its version, and are never compared with a
+// source. Workers read its files from the mount of its tree. Files with version ids share their records, and the block ids of the live file
+// (snapshots.go, metastore/shared.go, metastore/subtree.go, ufs/object/find_versions.go).
 package snapshots
 
 import (

@@ -19,6 +19,13 @@
 //
 // While a master of an older version is in the cluster, the log is closed, and older.go and older_put.go make the same requests
 // directly.
+//
+// # Decisions
+//
+//   - What puts it into the bucket? The leader's write-back log. It waits 1 to 15 s for further changes, and then sends one PUT itself, on
+//     the condition that the bucket still has the version that it knows (schedule.go, put.go).
+//   - Which pending change runs next? Those with a waiting caller, then the oldest. Each source runs 64 small ones at once, and 4 large
+//     ones for each worker (schedule.go).
 package writeback
 
 import (

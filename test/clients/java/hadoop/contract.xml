@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the file system declares to Hadoop's contract tests. docs/hadoop.md says the same in words. -->
+<!-- What the file system declares to Hadoop's contract tests. docs/guides/clients.md says the same in words. -->
 <configuration>
   <property><name>fs.contract.test.root-tests-enabled</name><value>true</value></property>
   <property><name>fs.contract.test.random-seek-count</name><value>100</value></property>

@@ -38,10 +38,10 @@ type FS struct {
 
 	mount atomic.Pointer[MountSession] // see [FS.Introduce]; nil: it was not called
 
-	listings   atomic.Int64 // under way
-	watches    atomic.Int64 // the same
-	uses       uses         // see [FS.NoteUse]
-	localReads atomic.Int64 // bytes that are not reported yet
+	listings                atomic.Int64 // under way
+	watches                 atomic.Int64 // the same
+	uses                    uses         // see [FS.NoteUse]
+	localReads, passthrough atomic.Int64 // bytes that are not reported yet
 
 	ctx    context.Context // of what is done in the background
 	cancel context.CancelFunc

@@ -5,22 +5,24 @@ import (
 	"context"
 	"time"
 
+	"goosefs/internal/hits"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // Bytes that programs read from the disk of a worker on their own host pass no worker. The client counts them, and reports
 // to the masters what came since its last report, under the name and as often as official clients do.
 const (
-	localReadsMetric = "BytesReadLocal"
 	reportEvery      = 10 * time.Second
 	lastReportWithin = time.Second
 )
 
 // CountLocalRead counts bytes that were read through a descriptor of [File.Direct]. [File.ReadAt] counts its own.
 func (f *FS) CountLocalRead(bytes int64) { cmp.Or(f.parent, f).localReads.Add(bytes) }
+
+// CountPassthrough counts an estimate of what the kernel has read through such a descriptor.
+func (f *FS) CountPassthrough(bytes int64) { cmp.Or(f.parent, f).passthrough.Add(bytes) }
 
 // ReportLocalReads reports until ctx ends, and then a last time.
 func (f *FS) ReportLocalReads(ctx context.Context) {
@@ -40,21 +42,20 @@ func (f *FS) ReportLocalReads(ctx context.Context) {
 }
 
 func (f *FS) reportLocalReads(ctx context.Context) {
-	bytes := f.localReads.Swap(0)
-	if bytes == 0 {
+	bytes, passed := f.localReads.Swap(0), f.passthrough.Swap(0)
+	if bytes+passed == 0 {
 		return
 	}
-	source := proto.String(f.cfg.Host)
+	counter := func(name string, n int64) *pb.Metric {
+		return &pb.Metric{Instance: new("Client"), Source: &f.cfg.Host, Name: &name, Value: new(float64(n)), MetricType: pb.MetricType_COUNTER.Enum()}
+	}
 	request := &pb.MetricsHeartbeatPRequest{Options: &pb.MetricsHeartbeatPOptions{ClientMetrics: []*pb.ClientMetrics{{
-		Source: source,
-		Metrics: []*pb.Metric{{
-			Instance: proto.String("Client"), Source: source, Name: proto.String(localReadsMetric),
-			Value: proto.Float64(float64(bytes)), MetricType: pb.MetricType_COUNTER.Enum(),
-		}},
+		Source: &f.cfg.Host, Metrics: []*pb.Metric{counter(hits.LocalMetric, bytes+passed), counter(hits.PassthroughMetric, passed)},
 	}}}}
 	_, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("report metrics", "/")).MetricsHeartbeat(ctx, request)
 	if err != nil {
 		f.localReads.Add(bytes) // for the next report
+		f.passthrough.Add(passed)
 		f.cfg.Log.Debug("cannot report metrics", "err", err)
 	}
 }
@@ -62,7 +63,7 @@ func (f *FS) reportLocalReads(ctx context.Context) {
 // LocalReads is how many such bytes all clients have reported to the leading master since it started.
 func (f *FS) LocalReads(ctx context.Context) (int64, error) {
 	all, err := f.MasterMetrics(ctx)
-	return all["Client."+localReadsMetric], err
+	return all["Client."+hits.LocalMetric], err
 }
 
 // MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,

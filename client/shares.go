@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/hits"
 	"goosefs/wire/clusterpb"
 )
 
@@ -18,7 +19,7 @@ type ShareUsage struct {
 }
 
 // Hits is how many of the bytes that were read had been cached before.
-func (u ShareUsage) Hits() int64 { return max(0, u.Read-u.Fetched) }
+func (u ShareUsage) Hits() int64 { return hits.Counts{Read: u.Read, Misses: u.Fetched}.Hits() }
 
 func shareUsageOf(u *clusterpb.ShareUsage) ShareUsage {
 	s := u.GetShare()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"goosefs/internal/hits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -131,6 +132,8 @@ type Worker struct {
 	Written       int64         // bytes from clients
 	Failed, Reads int64         // reads and writes of blocks that failed; reads of blocks
 	ReadTime      time.Duration // that those reads took together
+	Traffic       hits.Counts   // without what clients read from its disks
+	Fetches       int64         // requests to sources in flight
 }
 
 // Avoided reports whether a worker that lives is asked only if no other one can serve.

@@ -20,7 +20,9 @@ func (m *view) countLocalRead(bytes int64) {
 // countPassthrough counts a file that the kernel read itself, when it is closed. Nobody tells how much of it was read: the
 // estimate is what the kernel's page cache holds of it, or did lately, which is all of a small file that was read once.
 func (h *handle) countPassthrough() {
-	h.n.m.countLocalRead(min(h.opened.Length, pagesHeld(h.direct, h.opened.Length)))
+	if counter, able := h.n.m.localReads.(interface{ CountPassthrough(bytes int64) }); able {
+		counter.CountPassthrough(min(h.opened.Length, pagesHeld(h.direct, h.opened.Length)))
+	}
 }
 
 // pagesHeld is how many bytes of a file are in the page cache or were evicted from it; otherwise if the kernel does not say.

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/activity"
 	"goosefs/latency"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -33,6 +34,7 @@ type Mounted struct {
 	writers     writerGroups
 	stats       counters
 	took        latency.ByName // answers to the kernel, by operation
+	activity    activity.Hub
 	passthrough passthrough
 	openEnded   bool // see [kept].noOpen
 	views       views

@@ -14,7 +14,7 @@ import (
 // end there.
 func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	s.m.stats.reads.Add(1)
-	n, ctx, off := node{s.m, in.NodeId}, request(cancel, &in.InHeader), int64(in.Offset)
+	n, ctx, off := node{s.m, in.NodeId}, s.m.activity.Reading(request(cancel, &in.InHeader), in.Unique), int64(in.Offset)
 	var changing *openNode
 	if s.m.changes != nil {
 		if changing = s.m.openNodes.find(n.id); changing != nil {

@@ -3,9 +3,12 @@ package fuse
 import (
 	"cmp"
 	"iter"
+	"path"
+	"strings"
 	"syscall"
 	"time"
 
+	"goosefs/internal/activity"
 	"goosefs/latency"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -18,23 +21,37 @@ import (
 type router struct {
 	gofuse.RawFileSystem // refuses what is not implemented
 	m                    *Mounted
-
-	lookup, getAttr, open, read, openDir, readDir, readLink, getXAttr, statFS *latency.Histogram
-	create, write, flush, fsync, setAttr, mkdir, rename, unlink, rmdir        *latency.Histogram
+	took                 map[string]*latency.Histogram // by operation
 }
 
 func newRouter(m *Mounted) *router {
-	took := &m.took
-	return &router{gofuse.NewDefaultRawFileSystem(), m, took.Of("lookup"), took.Of("getattr"), took.Of("open"), took.Of("read"), took.Of("opendir"),
-		took.Of("readdir"), took.Of("readlink"), took.Of("getxattr"), took.Of("statfs"),
-		took.Of("create"), took.Of("write"), took.Of("flush"), took.Of("fsync"), took.Of("setattr"),
-		took.Of("mkdir"), took.Of("rename"), took.Of("unlink"), took.Of("rmdir")}
+	r := &router{gofuse.NewDefaultRawFileSystem(), m, make(map[string]*latency.Histogram)}
+	for op := range strings.FieldsSeq("lookup getattr open read opendir readdir readlink getxattr statfs create write flush fsync setattr mkdir rename unlink rmdir") {
+		r.took[op] = m.took.Of(op)
+	}
+	return r
 }
 
 // Latencies yields how long the answers to the kernel took, by operation.
 func (m *Mounted) Latencies() iter.Seq2[string, latency.Distribution] { return m.took.All() }
 
-func since(began time.Time, h *latency.Histogram) { h.Observe(time.Since(began)) }
+// Activity returns where requests can be watched, and the mount's device number if it is known.
+func (m *Mounted) Activity() (hub *activity.Hub, device string) { return &m.activity, m.dev }
+
+// begin notes a request about a node, or about a name in it. It returns the arguments of end.
+func (r *router) begin(op string, in *gofuse.InHeader, name string) (*latency.Histogram, uint64, time.Time) {
+	if r.m.activity.Watched() {
+		at := path.Join(node{r.m.view(), in.NodeId}.hostPath(), name)
+		r.m.activity.Begin(in.Unique, activity.Event{Time: time.Now(), Op: op, PID: in.Pid, Path: activity.Text(at)})
+	}
+	return r.took[op], in.Unique, time.Now()
+}
+
+func (r *router) end(took *latency.Histogram, request uint64, began time.Time) {
+	if r.m.activity.End(request); took != nil {
+		took.Observe(time.Since(began))
+	}
+}
 
 const statusStale = gofuse.Status(syscall.ESTALE)
 
@@ -74,7 +91,7 @@ func (r *router) Forget(node, lookups uint64) { r.m.view().kernel.Forget(node, l
 func (r *router) ReleaseDir(in *gofuse.ReleaseIn) { r.m.view().kernel.ReleaseDir(in) }
 
 func (r *router) StatFs(cancel <-chan struct{}, header *gofuse.InHeader, out *gofuse.StatfsOut) gofuse.Status {
-	defer since(time.Now(), r.statFS)
+	defer r.end(r.begin("statfs", header, ""))
 	return r.m.view().kernel.StatFs(cancel, header, out)
 }
 
@@ -83,13 +100,14 @@ func (r *router) Tmpfile(cancel <-chan struct{}, in *gofuse.CreateIn, out *gofus
 }
 
 func (r *router) Link(cancel <-chan struct{}, in *gofuse.LinkIn, name string, out *gofuse.EntryOut) gofuse.Status {
+	defer r.end(r.begin("link", &in.InHeader, name))
 	return r.serve(in.Oldnodeid, func(s *fileSystem) gofuse.Status { return s.Link(cancel, in, name, out) })
 }
 
 // GetAttr gives the attributes of an ended history's file only to reads, which name their handle. fstat fails: the file that has its path
 // now may have the same inode number, and a follower such as tail -F would never open it.
 func (r *router) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
-	defer since(time.Now(), r.getAttr)
+	defer r.end(r.begin("getattr", &in.InHeader, ""))
 	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.GetAttr(cancel, in, out) })
 	if code != statusStale || in.Flags()&gofuse.FUSE_GETATTR_FH == 0 || r.m.view().serves(in.NodeId) {
 		return code
@@ -102,17 +120,21 @@ func (r *router) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofu
 }
 
 func (r *router) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
-	defer since(time.Now(), r.read)
+	defer r.end(r.begin("read", &in.InHeader, ""))
 	v := r.owner(in.NodeId)
 	if v == nil {
 		return nil, statusStale
 	}
-	return v.kernel.Read(cancel, in, buf)
+	result, code := v.kernel.Read(cancel, in, buf)
+	if code.Ok() {
+		r.m.activity.Transfer(in.Unique, in.Offset, result.Size())
+	}
+	return result, code
 }
 
 // Flush fails for every writer of an ended history, also without new bytes: those that it has published may be lost.
 func (r *router) Flush(cancel <-chan struct{}, in *gofuse.FlushIn) gofuse.Status {
-	defer since(time.Now(), r.flush)
+	defer r.end(r.begin("flush", &in.InHeader, ""))
 	code := r.serve(in.NodeId, func(s *fileSystem) gofuse.Status { return s.Flush(cancel, in) })
 	if code == statusStale && in.Fh&handleWritten == 0 {
 		return gofuse.OK

@@ -9,7 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/console"
+	"goosefs/roles/internal/console"
 	"goosefs/roles/master"
 	"goosefs/wire"
 )

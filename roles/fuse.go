@@ -157,6 +157,7 @@ func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg
 	ended := make(chan struct{})
 	serving, over := context.WithCancel(context.Background())
 	paceGC(serving, mountGCPercent(memory))
+	go serveActivity(serving, fs, m)
 	reported := make(chan struct{})
 	go func() {
 		defer close(reported)

@@ -14,6 +14,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/hits"
 	"goosefs/internal/ports"
 	"goosefs/roles/rolestest"
 )
@@ -125,7 +126,7 @@ func TestStatusOfABacklog(t *testing.T) {
 			t.Errorf("%s, want %q", text, says)
 		}
 	}
-	u := usageOfMount([]client.Worker{{Live: true, FromCache: 10, FromUFS: 10, Tiers: []client.Tier{{Quota: 9, Used: 4}}}}, 20)
+	u := usageOfMount([]client.Worker{{Live: true, Traffic: hits.Counts{Read: 20, Misses: 10}, Tiers: []client.Tier{{Quota: 9, Used: 4}}}}, hits.Counts{Read: 20})
 	if *u.HitRatio != 0.75 || u.Used != 4 || u.Size != 9 {
 		t.Errorf("%+v, hit ratio %v", u, *u.HitRatio)
 	}

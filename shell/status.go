@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/hits"
 )
 
 // statusWait is how long a mount may take to answer.
@@ -51,11 +52,14 @@ type mountStatus struct {
 }
 
 type mountUsage struct {
-	Used       int64    `json:"usedBytes"`
-	Size       int64    `json:"sizeBytes"`
-	FromCache  int64    `json:"readFromCacheBytes"`
-	FromSource int64    `json:"readFromSourceBytes"`
-	HitRatio   *float64 `json:"hitRatio"` // from 0 to 1; null: nothing has been read
+	Used        int64    `json:"usedBytes"`
+	Size        int64    `json:"sizeBytes"`
+	Read        int64    `json:"readBytes"`
+	Wasted      int64    `json:"wastedReadaheadBytes"`
+	Passthrough int64    `json:"passthroughBytesAtMost"`
+	FromCache   int64    `json:"readFromCacheBytes"`
+	FromSource  int64    `json:"readFromSourceBytes"`
+	HitRatio    *float64 `json:"hitRatio"` // from 0 to 1; null: nothing has been read
 }
 
 type mountWrites struct {
@@ -169,7 +173,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	if err != nil {
 		return err
 	}
-	st.Usage = usageOfMount(workers, metrics["Client.BytesReadLocal"])
+	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
 	st.addBacklog(m, pending)
 	health, _ := c.Health(ctx, false) // only for a hint
 	for _, f := range health.Faults {
@@ -180,18 +184,19 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	return nil
 }
 
-// usageOfMount sums up the cache. direct are the bytes that were read from its disk without the worker.
-func usageOfMount(workers []client.Worker, direct int64) *mountUsage {
-	u := &mountUsage{FromCache: direct}
+// usageOfMount sums up the cache. traffic is what was read from its disk without the worker.
+func usageOfMount(workers []client.Worker, traffic hits.Counts) *mountUsage {
+	u := new(mountUsage)
 	live, _ := byLife(workers)
 	for _, w := range live {
-		u.FromCache, u.FromSource = u.FromCache+w.FromCache, u.FromSource+w.FromUFS
+		traffic, u.FromSource = traffic.Plus(w.Traffic), u.FromSource+w.FromUFS
 		for _, t := range w.Tiers {
 			u.Used, u.Size = u.Used+t.Used, u.Size+t.Quota
 		}
 	}
-	if all := u.FromCache + u.FromSource; all > 0 {
-		u.HitRatio = new(float64(u.FromCache) / float64(all))
+	u.Read, u.FromCache, u.Wasted, u.Passthrough = traffic.Read, traffic.Hits(), traffic.Wasted, traffic.Passthrough
+	if ratio, ok := traffic.Ratio(); ok {
+		u.HitRatio = &ratio
 	}
 	return u
 }
@@ -252,6 +257,12 @@ func (s *session) printStatus(st mountStatus) error {
 			line("hit ratio", "nothing has been read")
 		} else {
 			line("hit ratio", "%.1f%% (%s from the cache, %s from the source)", 100**u.HitRatio, humanSize(u.FromCache), humanSize(u.FromSource))
+		}
+		if u.Wasted > 0 {
+			line("wasted", "%s of readahead was not read", humanSize(u.Wasted))
+		}
+		if u.Passthrough > 0 {
+			line("unseen", "up to %s more from the cache, which the kernel read by passthrough", humanSize(u.Passthrough))
 		}
 	}
 	if p := st.Pending; p != nil {

@@ -16,12 +16,13 @@ import (
 
 func topVerb() verb {
 	return verb{
-		name: "top", args: "[--once] [--interval <time>]",
-		summary: "show what workers serve and what sources are asked, again and again",
-		about: "Rates are of the time since the picture before; those of the first, and with --once, are means since each worker started. " +
+		name: "top", args: "[--once] [--interval <time>] [<mount point>]",
+		summary: "show what a mount waits for, or what workers serve and sources are asked",
+		about: "With a mount point it shows that mount each second, and names its bottleneck; only root and the user who runs the mount may. " +
+			"Of a cluster, rates are of the time since the picture before; those of the first, and with --once, are means since each worker started. " +
 			"Where no terminal reads it, there is one picture. " +
 			"The files are those that workers sent most of lately; what programs read directly from a worker's disk is not in it.",
-		examples: []string{"goosefs top", "goosefs top --once --json"},
+		examples: []string{"goosefs top /mnt/data", "goosefs top", "goosefs top --once --json"},
 		flags: func() []cli.Flag {
 			return []cli.Flag{
 				toggle("once", "print one picture, and end"),
@@ -29,6 +30,7 @@ func topVerb() verb {
 				jsonFlag(),
 			}
 		},
+		max: 1,
 		run: runTop,
 	}
 }
@@ -38,11 +40,17 @@ func runTop(ctx context.Context, s *session) error {
 	if every < 100*time.Millisecond {
 		return usagef("--interval: %s is less than 100ms", every)
 	}
+	live := s.toPerson && !s.flags.Bool("once") && !s.wantsJSON()
+	if s.flags.NArg() > 0 {
+		if !s.flags.IsSet("interval") {
+			every = time.Second
+		}
+		return s.topOfMount(ctx, every, live)
+	}
 	c, err := s.cluster()
 	if err != nil {
 		return err
 	}
-	live := s.toPerson && !s.flags.Bool("once") && !s.wantsJSON()
 	for last := (picture{}); ; {
 		now, err := takePicture(ctx, c)
 		switch {

@@ -6,7 +6,7 @@ import "github.com/urfave/cli/v2"
 func topCommands(e env) (list []*cli.Command) {
 	verbs := []verb{
 		bootstrapConfVerb(), validateConfVerb(), validateEnvVerb(), logLevelVerb(), collectInfoVerb(), collectLogsVerb(),
-		runTestsVerb("runTests"), runTestsVerb("runTest"), clearCacheVerb(), topVerb(), statusVerb(), consoleVerb(),
+		runTestsVerb("runTests"), runTestsVerb("runTest"), clearCacheVerb(), topVerb(), traceVerb(), statusVerb(), consoleVerb(),
 	}
 	for _, v := range append(verbs, legacyVerbs()...) {
 		list = append(list, v.command(e, "goosefs"))

@@ -16,6 +16,7 @@ type Mount struct {
 	Source string
 
 	ReadOnly bool
+	Owner    uint32 // of a FUSE mount
 }
 
 // Read returns the mounts that this process sees. Of several at one path the last is on top.
@@ -77,8 +78,12 @@ func parse(text string) ([]Mount, error) {
 		if dash+2 >= len(fields) {
 			return nil, fmt.Errorf("mountinfo: cannot read %q", line)
 		}
+		var owner uint32
+		_, user, _ := strings.Cut(fields[len(fields)-1], ",user_id=")
+		fmt.Sscanf(user, "%d", &owner)
 		all = append(all, entry{id: fields[0], parent: fields[1], Mount: Mount{
 			ReadOnly: strings.HasPrefix(fields[5], "ro"),
+			Owner:    owner,
 			Dev:      fields[2],
 			Point:    unescape(fields[4]),
 			Type:     fields[dash+1],

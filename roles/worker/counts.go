@@ -12,16 +12,18 @@ import (
 
 // counts are what a worker counts for its masters, since it started or since they were cleared.
 type counts struct {
-	cache          *blockcache.Cache
-	meters         *limit.Meters
-	fromCache      atomic.Int64 // bytes
-	fromUFS        atomic.Int64 // bytes
-	shortCircuits  atomic.Int64 // descriptors, ever
-	socketRequests atomic.Int64 // ever
-	written        atomic.Int64 // bytes of blocks
-	failed         atomic.Int64 // reads and writes
-	reads          atomic.Int64
-	readTime       atomic.Int64 // nanoseconds
+	cache                *blockcache.Cache
+	meters               *limit.Meters
+	fromCache            atomic.Int64 // bytes
+	fromUFS              atomic.Int64 // bytes
+	sent, loaded, wasted atomic.Int64 // bytes, see clusterpb.Counters
+	fetches              atomic.Int64 // in flight
+	shortCircuits        atomic.Int64 // descriptors, ever
+	socketRequests       atomic.Int64 // ever
+	written              atomic.Int64 // bytes of blocks
+	failed               atomic.Int64 // reads and writes
+	reads                atomic.Int64
+	readTime             atomic.Int64 // nanoseconds
 
 	mu struct {
 		sync.Mutex
@@ -32,12 +34,9 @@ type counts struct {
 func (c *counts) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fromCache.Store(0)
-	c.fromUFS.Store(0)
-	c.written.Store(0)
-	c.failed.Store(0)
-	c.reads.Store(0)
-	c.readTime.Store(0)
+	for _, count := range []*atomic.Int64{&c.fromCache, &c.fromUFS, &c.sent, &c.loaded, &c.wasted, &c.written, &c.failed, &c.reads, &c.readTime} {
+		count.Store(0)
+	}
 	c.meters.Clear()
 	stats := c.cache.Stats()
 	c.mu.evicted, c.mu.damaged = stats.EvictedBlocks, stats.Damaged
@@ -51,6 +50,7 @@ func (c *counts) report() *clusterpb.Counters {
 	return &clusterpb.Counters{
 		SinceMs: since.UnixMilli(), Requests: usage.Requests(requests),
 		BytesFromCache: c.fromCache.Load(), BytesFromUfs: c.fromUFS.Load(),
+		BytesSent: c.sent.Load(), BytesLoaded: c.loaded.Load(), BytesWasted: c.wasted.Load(), Fetches: c.fetches.Load(),
 		BytesWritten: c.written.Load(), StreamsFailed: c.failed.Load(), Reads: c.reads.Load(), ReadNanos: c.readTime.Load(),
 		BlocksEvicted: stats.EvictedBlocks - c.mu.evicted, ChunksDamaged: stats.Damaged - c.mu.damaged,
 	}

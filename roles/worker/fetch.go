@@ -114,6 +114,8 @@ func (f *fetcher) fetchOnce(ctx context.Context, src *source, fl *fill.Flight, s
 		return sourceLeftAlone(src, cause)
 	}
 	defer func() { src.breaker.Note(saysOfSource(ctx, err)) }()
+	f.counts.fetches.Add(1)
+	defer f.counts.fetches.Add(-1)
 	r, err := src.UFS().Open(ctx, src.GetName(), ufs.Version(src.GetVersion()), off, n)
 	if err != nil {
 		return err
@@ -128,7 +130,9 @@ func (f *fetcher) fetchOnce(ctx context.Context, src *source, fl *fill.Flight, s
 		if got > 0 && left == n {
 			src.breaker.Note(nil) // a long read keeps no other one waiting
 		}
-		f.counts.fromUFS.Add(int64(got))
+		if f.counts.fromUFS.Add(int64(got)); fl.Priority() == fill.Load {
+			f.counts.loaded.Add(int64(got))
+		}
 		switch left -= int64(got); {
 		case err == io.EOF && left > 0:
 			err = io.ErrUnexpectedEOF

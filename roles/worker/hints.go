@@ -26,7 +26,7 @@ func (s hintService) Hint(ctx context.Context, req *clusterpb.ReadHint) (*cluste
 	case len(req.GetRanges()) > wire.MaxHintRanges || req.GetPosition() < 0:
 		return nil, invalid(req.GetBlockId())
 	case req.GetKind() == clusterpb.ReadHint_CLOSED:
-		w.fills.Release(id)
+		w.counts.wasted.Add(w.fills.Release(id))
 		return &clusterpb.HintReply{}, nil
 	case req.GetKind() == clusterpb.ReadHint_COMPLETE:
 		return &clusterpb.HintReply{}, w.complete(ctx, id)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/extent"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -161,6 +162,7 @@ func (s *blockService) sendWritten(stream readStream, req *pb.ReadRequest) (sent
 			return sent, false, err
 		}
 		s.counts.fromCache.Add(int64(m))
+		s.counts.sent.Add(int64(m))
 		sent += int64(m)
 	}
 	return sent, true, nil
@@ -186,7 +188,7 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 		s.fills.readAhead(ctx, at.file, at.off+at.n, at.n)
 	}
 	var sent, next int64
-	var missed missed
+	var missed extent.Spans // not cached when the call came to them
 	for size := s.options.FillRange; at.n > 0; {
 		if sent >= next && at.Store && !s.fills.Refusing() {
 			n := demandRanges * size
@@ -197,7 +199,10 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 				n -= (at.off + n) % size
 			}
 			gaps := at.Cached.Missing(at.off, n)
-			if missed.note(gaps, at.off+n); len(gaps) > 0 {
+			for _, g := range gaps {
+				missed = missed.Add(g.Off, g.Off+g.Len)
+			}
+			if len(gaps) > 0 {
 				done, err := s.fills.Start(ctx, &at.File, at.off, n)
 				defer done()
 				if err != nil {
@@ -215,7 +220,10 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 			pool.Put(buf)
 			return at.explain(err)
 		}
-		s.counts.fromCache.Add(min(hits, missed.cached(at.off, int64(n))))
+		s.counts.fromCache.Add(min(hits, int64(n)-missed.Within(at.off, at.off+int64(n)).Bytes()))
+		if !wire.Relayed(ctx) { // a near copy counts where it is read
+			s.counts.sent.Add(int64(n))
+		}
 		*buf = (*buf)[:n]
 		if err := sendFrames(stream, mem.NewBuffer(buf, pool), req.GetChunkSize()); err != nil {
 			return err

@@ -124,7 +124,7 @@ func (r *tour) busy() {
 	r.c.run("fs", "checksum", "/data/train/*/*")
 	r.c.run("fs", "head", "-c", "5000000", "/data/model.bin", "-Dgoosefs.user.fill.enabled=false", "-Dgoosefs.user.streaming.readahead.bytes.max=0")
 	r.everyPage("busy", map[string][]string{
-		"overview": {"2 workers", "Bytes saved", "per GET"}, "workers": append(mounts, "worker-0:9203", "of 96 MB", "high 90%", "low 60%"),
+		"overview": {"2 workers", "worker-0:9203", "Bytes saved", "per GET"}, "workers": append(mounts, "worker-0:9203", "of 96 MB", "high 90%", "low 60%"),
 		"files": {"data"}, "sources": {r.site, "GET"}, "jobs": {"completed", "failed"}, "configuration": {"fs.s3a.secret.key", "******", "goosefs-site.properties"},
 	})
 	r.await(`text("#saved") != "0 B" && $(".chart rect.cache") && $(".chart .line")`)

@@ -2,8 +2,10 @@ package speed
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"sync"
@@ -210,7 +212,7 @@ func (p accessPattern) run(t *testing.T, local bool) {
 		b.gate.Lock()
 	}
 	b.gets.Store(0)
-	b.asked.Store(0)
+	hot := b.asked.Swap(0)
 	var readers sync.WaitGroup
 	for reader := range p.readers {
 		readers.Go(func() {
@@ -231,6 +233,16 @@ func (p accessPattern) run(t *testing.T, local bool) {
 		b.gate.Unlock()
 	}
 	readers.Wait()
+	var status struct {
+		Cache struct{ ReadFromSourceBytes int64 }
+	}
+	if !wait.For(wait.Limit, func() bool {
+		time.Sleep(200 * time.Millisecond) // the worker reports once a second
+		must(t, json.Unmarshal(command(t, program.Path(t, ""), "status", "--json", dir), &status))
+		return math.Abs(float64(status.Cache.ReadFromSourceBytes-hot)/float64(b.asked.Load())-1) <= 0.02
+	}) {
+		t.Errorf("status reports %d bytes from the source, which has sent %d", status.Cache.ReadFromSourceBytes-hot, b.asked.Load())
+	}
 	command(t, program.Path(t, ""), "umount", dir)
 	t.Logf("%.1f MiB of %d in %d requests of %d", float64(b.asked.Load())/miB, p.bytes/miB, b.gets.Load(), p.requests)
 	if b.asked.Load() > p.bytes || b.gets.Load() > p.requests {

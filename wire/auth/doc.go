@@ -28,5 +28,5 @@
 //
 //   - How is a caller identified? By the kernel on the same host, by a certificate, or else by the name that it gives (identify.go).
 //   - What does a visitor of the console see? The master makes each call with the visitor's rights. The console then removes the names that
-//     some calls tell every user (act_for.go, internal/console/names.go).
+//     some calls tell every user (act_for.go, roles/internal/console/names.go).
 package auth

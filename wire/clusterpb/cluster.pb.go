@@ -1592,6 +1592,10 @@ type Counters struct {
 	StreamsFailed  int64                  `protobuf:"varint,91,opt,name=streams_failed,json=streamsFailed,proto3" json:"streams_failed,omitempty"` // reads and writes of blocks that ended with an error
 	Reads          int64                  `protobuf:"varint,92,opt,name=reads,proto3" json:"reads,omitempty"`                                      // of blocks
 	ReadNanos      int64                  `protobuf:"varint,93,opt,name=read_nanos,json=readNanos,proto3" json:"read_nanos,omitempty"`             // that they took together
+	BytesSent      int64                  `protobuf:"varint,100,opt,name=bytes_sent,json=bytesSent,proto3" json:"bytes_sent,omitempty"`            // to clients, hits and misses
+	BytesLoaded    int64                  `protobuf:"varint,101,opt,name=bytes_loaded,json=bytesLoaded,proto3" json:"bytes_loaded,omitempty"`      // the part of bytes_from_ufs that load jobs fetched
+	BytesWasted    int64                  `protobuf:"varint,102,opt,name=bytes_wasted,json=bytesWasted,proto3" json:"bytes_wasted,omitempty"`      // of readahead, which its reader left
+	Fetches        int64                  `protobuf:"varint,103,opt,name=fetches,proto3" json:"fetches,omitempty"`                                 // requests to sources in flight
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1699,6 +1703,34 @@ func (x *Counters) GetReads() int64 {
 func (x *Counters) GetReadNanos() int64 {
 	if x != nil {
 		return x.ReadNanos
+	}
+	return 0
+}
+
+func (x *Counters) GetBytesSent() int64 {
+	if x != nil {
+		return x.BytesSent
+	}
+	return 0
+}
+
+func (x *Counters) GetBytesLoaded() int64 {
+	if x != nil {
+		return x.BytesLoaded
+	}
+	return 0
+}
+
+func (x *Counters) GetBytesWasted() int64 {
+	if x != nil {
+		return x.BytesWasted
+	}
+	return 0
+}
+
+func (x *Counters) GetFetches() int64 {
+	if x != nil {
+		return x.Fetches
 	}
 	return 0
 }
@@ -6935,7 +6967,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +
 	"\x04kept\x18\x03 \x01(\bR\x04kept\x12\x12\n" +
 	"\x04near\x18\x04 \x01(\bR\x04near\x12\x12\n" +
-	"\x04tier\x18P \x01(\x05R\x04tier\"\xbc\x03\n" +
+	"\x04tier\x18P \x01(\x05R\x04tier\"\xbb\x04\n" +
 	"\bCounters\x12(\n" +
 	"\x10bytes_from_cache\x18\x01 \x01(\x03R\x0ebytesFromCache\x12$\n" +
 	"\x0ebytes_from_ufs\x18\x02 \x01(\x03R\fbytesFromUfs\x12%\n" +
@@ -6948,7 +6980,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x0estreams_failed\x18[ \x01(\x03R\rstreamsFailed\x12\x14\n" +
 	"\x05reads\x18\\ \x01(\x03R\x05reads\x12\x1d\n" +
 	"\n" +
-	"read_nanos\x18] \x01(\x03R\treadNanos\"z\n" +
+	"read_nanos\x18] \x01(\x03R\treadNanos\x12\x1d\n" +
+	"\n" +
+	"bytes_sent\x18d \x01(\x03R\tbytesSent\x12!\n" +
+	"\fbytes_loaded\x18e \x01(\x03R\vbytesLoaded\x12!\n" +
+	"\fbytes_wasted\x18f \x01(\x03R\vbytesWasted\x12\x18\n" +
+	"\afetches\x18g \x01(\x03R\afetches\"z\n" +
 	"\n" +
 	"CacheShare\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +

@@ -11,6 +11,8 @@ import (
 	"io/fs"
 	"sync"
 	"sync/atomic"
+
+	"goosefs/internal/activity"
 )
 
 // Source is the workers of one file.
@@ -174,6 +176,7 @@ func (r *Reader) readSome(ctx context.Context, p []byte, off int64, next plan) (
 			return n, nil
 		}
 	}
+	activity.Streamed(ctx, r.local.Load())
 	if next.buffer > 0 && !(next.hinted && r.local.Load()) {
 		if r.extend(off, end, next.buffer); pg == nil {
 			pg, gap = r.hold(off)

@@ -277,3 +277,6 @@ func (fl *Flight) notifyLocked() {
 		fl.changed = nil
 	}
 }
+
+// Priority returns the priority with which the flight was started.
+func (fl *Flight) Priority() Priority { return fl.priority }

@@ -1,4 +1,5 @@
-package marker_test
+// Package leaks_test looks for secrets in everything that a cluster stores, logs and shows.
+package leaks_test
 
 import (
 	"context"
@@ -23,8 +24,8 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/conf"
-	"goosefs/internal/console"
 	"goosefs/internal/pki"
+	"goosefs/roles/internal/console"
 	"goosefs/roles/master"
 	"goosefs/roles/master/journaldump"
 	"goosefs/roles/web"

@@ -21,6 +21,7 @@ type overview struct {
 
 	// These need a leader.
 	Workers     workerSum
+	Fleet       []fleetRow
 	Files, Dirs int64
 	Pending     *client.MountBacklog // nil: not known
 	Risk        *risk                // nil: not known
@@ -42,7 +43,7 @@ func (c *Console) overview(ctx context.Context, v *visit) (any, error) {
 	if err != nil {
 		return o, err
 	}
-	o.Workers = sumOf(workers)
+	o.Workers, o.Fleet = sumOf(workers), fleetOf(workers)
 	health, err := v.fs.Health(ctx, false)
 	if err == nil { // an older leader cannot tell
 		o.Risk = &risk{Stranded: health.FilesAtRisk}
@@ -79,4 +80,29 @@ func byClientAddress(findings []shell.Finding, masters []client.Master) []shell.
 		}
 	}
 	return findings
+}
+
+// fleetRow is a worker on the overview.
+type fleetRow struct {
+	ID             int64
+	Address, State string
+	workerSum
+}
+
+// fleetOf lists the first few workers, beginning with those that do not serve.
+func fleetOf(workers []client.Worker) []fleetRow {
+	const most = 8
+	var faulty, live []fleetRow
+	for _, w := range workers {
+		row := func(state string) fleetRow { return fleetRow{w.ID, addressOf(w), state, sumOf([]client.Worker{w})} }
+		switch {
+		case !w.Live:
+			faulty = append(faulty, row("lost"))
+		case w.Avoided():
+			faulty = append(faulty, row("avoided"))
+		default:
+			live = append(live, row("live"))
+		}
+	}
+	return append(faulty, live...)[:min(most, len(workers))]
 }

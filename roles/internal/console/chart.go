@@ -52,7 +52,7 @@ func chartOf(samples []sample, now time.Time) chart {
 	}
 	for i := range c.Columns {
 		col := &c.Columns[i]
-		col.CacheHeight, col.SourceHeight, col.RatioHeight = share(col.Rate.Cache, c.Top), share(col.Rate.Source, c.Top), share(col.Rate.Cache, col.Rate.Total())
+		col.CacheHeight, col.SourceHeight, col.RatioHeight = share(col.Rate.Cache, c.Top), share(col.Rate.Source, c.Top), share(col.Rate.Cache, col.Rate.Wanted())
 		col.CacheY, col.RatioY = 100-col.CacheHeight, 100-col.RatioHeight
 		col.SourceY = col.CacheY - col.SourceHeight
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/hits"
 )
 
 const (
@@ -23,13 +24,15 @@ type history struct {
 
 // traffic is what the cluster has done in some time.
 type traffic struct {
-	Cache   int64 // bytes that readers got from the cache
+	Cache   int64 // hits; in a reading, all bytes that were read
 	Source  int64 // bytes that workers fetched from sources
 	Written int64 // bytes that clients wrote to workers
 
 	Changes           int64 // of the namespace
 	Failed            int64 // reads and writes of workers
 	Reads, ReadMicros int64 // of workers, and the time that they took together
+
+	Loaded, Passthrough int64 // the part of Source that is no miss; bytes that the kernel has read itself, at most
 }
 
 // combine applies f to each count of two.
@@ -37,6 +40,7 @@ func (t traffic) combine(o traffic, f func(a, b int64) int64) traffic {
 	return traffic{
 		f(t.Cache, o.Cache), f(t.Source, o.Source), f(t.Written, o.Written),
 		f(t.Changes, o.Changes), f(t.Failed, o.Failed), f(t.Reads, o.Reads), f(t.ReadMicros, o.ReadMicros),
+		f(t.Loaded, o.Loaded), f(t.Passthrough, o.Passthrough),
 	}
 }
 
@@ -46,6 +50,9 @@ func (t traffic) plus(o traffic) traffic {
 
 // Total is the sum of the bytes that were read.
 func (t traffic) Total() int64 { return t.Cache + t.Source }
+
+// Wanted is the sum of hits and misses.
+func (t traffic) Wanted() int64 { return t.Total() - t.Loaded }
 
 // sample is the traffic between two readings.
 type sample struct {
@@ -68,9 +75,12 @@ type counter struct {
 func (h *history) record(ctx context.Context, f *client.FS) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
+	var ledger hits.Ledger
 	for last := (reading{at: time.Now()}); ; {
 		if now, err := read(ctx, f); err == nil {
-			h.add(between(last, now))
+			s := between(last, now)
+			s.Cache = ledger.Hits(s.Cache, s.Source-s.Loaded)
+			h.add(s)
 			last = now
 		}
 		select {
@@ -94,13 +104,15 @@ func read(ctx context.Context, f *client.FS) (r reading, err error) {
 		return r, err
 	}
 	health, _ := f.Health(ctx, false) // an older leader counts no changes
-	local, err := f.LocalReads(ctx)
+	metrics, err := f.MasterMetrics(ctx)
+	local := hits.OfClients(metrics)
 	r = reading{time.Now(), map[string]counter{
-		fmt.Sprint(state.AnsweredBy, " ", state.Started.UnixMilli()): {state.Now.Sub(state.Started), traffic{Cache: local, Changes: health.Changes}},
+		fmt.Sprint(state.AnsweredBy, " ", state.Started.UnixMilli()): {state.Now.Sub(state.Started), traffic{Cache: local.Read, Passthrough: local.Passthrough, Changes: health.Changes}},
 	}}
 	for _, w := range workers {
 		r.counters[fmt.Sprint(w.ID, " ", w.Since.UnixMilli())] = counter{state.Now.Sub(w.Since), traffic{
-			Cache: w.FromCache, Source: w.FromUFS, Written: w.Written, Failed: w.Failed, Reads: w.Reads, ReadMicros: w.ReadTime.Microseconds(),
+			Cache: w.Traffic.Read, Source: w.FromUFS, Loaded: w.FromUFS - w.Traffic.Misses,
+			Written: w.Written, Failed: w.Failed, Reads: w.Reads, ReadMicros: w.ReadTime.Microseconds(),
 		}}
 	}
 	return r, err

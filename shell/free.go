@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"cmp"
 	"context"
 	"syscall"
 
@@ -26,7 +27,7 @@ func freeVerb() verb {
 			}
 			return s.each(ctx, 0, func(path string) error {
 				if path == "/" && !s.flags.Bool("f") {
-					return faultf("free", path, syscall.EPERM, "Nothing was freed. To free everything in the cache: free -f /")
+					return faultf("free", path, syscall.EPERM, "Nothing was freed. To free everything in the cache: free -f %s", shellWord(cmp.Or(s.mount.Point, "/")))
 				}
 				if !s.flags.Bool("f") {
 					settings, err := s.settings(ctx, c)

@@ -69,6 +69,9 @@ func pathArguments(command string, args []string) []string {
 func (s *session) redirect(ctx context.Context, command string) error {
 	args := slices.Clone(s.flags.Args().Slice())
 	paths := pathArguments(command, args)
+	if command == "distributedLoad" && s.flags.Bool("index") { // the arguments are lists
+		paths = []string{s.flags.String("root")}
+	}
 	if len(paths) == 0 || s.env.mounts.Locate == nil || strings.Contains(paths[0], "://") || paths[0] == "" {
 		return nil
 	}
@@ -88,7 +91,7 @@ func (s *session) redirect(ctx context.Context, command string) error {
 			return err
 		}
 	}
-	if target := map[string]string{"decompress": "C", "restore": "to"}[command]; target != "" && s.flags.IsSet(target) {
+	if target := map[string]string{"decompress": "C", "restore": "to", "distributedLoad": "root"}[command]; target != "" && s.flags.IsSet(target) {
 		into, err := s.pathWithin(m, s.flags.String(target))
 		if err == nil {
 			err = s.flags.Set(target, into)

@@ -127,7 +127,12 @@ func (s *session) readLists(ctx context.Context, o client.StatOptions) (paths []
 			return nil, err
 		}
 		listed, err := pathlist.Parser{
-			Resolve: func(entry string) (string, error) { return listedPath(entry, root, mounts) },
+			Resolve: func(entry string) (string, error) {
+				if inner, ok := strings.CutPrefix(entry, s.mount.Point+"/"); ok {
+					entry = "/" + inner
+				}
+				return listedPath(entry, root, mounts)
+			},
 			Exists: func(path string) bool {
 				_, err := c.Stat(ctx, path, o)
 				return err == nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"syscall"
+	"time"
 )
 
 func masterInfoVerb() verb {
@@ -18,6 +19,10 @@ func masterInfoVerb() verb {
 				return err
 			}
 			state, err := c.Cluster(ctx)
+			for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < s.env.leaderWithin && s.namesCluster(); { // they may be starting
+				time.Sleep(s.env.leaderWithin / 20)
+				state, err = c.Cluster(ctx)
+			}
 			if err != nil {
 				s.report(faultf("masterInfo", "/", syscall.EHOSTUNREACH, "Failed to find all master addresses"))
 				return err

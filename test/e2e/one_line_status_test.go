@@ -30,3 +30,14 @@ func TestOneLineStatus(t *testing.T) {
 	wait.Until(t, "the mount is dead", func() bool { return syscall.Statfs(o.path("a"), new(syscall.Statfs_t)) == syscall.ENOTCONN })
 	o.expect(o.command("status", "--json", "a"), 1, `"state":"dead"`)
 }
+
+func TestOneLineLoadsAList(t *testing.T) {
+	t.Parallel()
+	o := newOneLine(t)
+	o.put("second", []byte("listed"))
+	o.put("third", []byte("not listed"))
+	o.expect(o.mounting("a"), 0, "is mounted")
+	must(t, os.WriteFile(o.path("list"), []byte("file\n"+o.path("a", "second")+"\n"), 0o644))
+	o.expect(o.command("fs", "distributedLoad", "--index", "--root", "a", "list"), 0, "2 files, 9B loaded")
+	o.expect(o.command("fs", "free", "a"), 255, "free -f "+o.path("a"))
+}

@@ -123,13 +123,8 @@ func (x *File) nameFile(op string, answer error) error {
 
 // final says of a worker's answer that no other worker can know better: it is about the source, or about the question.
 func final(err error) bool {
-	var errno syscall.Errno
-	errors.As(err, &errno)
-	switch errno {
-	case syscall.ESTALE, syscall.ENOENT, syscall.EACCES, syscall.EINVAL, syscall.ERANGE, syscall.EIO:
-		return true
-	}
-	return false
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return slices.Contains([]syscall.Errno{syscall.ESTALE, syscall.ENOENT, syscall.EACCES, syscall.EINVAL, syscall.ERANGE, syscall.EIO}, errno)
 }
 
 func noWorkerText(op, path string, last error) string {

@@ -33,11 +33,9 @@ type useTarget struct {
 func (u *uses) add(to useTarget, file int64) (first bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if first = u.files == nil; first {
-		u.files = make(map[useTarget]map[int64]bool)
-	}
+	first = u.files == nil
 	if u.files[to] == nil {
-		u.files[to] = make(map[int64]bool)
+		setKey(&u.files, to, make(map[int64]bool))
 	}
 	if len(u.files[to]) < wire.MaxUses {
 		u.files[to][file] = true

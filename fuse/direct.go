@@ -235,7 +235,9 @@ func (h *handle) readDirect(want []byte, off int64) (gofuse.ReadResult, syscall.
 		return nil, h.n.m.failed("read", h.n.path(), err)
 	}
 	h.n.m.stats.bytes.Add(int64(n))
-	h.n.m.countLocalRead(int64(n))
+	if h.n.m.localReads != nil {
+		h.n.m.localReads.CountLocalRead(int64(n))
+	}
 	return gofuse.ReadResultData(want), 0
 }
 
@@ -281,8 +283,7 @@ func (n node) readMode(ctx context.Context, info client.Info) string {
 
 // bare is a reason without the path, which is known.
 func bare(err error) string {
-	var at *fs.PathError
-	if errors.As(err, &at) {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
 		err = at.Err
 	}
 	return err.Error()

@@ -11,27 +11,16 @@ import (
 // localReadCounter is the ability of a [Tree] to count bytes that were read from the disk of a worker on this host.
 type localReadCounter interface{ CountLocalRead(bytes int64) }
 
-func (m *view) countLocalRead(bytes int64) {
-	if m.localReads != nil {
-		m.localReads.CountLocalRead(bytes)
-	}
-}
-
 // countPassthrough counts a file that the kernel read itself, when it is closed. Nobody tells how much of it was read: the
 // estimate is what the kernel's page cache holds of it, or did lately, which is all of a small file that was read once.
 func (h *handle) countPassthrough() {
 	if counter, able := h.n.m.localReads.(interface{ CountPassthrough(bytes int64) }); able {
-		counter.CountPassthrough(min(h.opened.Length, pagesHeld(h.direct, h.opened.Length)))
+		bytes, stat := h.opened.Length, unix.Cachestat_t{}
+		if unix.Cachestat(uint(h.direct.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
+			bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))
+		}
+		counter.CountPassthrough(bytes)
 	}
-}
-
-// pagesHeld is how many bytes of a file are in the page cache or were evicted from it; otherwise if the kernel does not say.
-func pagesHeld(f *os.File, otherwise int64) int64 {
-	var stat unix.Cachestat_t
-	if err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &stat, 0); err != nil {
-		return otherwise
-	}
-	return int64(stat.Cache+stat.Evicted) * int64(os.Getpagesize())
 }
 
 // useNoter is the ability of a [Tree] to tell workers of reads that they did not see.

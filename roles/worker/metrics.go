@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"goosefs/roles/metrics"
@@ -72,7 +71,7 @@ func (w *Worker) registrations() (n int) {
 
 // Ready says why this worker does not do its job: no master knows what it holds, or its disks are out of service.
 func (w *Worker) Ready(context.Context) error {
-	if slices.ContainsFunc(w.reports.masters(), (*masterAcks).isConnected) {
+	if w.registrations() > 0 {
 		return w.checkDisks()
 	}
 	return fmt.Errorf("this worker is not registered: none of the masters %s has taken in its report", strings.Join(w.options.Masters, ", "))

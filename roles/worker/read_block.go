@@ -110,8 +110,7 @@ func (s *blockService) serve(ctx context.Context, stream readStream, req *pb.Rea
 		return err
 	}
 	at, err := s.span(ctx, req.GetBlockId(), off+sent, n-sent, !req.GetOpenUfsBlockOptions().GetNoCache())
-	var missing *missingBlock
-	if errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*missingBlock](err); ok {
 		return s.relay(stream, req, missing, sent)
 	}
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"goosefs/fuse"
 	"goosefs/wire"
@@ -37,8 +36,6 @@ type Driver struct {
 	Options
 	log    *slog.Logger
 	mounts *mounts
-
-	showing sync.Map // the targets at which volumes are being mounted
 }
 
 // Socket is where servers of mounts find the driver, below the folder for mounts. No namespace has such a name.

@@ -30,6 +30,8 @@ type mounts struct {
 	mu      sync.Mutex // guards what mounts have, too
 	all     map[string]*mount
 	changed chan struct{} // closed when a mount gets or loses a server that answers
+
+	showing sync.Map // the targets at which volumes are being mounted
 }
 
 type mount struct {

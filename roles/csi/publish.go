@@ -93,10 +93,10 @@ func (d *Driver) show(point string, v volume, target string) error {
 	if v.readOnly {
 		bind = source.bindReadOnly
 	}
-	if _, busy := d.showing.LoadOrStore(target, true); busy {
+	if _, busy := d.mounts.showing.LoadOrStore(target, true); busy {
 		return errors.New("an earlier request for the volume is still under way")
 	}
-	defer d.showing.Delete(target)
+	defer d.mounts.showing.Delete(target)
 	if done, err := ready(point, target); done || err != nil {
 		return err
 	}

@@ -59,3 +59,13 @@ func (s *writebackService) DiscardMount(ctx context.Context, req *clusterpb.Disc
 	}
 	return s.core.Unmount(ctx, metastore.RemoveMount{Header: s.core.Header(), Path: req.GetPath()}, true)
 }
+
+// Backlog is what the under file systems have yet to follow, by mount. It is empty on a master that does not lead.
+func (m *Master) Backlog(ctx context.Context) (mounts []*clusterpb.MountBacklog) {
+	_ = m.core.WithLog(func(l *writeback.Log) error { // only the leader knows
+		report, err := l.Backlog(ctx, &clusterpb.BacklogRequest{Path: "/"})
+		mounts = report.GetMounts()
+		return err
+	})
+	return mounts
+}

@@ -107,16 +107,6 @@ func (co *Core) WaitsForStore(ctx context.Context, p string) bool {
 	return co.WriteType(ctx, path.Dir(path.Clean(p)), pb.WritePType_CACHE_THROUGH) != pb.WritePType_ASYNC_THROUGH
 }
 
-// Backlog is what the under file systems have yet to follow, by mount. It is empty on a master that does not lead.
-func (co *Core) Backlog(ctx context.Context) (mounts []*clusterpb.MountBacklog) {
-	_ = co.WithLog(func(l *writeback.Log) error { // only the leader knows
-		report, err := l.Backlog(ctx, &clusterpb.BacklogRequest{Path: "/"})
-		mounts = report.GetMounts()
-		return err
-	})
-	return mounts
-}
-
 // UseSource calls do with the source of a mount, without a time limit.
 func (co *Core) UseSource(mount metastore.Mount, do func(ufs.UFS) error) error {
 	src, err := co.Sources.Get(mount)

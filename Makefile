@@ -132,10 +132,10 @@ unit:
 # without those that have one goroutine, and chosen tests of masters and mounts. make race RACE=./... runs all short tests of some packages.
 RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./client/internal/... ./roles/worker/internal/... ./roles/proxy ./metastore \
 	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
-	./ufs/internal/keys ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
+	./ufs/internal/keys ./internal/activity ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
 RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
 	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands \
-	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks
+	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks ANewDatasetThatFitsIsFetchedTwiceAtMost NightlySnapshots
 RACE_MASTER := ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
 	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
 	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \

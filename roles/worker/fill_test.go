@@ -42,8 +42,8 @@ func TestOneFlight(t *testing.T) {
 	if got := b.source.asked(); !slices.Equal(got, []string{"f 0+1048576"}) {
 		t.Errorf("the source was asked for %v", got)
 	}
-	if b.masters.mu.asked != 1 {
-		t.Errorf("the masters were asked %d times", b.masters.mu.asked)
+	if b.masters.calls() != 1 {
+		t.Errorf("the masters were asked %d times", b.masters.calls())
 	}
 	b.cached(1, mib)
 }

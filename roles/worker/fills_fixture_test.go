@@ -173,6 +173,12 @@ func (d *directory) change(id int64, how func(*clusterpb.FileSource)) {
 	d.mu.files[f.GetFileId()] = f
 }
 
+func (d *directory) calls() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.asked
+}
+
 func (d *directory) fail(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

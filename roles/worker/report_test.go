@@ -50,8 +50,8 @@ func TestReport(t *testing.T) {
 	}
 	s.masters[2].orders <- &clusterpb.WorkerOrders{SendAll: true}
 	s.masters[2].until("all again", func() bool { return s.masters[2].mu.resets == 2 && s.masters[2].mu.blocks[other] == mib })
-	asked := s.files.mu.asked
-	if _, _, err := read(t.Context(), c, request(block, 0, 1)); err != nil || s.files.mu.asked != asked+1 {
+	asked := s.files.calls()
+	if _, _, err := read(t.Context(), c, request(block, 0, 1)); err != nil || s.files.calls() != asked+1 {
 		t.Errorf("the freed file's source was not asked for anew, %v", err)
 	}
 

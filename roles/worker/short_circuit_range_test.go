@@ -116,7 +116,7 @@ func TestCachedOnly(t *testing.T) {
 		reply, _ := askThe(t, conn, &clusterpb.HandoutRequest{ClusterId: "one", FileId: file, Worker: "worker:9203", Offset: off, Length: 1, Ahead: mib, CachedOnly: true})
 		return reply
 	}
-	if reply := ask(0); !reply.GetPartial() || s.files.mu.asked > 0 {
+	if reply := ask(0); !reply.GetPartial() || s.files.calls() > 0 {
 		t.Errorf("a cold file: %v", reply)
 	}
 	askPart(t, conn, 0, file, 0, 1, 0)

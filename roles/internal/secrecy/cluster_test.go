@@ -1,5 +1,5 @@
-// Package leaks_test looks for secrets in everything that a cluster stores, logs and shows.
-package leaks_test
+// Package secrecy_test looks for secrets in everything that a cluster stores, logs and shows.
+package secrecy_test
 
 import (
 	"context"

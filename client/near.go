@@ -14,7 +14,7 @@ import (
 // A worker on this host keeps copies of what is read here from workers on other hosts, near copies. The client asks it for such
 // bytes, and it takes what it lacks from their owner. So the next reader finds them on the disk of this host.
 
-// nearWait is how long a near copy is waited for. Then the owner is asked, with hedges and all other workers behind it.
+// nearWait is how long a near copy is waited for, unless the hedge delay is longer. Then the owner is asked, with hedges and all other workers behind it.
 const nearWait = 3 * time.Second
 
 // localWorker is a worker on this host.
@@ -45,12 +45,12 @@ func (x *File) readsLocally() bool { return !x.checked && x.cached() && !x.fs.cf
 func (x workerSource) Stream(ctx context.Context, to reader.Sink, off int64) error {
 	f, block, end := x.fs, x.block(off), off+int64(to.Missing())
 	if local := x.localWorker(ctx, block); local.near {
-		near, cancel := context.WithTimeout(wire.Near(history.Pin(ctx, x.info.ClusterID)), nearWait)
+		wait, began := max(nearWait, f.cfg.HedgeAfter), time.Now()
+		near, cancel := context.WithTimeout(wire.Near(history.Pin(ctx, x.info.ClusterID)), wait)
 		defer cancel()
-		began := time.Now()
 		conn, err := f.workers.connTo(local.address)
 		if err == nil {
-			err = f.receive(near, conn, x.request(block.ID, off-block.Offset, end-off, true), to, nearWait)
+			err = f.receive(near, conn, x.request(block.ID, off-block.Offset, end-off, true), to, wait)
 		}
 		if f.workers.suspects.noteRead(block.Locations[0].address(), time.Since(began)); err == nil || ctx.Err() != nil {
 			return err

@@ -14,14 +14,13 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-const (
-	choiceFor  = time.Second     // how long an owner may take to name a peer
-	peerSilent = 3 * time.Second // how long a peer may be silent: the owner has the bytes, too
-)
+// peerWait is how long an owner may take to name a peer, and a peer may be silent. Giving up on busy workers sooner would put all load on
+// the owner. A reader waits only for [nearWait].
+const peerWait = 10 * time.Second
 
 // ChoosePeer asks the worker that owns a file where another one should copy n bytes of it: there, or from a peer that has them.
 func (f *FS) ChoosePeer(ctx context.Context, owner Location, req *clusterpb.PeerRequest) (from Location, n int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, choiceFor)
+	ctx, cancel := context.WithTimeout(ctx, peerWait)
 	defer cancel()
 	conn, err := f.workers.conn(owner)
 	if err != nil {
@@ -43,7 +42,7 @@ func (f *FS) ChoosePeer(ctx context.Context, owner Location, req *clusterpb.Peer
 func (f *FS) ReadHeld(ctx context.Context, from Location, req *pb.ReadRequest, take func(mem.Buffer) error) error {
 	conn, err := f.workers.conn(from)
 	if err == nil {
-		err = f.receive(wire.OnlyHeld(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take, buffers: f.workers.buffers}, peerSilent)
+		err = f.receive(wire.OnlyHeld(ctx), conn, req, &forwarder{left: int(req.GetLength()), next: take, buffers: f.workers.buffers}, peerWait)
 	}
 	return wire.FromStatus("read", fmt.Sprint("block ", req.GetBlockId()), err)
 }

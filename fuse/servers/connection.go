@@ -17,7 +17,12 @@ import (
 // AbortUnserved ends the connection of a FUSE mount if no process has it that could still answer. Programs get errors then, and the mount
 // stays. It does nothing where it cannot see all processes, as in a container.
 func AbortUnserved(m mountinfo.Mount) (aborted bool) {
-	return m.Dev != "" && seesAll() && !served(m) && Abort(m)
+	for range 2 { // one scan can miss a descriptor that a starting server moves to another number
+		if m.Dev == "" || !seesAll() || served(m) {
+			return false
+		}
+	}
+	return Abort(m)
 }
 
 // Abort ends the connection of a FUSE mount, whichever processes have it. Root may, and the user that mounted.

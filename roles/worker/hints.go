@@ -54,6 +54,9 @@ func (s hintService) Hint(ctx context.Context, req *clusterpb.ReadHint) (*cluste
 		}
 	}
 	reached, reserved, err := w.fills.Speculate(ctx, &x.File, hint)
+	if ctx.Err() != nil { // the reader's last hint may have overtaken this one
+		w.fills.Release(id)
+	}
 	return &clusterpb.HintReply{Reached: reached, Reserved: reserved}, err
 }
 

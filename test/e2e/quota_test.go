@@ -120,8 +120,8 @@ func (w watermarks) await(t testing.TB, tiers []string, before map[string]int64,
 		for _, dir := range tiers {
 			now[dir] = diskUse(t, dir)
 			if now[dir] > w.high || now[dir] < before[dir]-w.slack && now[dir] > w.low+w.slack {
-				return fmt.Sprintf("%s had %.3f MiB and has %.3f MiB; want at most %.3f MiB and, once freed, %.3f MiB",
-					filepath.Base(dir), mebi(before[dir]), mebi(now[dir]), mebi(w.high), mebi(w.low))
+				return fmt.Sprintf("%s had %.3f MiB and has %.3f MiB; want at most %.3f MiB and, once freed, %.3f MiB: %v",
+					filepath.Base(dir), mebi(before[dir]), mebi(now[dir]), mebi(w.high), mebi(w.low), allocatedBytes(t, dir))
 			}
 		}
 		return ""
@@ -177,14 +177,23 @@ func (w *useWatch) end() map[string]int64 {
 	return w.peaks
 }
 
-// diskUse is what du says of a folder: blocks that are allocated, not sizes.
-func diskUse(t testing.TB, dir string) int64 {
-	var total int64
+// diskUse is what du says of a folder. One walk could count both an evicted file and the one that took its room, so each file counts with
+// the less of two.
+func diskUse(t testing.TB, dir string) (total int64) {
+	first := allocatedBytes(t, dir)
+	for path, bytes := range allocatedBytes(t, dir) {
+		total += min(bytes, first[path])
+	}
+	return total
+}
+
+func allocatedBytes(t testing.TB, dir string) map[string]int64 {
+	byPath := map[string]int64{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
 			var info fs.FileInfo
 			if info, err = d.Info(); err == nil {
-				total += info.Sys().(*syscall.Stat_t).Blocks * 512
+				byPath[path] = info.Sys().(*syscall.Stat_t).Blocks * 512
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) {
@@ -195,7 +204,7 @@ func diskUse(t testing.TB, dir string) int64 {
 	if err != nil {
 		t.Errorf("du %s: %v", dir, err)
 	}
-	return total
+	return byPath
 }
 
 // checkCapacity looks at what the cluster itself says of its tiers.

@@ -37,12 +37,32 @@ func report(w io.Writer, stages []*stage, expected []expectation, o reportOption
 	if o.err != nil {
 		faults = append(faults, o.err.Error())
 	}
+	writeExcerpts(w, stages)
 	fmt.Fprintln(w)
 	for _, fault := range faults {
 		fmt.Fprintln(w, "FAIL:", fault)
 	}
 	writeCounts(w, stages, len(faults))
 	return len(faults) == 0
+}
+
+// writeExcerpts repeats how each failure begins. The logs of a cluster would otherwise push all causes out of the last screen.
+func writeExcerpts(w io.Writer, stages []*stage) {
+	const lines, screen = 6, 40
+	var failures []string
+	for _, s := range stages {
+		failures = append(failures, s.failures...)
+	}
+	if strings.Count(strings.Join(failures, ""), "\n") <= screen {
+		return
+	}
+	fmt.Fprintln(w, "\n== first lines of the failures")
+	for _, failure := range failures {
+		all := strings.Split(strings.TrimSpace(failure), "\n")
+		for _, line := range all[:min(lines, len(all))] {
+			fmt.Fprintf(w, "%.240s\n", line)
+		}
+	}
 }
 
 func writeStages(w io.Writer, stages []*stage) {

@@ -204,3 +204,11 @@ func TestAnExpectedSkipNeedsAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestLongFailuresEndWithTheirCauses(t *testing.T) {
+	s := newStage("long")
+	s.failures = []string{"--- FAIL: TestA\n    the cause\n" + strings.Repeat("    a line of a log\n", 500)}
+	var out strings.Builder
+	report(&out, []*stage{s}, nil, reportOptions{})
+	want(t, out.String()[out.Len()-500:], "the cause")
+}

@@ -128,7 +128,7 @@ func askWorkers(ctx context.Context, conn *grpc.ClientConn) ([]Worker, error) {
 			Failed: w.GetCounters().GetStreamsFailed(), Reads: w.GetCounters().GetReads(), ReadTime: time.Duration(w.GetCounters().GetReadNanos()),
 		}
 		c := w.GetCounters() // an older worker counts only the hits that it has sent
-		worker.Traffic = hits.Counts{Read: max(c.GetBytesSent(), worker.FromCache), Misses: worker.FromUFS - c.GetBytesLoaded(), Wasted: c.GetBytesWasted()}
+		worker.Traffic = hits.OfWorker(c)
 		worker.Fetches = c.GetFetches()
 		for _, d := range w.GetHealth().GetDisks() {
 			worker.Disks = append(worker.Disks, DiskFault{d.GetPath(), d.GetState(), d.GetDetail()})

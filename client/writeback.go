@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/room"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -239,4 +240,29 @@ func ProgressLines(say func(format string, args ...any)) func(Backlog) {
 		}
 		say("waiting for the under file system: %d change(s), %.1f MiB left%s", t.Changes, float64(t.Bytes)/(1<<20), why)
 	}
+}
+
+// MakeRoom is for a writer that found the caches full. It has the under file systems take what is pending, and waits for so many bytes of it at most.
+func (f *FS) MakeRoom(ctx context.Context, needed int64) room.Progress {
+	before, err := f.Backlog(ctx, "/", 0)
+	pending := before.Total().Bytes
+	if err != nil || pending == 0 {
+		return room.NothingPending
+	}
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	var left MountBacklog
+	err = f.Drain(ctx, "/", 0, func(b Backlog) {
+		if left = b.Total(); pending-left.Bytes >= needed {
+			enough()
+		}
+	})
+	_, stuck := errors.AsType[*StuckError](err)
+	switch {
+	case err == nil, left.Changes > 0 && left.Bytes < pending:
+		return room.Gained
+	case stuck && left.Changes > left.Parked && !left.Stopped:
+		return room.StoreFails
+	}
+	return room.NothingPending
 }

@@ -14,7 +14,7 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
-	"goosefs/internal/freeze"
+	"goosefs/shell"
 	"goosefs/ufs/frozen"
 )
 
@@ -47,49 +47,7 @@ func (s *sourceMount) makeImage(ctx context.Context, masters *client.FS) (at str
 	if err != nil || at == "" {
 		return "", err
 	}
-	entries, err := imageEntries(ctx, masters, s.root)
-	if err != nil {
-		return "", err
-	}
-	if !slices.Contains(s.Fuse, "allow_other") {
-		entries[0].Kind &^= 0o077
-	}
-	image, err := freeze.Build(entries)
-	if err != nil {
-		return "", err
-	}
-	defer image.Close()
-	return at, image.Install(ctx, masters, s.root, at, func(p string, from io.Reader) error {
-		to, err := masters.CreateFile(ctx, p, client.CreateOptions{Type: client.MustCache, Mode: 0o600})
-		if err != nil {
-			return err
-		}
-		if _, err := io.Copy(to, from); err != nil {
-			return errors.Join(err, to.Cancel())
-		}
-		return to.Close()
-	})
-}
-
-// imageEntries returns the root of a tree, and then all that is in it.
-func imageEntries(ctx context.Context, masters *client.FS, tree string) ([]frozen.Entry, error) {
-	root, err := masters.Stat(ctx, tree, client.StatOptions{})
-	if err != nil {
-		return nil, err
-	}
-	entries := []frozen.Entry{freeze.EntryOf(tree, root)}
-	for next := 0; next < len(entries); next++ {
-		if !entries[next].Kind.IsDir() {
-			continue
-		}
-		for info, err := range masters.List(ctx, path.Join(tree, entries[next].Path), client.StatOptions{}) {
-			if err != nil {
-				return nil, err
-			}
-			entries = append(entries, freeze.EntryOf(tree, info))
-		}
-	}
-	return entries, nil
+	return at, shell.FreezeForHost(ctx, masters, s.root, at, slices.Contains(s.Fuse, "allow_other"))
 }
 
 // holdImage mounts the image, and returns when the mount has ended. mounted is false if this host cannot do that.

@@ -11,8 +11,8 @@ import (
 
 	"goosefs/accounts"
 	"goosefs/client"
-	"goosefs/internal/freeze"
 	"goosefs/internal/history"
+	"goosefs/shell/internal/freeze"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -112,6 +112,29 @@ func (s *session) freeze(ctx context.Context, c cluster, tree, at, flag string) 
 	}
 	return s.sayf("Froze %s as %s: %d files and directories, %s. Mount it: goosefs fuse %s <directory>\n",
 		s.name(tree), s.name(path.Base(at)), len(entries), humanSize(image.List.Length()), flag)
+}
+
+// FreezeForHost makes the frozen state of a tree at a path, for a mount without a cluster. All files in it belong to root, and
+// other users may enter it only if it is public.
+func FreezeForHost(ctx context.Context, f *client.FS, tree, at string, public bool) error {
+	c := clientCluster{f}
+	top, err := c.Stat(ctx, tree, client.StatOptions{})
+	if err != nil {
+		return err
+	}
+	entries := []frozen.Entry{freeze.EntryOf(tree, top)}
+	if !public {
+		entries[0].Kind &^= 0o077
+	}
+	if err := visit(ctx, c, tree, client.StatOptions{}, func(i client.Info) { entries = append(entries, freeze.EntryOf(tree, i)) }); err != nil {
+		return err
+	}
+	image, err := freeze.Build(entries)
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	return image.Install(ctx, c, tree, at, func(p string, from io.Reader) error { return store(ctx, c, p, from) })
 }
 
 // treeEntries are a tree and all that is in it, but for files that are still being written.

@@ -5,6 +5,8 @@
 // kernel serves by itself, from its pages or by passthrough, is neither.
 package hits
 
+import "goosefs/wire/clusterpb"
+
 // The metrics in which clients report what they read from the disk of a worker on their host. The leader lists them behind "Client.".
 const (
 	LocalMetric       = "BytesReadLocal"
@@ -17,6 +19,11 @@ type Counts struct {
 	Misses      int64
 	Wasted      int64 // of readahead, which its reader left
 	Passthrough int64 // at most; not in Read
+}
+
+// OfWorker returns what a worker has counted. One of an earlier release reports only what it sent from its cache.
+func OfWorker(c *clusterpb.Counters) Counts {
+	return Counts{Read: max(c.GetBytesSent(), c.GetBytesFromCache()), Misses: c.GetBytesFromUfs() - c.GetBytesLoaded(), Wasted: c.GetBytesWasted()}
 }
 
 // OfClients returns what passed no worker, from the leader's metrics.

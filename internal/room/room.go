@@ -4,11 +4,8 @@ package room
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"time"
-
-	"goosefs/client"
 )
 
 const (
@@ -22,84 +19,59 @@ const (
 	mostTries     = 100                     // in a cluster where there is always progress, but no room
 )
 
-// Cluster is the part of [client.FS] that a wait needs.
+// Cluster has the under file systems take what is pending, and waits for so many bytes of it at most.
 type Cluster interface {
-	Backlog(ctx context.Context, path string, most int) (client.Backlog, error)
-	Drain(ctx context.Context, path string, patience time.Duration, progress func(client.Backlog)) error
+	MakeRoom(ctx context.Context, needed int64) Progress
 }
 
-// progress is what has happened since the workers refused some bytes.
-type progress uint8
+// Progress is what has happened since the workers refused some bytes.
+type Progress uint8
 
+// The kinds of progress.
 const (
-	nothingPending progress = iota // no under file system is about to take anything
-	storeFails                     // one is, and has not
-	roomGained                     // one has, or fewer bytes are sent next time
+	NothingPending Progress = iota // no under file system is about to take anything
+	StoreFails                     // one is, and has not
+	Gained                         // one has, or fewer bytes are sent next time
 )
 
 // Shortage is the wait of one write for room. The zero value has not begun.
 type Shortage struct {
 	tries, fruitless int
 	since            time.Time // of the last progress
-	last             progress
+	last             Progress
 }
 
 // goesOn decides whether another try is made, after a wait for progress.
-func (s *Shortage) goesOn(p progress, began, now time.Time) bool {
+func (s *Shortage) goesOn(p Progress, began, now time.Time) bool {
 	s.last = p
 	if s.tries++; s.tries == 1 {
 		s.since = began
 	}
-	if s.fruitless++; p == roomGained {
+	if s.fruitless++; p == Gained {
 		s.fruitless, s.since = 0, now
 	}
 	switch {
 	case s.tries >= mostTries:
 		return false
-	case p == storeFails:
+	case p == StoreFails:
 		return now.Sub(s.since) < StorePatience
 	}
 	return s.fruitless <= leastTries || now.Sub(s.since) < quietPatience
 }
 
 // Idle reports whether no under file system was about to take anything in the last wait.
-func (s *Shortage) Idle() bool { return s.last == nothingPending }
+func (s *Shortage) Idle() bool { return s.last == NothingPending }
 
 // Await waits for room for so many bytes, and reports whether another try may help. smaller says that they are fewer than last time.
 func (s *Shortage) Await(ctx context.Context, c Cluster, needed int64, smaller bool) bool {
 	began := time.Now()
-	p := drain(ctx, c, needed)
+	p := c.MakeRoom(ctx, needed)
 	if smaller {
-		p = roomGained
+		p = Gained
 	}
 	if !s.goesOn(p, began, time.Now()) || ctx.Err() != nil {
 		return false
 	}
 	time.Sleep(EvictPause + rand.N(EvictPause*time.Duration(min(1+s.fruitless, 4)))) // so writers that have failed together part
 	return true
-}
-
-// drain has the under file systems take what is pending, and waits for so many bytes of it at most.
-func drain(ctx context.Context, c Cluster, needed int64) progress {
-	before, err := c.Backlog(ctx, "/", 0)
-	pending := before.Total().Bytes
-	if err != nil || pending == 0 {
-		return nothingPending
-	}
-	ctx, enough := context.WithCancel(ctx)
-	defer enough()
-	var left client.MountBacklog
-	err = c.Drain(ctx, "/", 0, func(b client.Backlog) {
-		if left = b.Total(); pending-left.Bytes >= needed {
-			enough()
-		}
-	})
-	_, stuck := errors.AsType[*client.StuckError](err)
-	switch {
-	case err == nil, left.Changes > 0 && left.Bytes < pending:
-		return roomGained
-	case stuck && left.Changes > left.Parked && !left.Stopped:
-		return storeFails
-	}
-	return nothingPending
 }

@@ -7,19 +7,19 @@ import (
 
 func TestShortageEnds(t *testing.T) {
 	for name, c := range map[string]struct {
-		progress progress
+		Progress Progress
 		each     time.Duration // that a try takes
 		tries    int
 	}{
-		"nothing is pending":       {nothingPending, quietPatience / 10, 10},
-		"and each try takes long":  {nothingPending, time.Hour, leastTries + 1},
-		"the store fails":          {storeFails, StorePatience / 10, 10},
-		"the store hangs":          {storeFails, time.Minute, 1},
-		"only others get the room": {roomGained, time.Hour, mostTries},
+		"nothing is pending":       {NothingPending, quietPatience / 10, 10},
+		"and each try takes long":  {NothingPending, time.Hour, leastTries + 1},
+		"the store fails":          {StoreFails, StorePatience / 10, 10},
+		"the store hangs":          {StoreFails, time.Minute, 1},
+		"only others get the room": {Gained, time.Hour, mostTries},
 	} {
 		var s Shortage
 		tries := 1
-		for now := time.Unix(0, 0); s.goesOn(c.progress, now.Add(-c.each), now) && tries <= mostTries; now = now.Add(c.each) {
+		for now := time.Unix(0, 0); s.goesOn(c.Progress, now.Add(-c.each), now) && tries <= mostTries; now = now.Add(c.each) {
 			tries++
 		}
 		if tries != c.tries {

@@ -16,6 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/hits"
 	"goosefs/manifest/properties"
 	"goosefs/roles/apply"
 	"goosefs/wire"
@@ -106,6 +107,10 @@ func (c config) report(ctx context.Context, fs *client.FS, out io.Writer) error 
 	if err != nil {
 		return err
 	}
+	metrics, err := fs.MasterMetrics(ctx)
+	if err != nil {
+		return err
+	}
 	total, counted := int64(0), true
 	limited, cancel := context.WithTimeout(ctx, countFor)
 	defer cancel()
@@ -113,7 +118,7 @@ func (c config) report(ctx context.Context, fs *client.FS, out io.Writer) error 
 		n, err := size(limited, fs, cmp.Or(m.Path, "/"+m.Name))
 		total, counted = total+n, counted && err == nil
 	}
-	return json.NewEncoder(out).Encode(summary(workers, total, counted))
+	return json.NewEncoder(out).Encode(summary(workers, hits.OfClients(metrics), total, counted))
 }
 
 // size adds up the files below a folder.
@@ -134,14 +139,14 @@ func size(ctx context.Context, fs *client.FS, folder string) (sum int64, err err
 	return sum, nil
 }
 
-// summary are the texts that Fluid shows as they are. total counts only if all was counted.
-func summary(workers []client.Worker, total int64, counted bool) map[string]string {
-	var capacity, cached, fromCache, fromUFS int64
+// summary are the texts that Fluid shows as they are. traffic is what passed no worker. total counts only if all was counted.
+func summary(workers []client.Worker, traffic hits.Counts, total int64, counted bool) map[string]string {
+	var capacity, cached int64
 	for _, w := range workers {
 		if !w.Live {
 			continue
 		}
-		fromCache, fromUFS = fromCache+w.FromCache, fromUFS+w.FromUFS
+		traffic = traffic.Plus(w.Traffic)
 		for _, t := range w.Tiers {
 			capacity, cached = capacity+t.Quota, cached+t.Used
 		}
@@ -149,7 +154,7 @@ func summary(workers []client.Worker, total int64, counted bool) map[string]stri
 	share := func(part, whole int64) string { return fmt.Sprintf("%.1f%%", 100*float64(part)/float64(max(1, whole))) }
 	says := map[string]string{
 		"cached": units.BytesSize(float64(cached)), "cacheCapacity": units.BytesSize(float64(capacity)),
-		"cacheHitRatio": share(fromCache, fromCache+fromUFS), "cachedPercentage": "",
+		"cacheHitRatio": share(traffic.Hits(), traffic.Hits()+traffic.Misses), "cachedPercentage": "",
 	}
 	if counted {
 		says["cachedPercentage"] = share(min(cached, total), total)

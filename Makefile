@@ -24,7 +24,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image test test-all test-rest announce suite program short short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.1.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -288,6 +288,11 @@ bench-transfers: build prepare
 bench-listing: build
 	$(GO) test -count=1 -timeout 0 -v -run 'Test$(if $(KIND),Million,(Bucket|Million))$$' ./test/speed -args -- -program $(CURDIR)/goosefs -objects $(or $(OBJECTS),1000000) $(if $(KIND),-mount $(KIND))
 	$(if $(filter-out hdfs,$(KIND)),,tools/hadoop && GOOSEFS_TEST_NAMES=$(or $(OBJECTS),1000000) $(GO) test -count=1 -timeout 0 -v -run 'TestManyNames$$' ./ufs/hdfs)
+
+# bench-full-disk measures memory and start of a worker with FILES=300000 cached small files, and the start of EARLIER=/path/goosefs.
+# It needs root, and 5 GB of disk for each million.
+bench-full-disk: build
+	$(GO) test -count=1 -timeout 0 -v -run 'TestFullDisk$$' ./test/speed -args -- -program $(CURDIR)/goosefs -objects $(or $(FILES),300000) -earlier '$(EARLIER)'
 
 # microbench times what is done for each read, 10 times or COUNT=5, for bin/benchstat: see docs/internals/performance.md.
 microbench:

@@ -62,6 +62,7 @@ func namespaceCommand(d Deps) *cli.Command {
 			&cli.StringFlag{Name: "dir", Usage: "folder of the masters that are started"},
 			&cli.BoolFlag{Name: "restart", Value: true, Usage: "kill and start the masters that were started, and measure how long that takes"},
 			&cli.BoolFlag{Name: "catch-up", Usage: "empty a follower of the masters that were started, and measure what clients notice while it gets everything anew"},
+			&cli.BoolFlag{Name: "bulk", Usage: "write the files of each size into a backup, and start new masters from it: much faster than a call for each"},
 			&cli.StringFlag{Name: "workers", Usage: "for each size, how many simulated workers report all files as cached; measures a failover, a pin, a removal and a write under a quota"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as JSON"},
 		},
@@ -116,8 +117,8 @@ func optionsOf(c *cli.Context, d Deps) (Options, error) {
 	o := Options{
 		Directories: c.Int64("directories"), Connections: c.Int("connections"), Duration: c.Duration("duration"), Wide: c.Int64("wide"), Batch: c.Int("batch"),
 		Path: strings.TrimRight(c.String("path"), "/"), Masters: c.Int("masters"), Dir: c.String("dir"), Restart: c.Bool("restart"),
-		CatchUp: c.Bool("catch-up"),
-		Open:    func() (*client.FS, error) { return d.Open(c) }, Version: d.Version, Progress: c.App.ErrWriter,
+		CatchUp: c.Bool("catch-up"), Bulk: c.Bool("bulk"),
+		Open: func() (*client.FS, error) { return d.Open(c) }, Version: d.Version, Progress: c.App.ErrWriter,
 	}
 	for _, p := range d.Properties {
 		o.Properties = append(o.Properties, "-D"+strings.TrimPrefix(p, "-D"))
@@ -178,6 +179,8 @@ func (o Options) validate() error {
 		return fmt.Errorf("--masters %d needs --dir, a folder for their state", o.Masters)
 	case len(o.Workers) > 0 && (o.Masters < 3 || len(o.Workers) != len(o.Files) || slices.Min(o.Workers) < 1):
 		return fmt.Errorf("--workers needs --masters 3, and a number above 0 for each size of --files")
+	case o.Bulk && o.Masters == 0:
+		return fmt.Errorf("--bulk needs --masters")
 	case o.CatchUp && o.Masters < 3:
 		return fmt.Errorf("--catch-up needs --masters 3, whose disks may be emptied")
 	case o.Masters == 0 && o.Dir != "":

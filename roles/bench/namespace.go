@@ -35,6 +35,7 @@ type Options struct {
 	Dir     string
 	Restart bool  // try how long a restart takes
 	CatchUp bool  // try what clients notice of a follower that gets everything anew
+	Bulk    bool  // each size begins with new masters that restore a backup of its files
 	Workers []int // simulated ones that report all files as cached, for each of Files; none: that is not measured
 
 	// Open makes a client of the cluster that is configured.
@@ -44,6 +45,10 @@ type Options struct {
 	Executable string // the program; it lists, and is the masters
 	Version    string
 	Progress   io.Writer // what happens
+}
+
+func (o Options) layout() layout {
+	return layout{o.Path + "/fill", max(1, slices.Max(o.Files)/o.Directories)}
 }
 
 // run is a run under way.
@@ -56,6 +61,9 @@ type run struct {
 
 // Namespace makes a run. What it measured before it failed is in the report, too.
 func Namespace(ctx context.Context, o Options) (*Report, error) {
+	if o.Bulk {
+		return inBulk(ctx, o)
+	}
 	r := &run{options: o, progress: newProgress(o.Progress), open: o.Open}
 	report := &Report{Version: o.Version, Time: time.Now(), CPUs: runtime.NumCPU(), Local: o.Masters > 0, Masters: o.Masters}
 	if o.Masters > 0 {
@@ -72,12 +80,12 @@ func Namespace(ctx context.Context, o Options) (*Report, error) {
 	if err := r.greet(ctx, report); err != nil {
 		return report, err
 	}
-	per := max(1, slices.Max(o.Files)/o.Directories)
+	l := o.layout()
 	for i, files := range o.Files {
-		p := Point{Files: files, Directories: (files + per - 1) / per}
-		err := r.point(ctx, layout{o.Path + "/fill", per}, &p)
+		p := Point{Files: files, Directories: (files + l.per - 1) / l.per}
+		err := r.point(ctx, l, &p)
 		if err == nil && i < len(o.Workers) {
-			p.Cached, err = r.cached(ctx, layout{o.Path + "/fill", per}, p.Directories, o.Workers[i])
+			p.Cached, err = r.cached(ctx, l, p.Directories, o.Workers[i])
 		}
 		report.Points = append(report.Points, p)
 		if err != nil {

@@ -209,6 +209,18 @@ func TestOwnMasters(t *testing.T) {
 	}
 }
 
+func TestBulkNeedsNoCalls(t *testing.T) {
+	need.Long(t, "runs whole clusters")
+	o := Options{
+		Files: []int64{20, 1500}, Directories: 3, Clients: []int{1}, Only: []string{"stat"}, Duration: 50 * time.Millisecond, Path: "/bench",
+		Masters: 1, Bulk: true, Dir: t.TempDir(), Executable: program.Path(t, ""), Progress: new(strings.Builder),
+	}
+	report, err := Namespace(t.Context(), o)
+	if err != nil || len(report.Points) != 2 || report.failures() > 0 || report.Points[0].Fill != nil || report.Points[1].Fill != nil {
+		t.Errorf("%+v, %v", report, err)
+	}
+}
+
 // A master that ends by itself is named, with its log, and not waited for.
 func TestMasterEnds(t *testing.T) {
 	dir := t.TempDir()

@@ -19,6 +19,7 @@ type cluster struct {
 	program, home string
 	shared        []string // properties of all
 	master        string   // its address
+	web           string   // the port of its pages
 	workers       int
 	pids          []string // of the master and the workers
 }
@@ -26,7 +27,7 @@ type cluster struct {
 func startCluster(t *testing.T, program, source string, properties ...string) *cluster {
 	c := &cluster{program: program, home: publicDir(t)}
 	master, journal, web := port(t), port(t), port(t)
-	c.master = "127.0.0.1:" + master
+	c.master, c.web = "127.0.0.1:"+master, web
 	c.shared = []string{
 		"-Dgoosefs.master.rpc.addresses=" + c.master, "-Dgoosefs.master.hostname=127.0.0.1", "-Dgoosefs.master.rpc.port=" + master,
 		"-Dgoosefs.logs.dir=" + filepath.Join(c.home, "logs"),

@@ -17,6 +17,7 @@ import (
 type settings struct {
 	program string // the goosefs to measure; "": nothing is
 	docs    string
+	earlier string // a goosefs to compare with, in [TestFullDisk]
 	quick   bool
 	only    string // the mount to measure; "": all
 	rounds  int    // of [TestTraining]; 0: its default
@@ -28,6 +29,7 @@ func said(t *testing.T) (s settings) {
 	t.Helper()
 	flags := flag.NewFlagSet("speed", flag.ContinueOnError)
 	flags.StringVar(&s.program, "program", "", "")
+	flags.StringVar(&s.earlier, "earlier", "", "")
 	flags.StringVar(&s.docs, "docs", "", "")
 	flags.StringVar(&s.only, "mount", "", "")
 	flags.BoolVar(&s.quick, "quick", false, "")

@@ -28,6 +28,9 @@ func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 	block := x.block(off)
 	end := off - block.Offset + int64(to.Missing())
 	return x.callWorker(ctx, "read", block, func(ctx context.Context, conn *grpc.ClientConn) error {
+		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, lane.ErrChunks) {
+			return err
+		}
 		return x.fetchHedged(ctx, conn, block, end, to)
 	})
 }

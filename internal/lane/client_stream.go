@@ -2,7 +2,9 @@ package lane
 
 import (
 	"context"
+	"hash/crc32"
 	"io"
+	"time"
 
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -27,9 +29,10 @@ type clientStream struct {
 	pool    *Pool
 	lane    *lane // nil: the call has ended
 	unwatch func() bool
-	left    int64 // bytes of the call
-	inFrame int   // bytes of the present frame
-	err     error // why it has ended
+	left    int64     // bytes of the call
+	inFrame int       // bytes of the present frame
+	frame   io.Reader // of those
+	err     error     // why it has ended
 }
 
 func newClientStream(ctx context.Context, p *Pool, l *lane) *clientStream {
@@ -46,6 +49,9 @@ func (c *clientStream) SendMsg(m any) (err error) {
 	req, l := m.(*pb.ReadRequest), c.lane
 	md, _ := metadata.FromOutgoingContext(c.ctx)
 	c.left = req.GetLength()
+	if c.left > 2*chunkSize && time.Since(time.Unix(0, c.pool.mismatch.Load())) > refusedPause {
+		md = metadata.Join(md, metadata.Pairs(chunksKey, "1"))
+	}
 	if l.request, err = appendCall(l.request[:0], req, md, c.pool.header); err == nil {
 		_, err = l.conn.Write(l.request)
 	}
@@ -62,11 +68,16 @@ func (c *clientStream) RecvMsg(m any) error {
 		return c.err
 	}
 	if c.inFrame == 0 {
-		n, isStatus, err := readHead(c.lane.conn, &c.lane.head)
+		n, kind, err := readHead(c.lane.conn, &c.lane.head)
+		if c.frame = c.lane.conn; kind == chunksBit {
+			chunks := &chunkReader{conn: c.lane.conn}
+			chunks.sums, err = readMessage(c.lane.conn, n)
+			c.frame, n = chunks, n/crc32.Size*chunkSize
+		}
 		switch {
 		case err != nil:
 			return c.fail(err)
-		case isStatus:
+		case kind&statusBit != 0:
 			return c.readStatus(n)
 		case int64(n) > c.left:
 			return c.fail(errMalformed)
@@ -74,7 +85,7 @@ func (c *clientStream) RecvMsg(m any) error {
 		c.inFrame = n
 	}
 	n := min(c.inFrame, wire.MaxFrame)
-	if err := m.(Sink).Fill(c.lane.conn, n); err != nil {
+	if err := m.(Sink).Fill(c.frame, n); err != nil {
 		return c.fail(err)
 	}
 	c.inFrame -= n
@@ -116,6 +127,9 @@ func (c *clientStream) fail(cause error) error {
 	c.lane, c.err = nil, status.Error(codes.Unavailable, "lost the connection: "+cause.Error())
 	if c.ctx.Err() != nil {
 		c.err = status.FromContextError(c.ctx.Err()).Err()
+	} else if cause == ErrChunks {
+		c.err = cause
+		c.pool.mismatch.Store(time.Now().UnixNano())
 	}
 	return c.err
 }

@@ -9,7 +9,8 @@
 //	server  any HTTP/2 frames that gRPC has sent unasked, the preface, then for each call frames of data. If those do not add up to the
 //	        requested length, a frame with a status follows. An empty frame of data says that the server is still at work
 //
-// A frame is its length in four bytes, big-endian, and so many bytes. The highest bit of the length marks a status.
+// A frame is its length in four bytes, big-endian, and so many bytes. The highest bit of the length marks a status. The next one
+// marks a list of checksums, which their [Chunks] follow.
 package lane
 
 import (
@@ -31,6 +32,7 @@ const (
 
 	headSize    = 4
 	statusBit   = 1 << 31
+	chunksBit   = 1 << 30
 	mostMessage = 64 << 10 // bytes of a request or a status
 
 	handshakeWait = 5 * time.Second
@@ -40,12 +42,12 @@ const (
 
 var errMalformed = errors.New("malformed frame on a lane")
 
-func readHead(r io.Reader, buf *[headSize]byte) (n int, isStatus bool, err error) {
+func readHead(r io.Reader, buf *[headSize]byte) (n int, kind uint32, err error) {
 	if _, err := io.ReadFull(r, buf[:]); err != nil {
-		return 0, false, err
+		return 0, 0, err
 	}
 	head := binary.BigEndian.Uint32(buf[:])
-	return int(head &^ statusBit), head&statusBit != 0, nil
+	return int(head % chunksBit), head & (statusBit | chunksBit), nil
 }
 
 func readMessage(r io.Reader, n int) ([]byte, error) {

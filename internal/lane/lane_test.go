@@ -32,6 +32,7 @@ const (
 	stalledBlock
 	panicBlock
 	longBlock
+	fileBlock
 )
 
 func contentOf(off, n int64) []byte {
@@ -45,6 +46,7 @@ func contentOf(off, n int64) []byte {
 type blocks struct {
 	pb.UnimplementedBlockWorkerServer
 	stalled atomic.Int32
+	chunks  atomic.Pointer[Chunks]
 }
 
 func (b *blocks) ReadBlock(stream grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]) error {
@@ -68,6 +70,10 @@ func (b *blocks) ReadBlock(stream grpc.BidiStreamingServer[pb.ReadRequest, pb.Re
 			time.Sleep(time.Millisecond)
 		}
 		return nil
+	case fileBlock:
+		if TakesChunks(stream.Context()) {
+			return stream.SendMsg(*b.chunks.Load())
+		}
 	case panicBlock:
 		panic("on purpose")
 	case longBlock:

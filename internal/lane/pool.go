@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,8 +22,9 @@ const (
 // Pool has the lanes beside one gRPC connection. They connect in the background, so no call waits for one. They end when that connection
 // does, or its pings go unanswered.
 type Pool struct {
-	dial   func(context.Context) (net.Conn, error)
-	header metadata.MD
+	dial     func(context.Context) (net.Conn, error)
+	header   metadata.MD
+	mismatch atomic.Int64 // when a call last failed with [ErrChunks], in Unix nanoseconds
 
 	mu struct {
 		sync.Mutex

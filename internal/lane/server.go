@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"goosefs/wire/pb"
@@ -84,6 +85,9 @@ func (s *Server) serve(conn net.Conn, from *peer.Peer) {
 			return
 		}
 		within, cancel := context.WithCancel(metadata.NewIncomingContext(ctx, md))
+		if _, bare := conn.(syscall.Conn); bare && len(md[chunksKey]) > 0 {
+			within = context.WithValue(within, takesChunks{}, true)
+		}
 		call.ctx = within
 		err = s.wrap(s.service, call, info, s.handler)
 		cancel()
@@ -149,13 +153,16 @@ func (c *serverStream) RecvMsg(m any) error {
 	return nil
 }
 
-// SendMsg takes a [Data] or a [pb.ReadResponse].
+// SendMsg takes [Chunks], a [Data] or a [pb.ReadResponse].
 func (c *serverStream) SendMsg(m any) error {
 	var data []byte
-	if plain, is := m.(Data); is {
-		defer plain.Data().Free()
-		data = plain.Data().ReadOnlyData()
-	} else {
+	switch m := m.(type) {
+	case Chunks:
+		return c.sendChunks(m)
+	case Data:
+		defer m.Data().Free()
+		data = m.Data().ReadOnlyData()
+	default:
 		data = m.(*pb.ReadResponse).GetChunk().GetData()
 	}
 	switch {

@@ -35,7 +35,7 @@ func NewReader(file *os.File) *Reader { return &Reader{file: file} }
 // ReadAt implements [io.ReaderAt]. Only whole pages, read into aligned memory, bypass the page cache.
 func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	whole := len(p) / Page * Page
-	if whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.lacks(off, whole) {
+	if whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.Lacks(off, whole) {
 		n = r.readDirect(p[:whole], off)
 	}
 	if n == len(p) {
@@ -45,8 +45,8 @@ func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n + rest, err
 }
 
-// lacks reports whether the page cache is known to lack some of a range.
-func (r *Reader) lacks(off int64, n int) bool {
+// Lacks reports whether the page cache is known to lack some of a range.
+func (r *Reader) Lacks(off int64, n int) bool {
 	if r.unable.Load() {
 		return false
 	}

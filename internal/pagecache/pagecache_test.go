@@ -53,12 +53,12 @@ func TestWholePagesStayOutOfThePageCache(t *testing.T) {
 	f, content := coldFile(t)
 	r := NewReader(f)
 	defer r.Close()
-	cold := r.lacks(0, Page) // it is not on tmpfs
+	cold := r.Lacks(0, Page) // it is not on tmpfs
 	p := make([]byte, 32*Page)
 	if _, err := r.ReadAt(p, 0); err != nil || !bytes.Equal(p, content[:len(p)]) {
 		t.Fatalf("wrong bytes, or %v", err)
 	}
-	if !r.unable.Load() && r.lacks(0, Page) != cold {
+	if !r.unable.Load() && r.Lacks(0, Page) != cold {
 		t.Error("the read has filled the page cache")
 	}
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/internal/extent"
+	"goosefs/internal/lane"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -182,7 +184,6 @@ const demandRanges = 4
 // send sends a span. A client that has not called it exact may stop early, so no more is fetched ahead of it than it has taken.
 func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) error {
 	ctx, exact := stream.Context(), req.GetPositionShort()
-	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
 	if req.GetPrefetchWindow() > 0 && !exact && req.GetLength() <= rangeReady {
 		s.fills.readAhead(ctx, at.file, at.off+at.n, at.n)
 	}
@@ -210,27 +211,40 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 			}
 			next = sent + size/2
 		}
-		buf, pool := s.frames.lend(at.n)
-		n, hits, err := s.fills.Read(ctx, &at.File, *buf, at.off, at.off+at.n, alive)
-		if n == 0 && err == nil {
-			err = io.ErrNoProgress
-		}
+		err := s.sendSome(stream, req, at, func(n, hits int64) {
+			s.counts.fromCache.Add(min(hits, n-missed.Within(at.off, at.off+n).Bytes()))
+			if !wire.Relayed(ctx) { // a near copy counts where it is read
+				s.counts.sent.Add(n)
+			}
+			sent, at.off, at.n = sent+n, at.off+n, at.n-n
+		})
 		if err != nil {
-			pool.Put(buf)
-			return at.explain(err)
-		}
-		s.counts.fromCache.Add(min(hits, int64(n)-missed.Within(at.off, at.off+int64(n)).Bytes()))
-		if !wire.Relayed(ctx) { // a near copy counts where it is read
-			s.counts.sent.Add(int64(n))
-		}
-		*buf = (*buf)[:n]
-		if err := sendFrames(stream, mem.NewBuffer(buf, pool), req.GetChunkSize()); err != nil {
 			return err
 		}
-		sent += int64(n)
-		at.off, at.n = at.off+int64(n), at.n-int64(n)
 	}
 	return nil
+}
+
+// sendSome sends the first bytes of a span, by sendfile if it can. It calls count before the client has them.
+func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span, count func(n, hits int64)) error {
+	if lane.TakesChunks(stream.Context()) {
+		if file, sums := at.Cached.Resident(at.off, min(at.n, wire.MaxFrame)); file != nil {
+			defer file.Close()
+			n := int64(len(sums)) * chunk
+			count(n, n-s.fills.Consume(at.Info.ID, at.off, n))
+			return stream.SendMsg(lane.Chunks{File: file, Off: at.off, Sums: sums})
+		}
+	}
+	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
+	buf, pool := s.frames.lend(at.n)
+	n, hits, err := s.fills.Read(stream.Context(), &at.File, *buf, at.off, at.off+at.n, alive)
+	if n == 0 || err != nil {
+		pool.Put(buf)
+		return at.explain(cmp.Or(err, io.ErrNoProgress))
+	}
+	*buf = (*buf)[:n]
+	count(int64(n), hits)
+	return sendFrames(stream, mem.NewBuffer(buf, pool), req.GetChunkSize())
 }
 
 // sendFrames sends data in messages of what the client takes at once, and gives up its reference. A stream takes the next

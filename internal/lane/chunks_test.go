@@ -1,0 +1,63 @@
+package lane
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+)
+
+func sumsOf(content []byte) (sums []uint32) {
+	for chunk := range slices.Chunk(content, chunkSize) {
+		sums = append(sums, crc32.Checksum(chunk, crc32.MakeTable(crc32.Castagnoli)))
+	}
+	return sums
+}
+
+// Only a bare socket takes chunks. Damaged ones fail the call, and the next call does without.
+func TestChunksAreChecked(t *testing.T) {
+	const n = 40 * chunkSize
+	content := contentOf(0, n)
+	flipped := slices.Clone(content)
+	flipped[n-7] ^= 1
+	for name, stored := range map[string][]byte{"intact": content, "flipped": flipped, "truncated": content[:n-7]} {
+		t.Run(name, func(t *testing.T) {
+			eachNetwork(t, true, func(t *testing.T, r *rig) {
+				file, err := os.Create(t.TempDir() + "/data")
+				if err == nil {
+					defer file.Close()
+					_, err = file.WriteAt(stored, chunkSize)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.blocks.chunks.Store(&Chunks{file, chunkSize, sumsOf(content)})
+				var first error
+				if name != "intact" && strings.HasSuffix(t.Name(), "tcp") {
+					first = ErrChunks
+				}
+				for _, want := range []error{first, nil} {
+					r.awaitLane()
+					if got, _, err := r.read(t.Context(), "ann", fileBlock, 0, n); err != want || !bytes.HasPrefix(content, got) {
+						t.Errorf("%d bytes, %v; want %v", len(got), err, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestChunksAreReadInAnyPieces(t *testing.T) {
+	content, got := contentOf(0, 3*chunkSize), make([]byte, 3*chunkSize)
+	sums, _ := binary.Append(nil, binary.BigEndian, sumsOf(content))
+	content[len(content)-1]++
+	n, err := io.ReadFull(iotest.OneByteReader(&chunkReader{conn: bytes.NewReader(content), sums: sums}), got)
+	if err != ErrChunks || !bytes.Equal(got[:n], content[:2*chunkSize]) {
+		t.Errorf("%d bytes, %v", n, err)
+	}
+}

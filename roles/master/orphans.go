@@ -41,11 +41,7 @@ func (o *orphans) add(files ...int64) {
 
 // addNameless adds those of some files that no path leads to, and returns them.
 func (o *orphans) addNameless(store *metastore.Store, files []int64) (nameless []int64) {
-	for _, id := range files {
-		if _, _, err := store.Get(id); err != nil && !store.IsShared(id) {
-			nameless = append(nameless, id)
-		}
-	}
+	nameless = store.Nameless(files)
 	o.add(nameless...)
 	return nameless
 }

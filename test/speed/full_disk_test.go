@@ -16,6 +16,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/ufs/s3/s3test"
+	"goosefs/wire"
 	"goosefs/wire/auth"
 )
 
@@ -41,18 +42,19 @@ func TestFullDisk(t *testing.T) {
 
 	var slowest time.Duration
 	for _, after := range []string{"a stop", "kill -9", "kill -9", "kill -9"} {
-		took, served := d.start(s.program, 10*time.Minute)
-		if slowest = max(slowest, took); !served {
+		took, serves := d.start(s.program, 10*time.Minute)
+		if slowest = max(slowest, took); !serves {
 			t.Fatal("the worker does not serve")
 		}
+		served{pids: d.pids}.settle(t)
 		n := float64(s.objects)
 		t.Logf("%s files, after %s: first hit in %.2f s; live heap for each file: worker %.1f bytes, master %.1f", whole(n), after, took.Seconds(),
 			(liveHeap(t, d.pages)-worker)/n, (liveHeap(t, d.web)-master)/n)
 		d.stop(syscall.SIGKILL)
 	}
 	if s.earlier != "" {
-		took, served := d.start(s.earlier, 12*slowest)
-		t.Logf("%s after %.1f s: serves: %t", s.earlier, took.Seconds(), served)
+		took, serves := d.start(s.earlier, 12*slowest)
+		t.Logf("%s after %.1f s: serves: %t", s.earlier, took.Seconds(), serves)
 	}
 }
 
@@ -71,7 +73,7 @@ func (d *fullDisk) tier() string       { return filepath.Join(d.home, "tier") }
 func (d *fullDisk) run(args ...string) { command(d.t, d.program, append(args, d.shared...)...) }
 
 func (d *fullDisk) connect() *client.FS {
-	fs, err := client.New(client.Config{Masters: []string{d.master}, Login: auth.Self()})
+	fs, err := client.New(client.Config{Masters: []string{d.master}, Network: wire.TCP{}, Login: auth.Self()})
 	must(d.t, err)
 	return fs
 }
@@ -107,7 +109,7 @@ func put(cache *blockcache.Cache, file client.Info) (kept bool) {
 }
 
 // start runs a worker with the kernel's caches dropped, until the master has its report and a client has read the last file.
-func (d *fullDisk) start(program string, limit time.Duration) (took time.Duration, served bool) {
+func (d *fullDisk) start(program string, limit time.Duration) (took time.Duration, serves bool) {
 	const level = "-Dgoosefs.worker.tieredstore.level0."
 	(&training{dropCaches: true}).forget(d.t)
 	command(d.t, program, "version") // loads the program
@@ -119,10 +121,10 @@ func (d *fullDisk) start(program string, limit time.Duration) (took time.Duratio
 	began := time.Now()
 	must(d.t, process.Start())
 	d.t.Cleanup(func() { process.Wait() })
-	for d.process = process; ctx.Err() == nil && !served; time.Sleep(10 * time.Millisecond) {
-		served = strings.HasPrefix(page(d.pages, "/readyz"), "ok") && (d.last.ID == 0 || d.hits(ctx))
+	for d.process = process; ctx.Err() == nil && !serves; time.Sleep(10 * time.Millisecond) {
+		serves = strings.HasPrefix(page(d.pages, "/readyz"), "ok") && (d.last.ID == 0 || d.hits(ctx))
 	}
-	return time.Since(began), served
+	return time.Since(began), serves
 }
 
 func (d *fullDisk) hits(ctx context.Context) bool {

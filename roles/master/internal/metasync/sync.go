@@ -54,7 +54,11 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		asked = target
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, AnyAge, l.now()) == upToDate }
 		err = l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
-			return l.share(ctx, "stat "+target, since, func(ctx context.Context) error { return l.SyncPath(ctx, target) })
+			found := func() bool {
+				now, _ := l.store.Resolve(target)
+				return max > 0 && what == syncMissing && now.Inode != nil
+			}
+			return l.shareUnless(ctx, "stat "+target, since, found, func(ctx context.Context) error { return l.SyncPath(ctx, target) })
 		})
 		if max > 0 && sources.OutOfReach(err) {
 			return l.lastKnown(p, err, enough)
@@ -141,7 +145,11 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 	}
 	enough := func(r metastore.Resolution) bool { return max > 0 && l.ListingFresh(r, AnyAge) }
 	err := l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
-		return l.share(ctx, "list "+r.Path, max.since(time.Now()), func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
+		listed := func() bool {
+			now, _ := l.store.Resolve(r.Path)
+			return max > 0 && now.Inode != nil && !r.Inode.ChildrenLoaded && !l.mustList(now, max)
+		}
+		return l.shareUnless(ctx, "list "+r.Path, max.since(time.Now()), listed, func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
 	})
 	if max > 0 && sources.OutOfReach(err) {
 		return l.lastKnown(r.Path, err, enough)
@@ -158,8 +166,24 @@ func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (
 // share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as
 // long as this master leads.
 func (l *Syncer) share(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
+	return l.shareUnless(ctx, key, since, func() bool { return false }, do)
+}
+
+var errAnswered = errors.New("an earlier look has answered")
+
+// shareUnless is share without a look if one that has ended since the caller decided has answered it.
+func (l *Syncer) shareUnless(ctx context.Context, key string, since time.Time, answered func() bool, do func(context.Context) error) error {
 	for {
-		if err := l.shareOnce(ctx, key, since, do); !errors.Is(err, errNamesOnly) { // which was the answer to another caller
+		err := l.shareOnce(ctx, key, since, func(ctx context.Context) error {
+			if answered() {
+				return errAnswered
+			}
+			return do(ctx)
+		})
+		switch {
+		case err == errAnswered && answered():
+			return nil
+		case err != errAnswered && !errors.Is(err, errNamesOnly): // those were answers to another caller
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"math"
 	"os"
 	"sync"
@@ -102,28 +101,34 @@ func (x *File) requestRange(ctx context.Context, at localWorker, req *clusterpb.
 	return nil, nil
 }
 
-// readReady reads what is known to be ready.
-func (l *shortCircuit) readReady(p []byte, off int64, once bool) int {
+// findReady returns a descriptor that is known to have the byte at off, its worker, and how many bytes it has from there on.
+func (l *shortCircuit) findReady(off int64) (d *borrowedFile, at string, n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for at, d := range l.mu.files {
-		ready := p[:min(int64(len(p)), d.ready.from(off))]
-		if len(ready) == 0 {
-			continue
+		if n := d.ready.from(off); n > 0 {
+			return d, at, n
 		}
-		var from io.ReaderAt = d.f
-		if once {
-			from = d.once
-		}
-		l.mu.Unlock()
-		n, err := from.ReadAt(ready, off)
-		if n < len(ready) && !errors.Is(err, os.ErrClosed) { // the file is not what the worker made it: nothing of it is to be trusted
-			l.backOff(at)
-		}
-		if l.mu.Lock(); n == len(ready) {
-			return n
-		}
-		break
+	}
+	return nil, "", 0
+}
+
+// readReady reads what is known to be ready.
+func (l *shortCircuit) readReady(p []byte, off int64, once bool) int {
+	d, at, ready := l.findReady(off)
+	if d == nil {
+		return 0
+	}
+	read := d.f.ReadAt
+	if once {
+		read = d.once.ReadAt
+	}
+	n, err := read(p[:min(int64(len(p)), ready)], off)
+	if err == nil {
+		return n
+	}
+	if !errors.Is(err, os.ErrClosed) { // the file is not what the worker made it: nothing of it is to be trusted
+		l.backOff(at)
 	}
 	return 0
 }

@@ -138,7 +138,7 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 		return nil, syscall.ESTALE
 	}
 	if h.direct == nil && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
-		err = h.firstRead(ctx)
+		err = h.firstRead(ctx, in.Pid)
 	}
 	if err == nil && needsLookup { // only now: a change in the source must not be found by the last try
 		err = syscall.ESTALE

@@ -36,6 +36,7 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 		if !n.shorten() && n.length() <= off+int64(result.Size()) {
 			return result, gofuse.OK
 		}
+		result.Done()
 	}
 }
 
@@ -117,6 +118,10 @@ func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.R
 	}
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
+	if result := k.view(ctx, off, len(want)); result != nil {
+		n.m.stats.bytes.Add(int64(len(want)))
+		return result, 0
+	}
 	for done := 0; done < len(want); {
 		got, err := k.file.ReadAt(ctx, want[done:], off+int64(done))
 		done += got

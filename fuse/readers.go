@@ -5,6 +5,7 @@ import (
 	"context"
 	"goosefs/client"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -40,6 +41,7 @@ type nodeReader struct {
 	version readVersion
 	counted bool // as an open file, for it had no handle
 	retired bool // another version has its place: it is closed after its last read
+	first   atomic.Pointer[firstPass]
 	readers int
 	place   *list.Element // nil while there are readers
 	since   time.Time     // it has had none

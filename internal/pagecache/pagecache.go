@@ -45,6 +45,17 @@ func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n + rest, err
 }
 
+// Map maps a range that the page cache holds, or returns nil. A truncation would be SIGBUS, so only the kernel may touch the bytes.
+func (r *Reader) Map(off int64, n int) (mapped []byte, unmap func()) {
+	if !r.Lacks(off, n) && !r.unable.Load() {
+		_ = control(r.file, func(fd int) (err error) { // mapped stays nil
+			mapped, err = unix.Mmap(fd, off, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+			return err
+		})
+	}
+	return mapped, func() { _ = unix.Munmap(mapped) }
+}
+
 // Lacks reports whether the page cache is known to lack some of a range.
 func (r *Reader) Lacks(off int64, n int) bool {
 	if r.unable.Load() {

@@ -122,11 +122,19 @@ type patternFile struct {
 }
 
 // open opens and maps the file for as long as read runs.
-func (f *patternFile) open(path string, read func(*patternFile)) (err error) {
+func (f *patternFile) open(path string, read func(*patternFile)) error {
+	return f.openAs(path, true, read)
+}
+
+func (f *patternFile) openAs(path string, mapped bool, read func(*patternFile)) (err error) {
 	if f.file, err = os.Open(path); err != nil {
 		return err
 	}
 	defer f.file.Close()
+	if !mapped {
+		read(f)
+		return f.err
+	}
 	if f.mapping, err = unix.Mmap(int(f.file.Fd()), 0, int(f.size), unix.PROT_READ, unix.MAP_SHARED); err != nil {
 		return err
 	}

@@ -20,16 +20,13 @@ type page struct {
 	refs     int // of the buffer, the stream and each read; guarded by the reader's lock
 }
 
-func (pg *page) copyAt(ctx context.Context, p []byte, off int64) (int, error) {
+func (pg *page) await(ctx context.Context) error {
 	select {
 	case <-pg.done:
+		return pg.err
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return ctx.Err()
 	}
-	if pg.err != nil {
-		return 0, pg.err
-	}
-	return copy(p, (*pg.data)[off-pg.off:]), nil
 }
 
 // stream is the [Sink] of consecutive pages of one block.

@@ -7,7 +7,7 @@ const (
 	maxRuns    = 128     // of one file that are told apart
 	activeFor  = 32      // reads of the file, for which a run has a share of the buffer
 	maxSlack   = 8 << 20 // by which a read may miss the end of a run
-	hintFactor = 64      // the longest readahead, in buffers
+	hintFactor = 48      // the longest readahead, in buffers
 	minHint    = 1 << 20
 
 	kernelAhead = 3 << 20   // of a run may be one read of the program and the kernel's readahead
@@ -154,12 +154,12 @@ func (p *pattern) wants(off, end, limit int64) bool {
 
 // whole returns how much of the file a reader in no order has earned.
 func (p *pattern) whole() int64 {
-	switch {
+	switch model := p.shuffled && p.long >= wholeAfter; {
 	case p.limit <= 0:
-	case p.back >= wholeAfter && p.bytes >= p.length/wholePart:
+	case p.back >= wholeAfter && p.bytes >= p.length/wholePart, model && wholeGain*p.longBytes >= p.length/2:
 		return p.length
-	case p.shuffled && p.long >= wholeAfter:
-		return min(p.length, wholeGain*p.longBytes)
+	case model:
+		return wholeGain * p.longBytes
 	}
 	return 0
 }

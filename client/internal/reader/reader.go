@@ -119,6 +119,21 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) (n int, err er
 	return n, err
 }
 
+// View is [Reader.ReadAt] for bytes that one page of the buffer holds, or is about to. They stay until release. Otherwise data is nil.
+func (r *Reader) View(ctx context.Context, off, n int64) (data []byte, release func()) {
+	pg, _ := r.hold(off)
+	if pg == nil {
+		return nil, nil
+	}
+	if off+n <= pg.end {
+		if r.streamAhead(ctx, off, off+n, r.note(off, n)); pg.await(ctx) == nil {
+			return (*pg.data)[off-pg.off:][:n], func() { r.release(pg) }
+		}
+	}
+	r.release(pg)
+	return nil, nil
+}
+
 // Note counts a read that the caller has served from a worker's disk by itself.
 func (r *Reader) Note(off, n int64) { r.note(off, n) }
 
@@ -176,15 +191,15 @@ func (r *Reader) readSome(ctx context.Context, p []byte, off int64, next plan) (
 			return n, nil
 		}
 	}
-	activity.Streamed(ctx, r.local.Load())
-	if next.buffer > 0 && !(next.hinted && r.local.Load()) {
-		if r.extend(off, end, next.buffer); pg == nil {
-			pg, gap = r.hold(off)
-		}
+	if r.streamAhead(ctx, off, end, next); pg == nil {
+		pg, gap = r.hold(off)
 	}
 	if pg != nil {
 		defer r.release(pg)
-		return pg.copyAt(ctx, p, off)
+		if err := pg.await(ctx); err != nil {
+			return 0, err
+		}
+		return copy(p, (*pg.data)[off-pg.off:]), nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -193,6 +208,14 @@ func (r *Reader) readSome(ctx context.Context, p []byte, off int64, next plan) (
 	rest := Slice(p)
 	err := r.source.Stream(ctx, &rest, off)
 	return len(p) - len(rest), err
+}
+
+// streamAhead fills the buffer for a read that comes from a stream.
+func (r *Reader) streamAhead(ctx context.Context, off, end int64, next plan) {
+	activity.Streamed(ctx, r.local.Load())
+	if next.buffer > 0 && !(next.hinted && r.local.Load()) {
+		r.extend(off, end, next.buffer)
+	}
 }
 
 func (r *Reader) blockEnd(off int64) int64 {

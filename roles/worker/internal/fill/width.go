@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	initialWidth = 96
+	initialWidth = 128
 	minWidth     = 16                     // unless the source throttles
 	minRound     = 200 * time.Millisecond // a shorter one measures noise
 	requestBytes = 64 << 10               // what an answered request counts, so that tiny objects have a throughput

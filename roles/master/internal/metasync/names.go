@@ -61,7 +61,7 @@ func (l *Syncer) Names(ctx context.Context, p string, max MaxAge) ([]Name, MaxAg
 		switch {
 		case last != nil && max != 0 && sources.OutOfReach(err):
 			return last.names, max, nil
-		case errors.Is(err, errNamesOnly):
+		case errors.Is(err, errNamesOnly), errors.Is(err, errAnswered):
 		case max.Refreshed(): // which has to learn that the directory is in use
 			return nil, max, err
 		default:

@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/sessions":  {"metastore", "wire", "internal/coherence"},
 	"roles/master/internal/health":    {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares", "internal/smallmap"},
-	"roles/worker":                    {"internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane"},
+	"roles/worker":                    {"internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane"},
 	"roles/bench":                     {"client", "conf", "metastore", "wire", "internal/ports"},
 	"roles/proxy":                     {"client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},
 	"roles/usage":                     {"ufs", "wire"},
@@ -48,6 +48,7 @@ var mayImport = map[string][]string{
 	"filelock":                        {},
 	"draft":                           {"client", "internal/coherence", "internal/extent", "internal/room"},
 	"internal/room":                   {},
+	"internal/blockcodec":             {"wire"},
 	"internal/extent":                 {},
 	"internal/coherence":              {},
 	"internal/pki":                    {},
@@ -58,7 +59,7 @@ var mayImport = map[string][]string{
 	"internal/activity":               {"wire"},
 	"roles/internal/console":          {"internal/hits", "client", "shell", "conf", "secrets", "internal/visitors"},
 	"internal/visitors":               {"wire"},
-	"internal/lane":                   {"wire"},
+	"internal/lane":                   {"internal/blockcodec", "wire"},
 	"internal/pagecache":              {},
 	"internal/ports":                  {},
 	"internal/kernel":                 {},
@@ -69,7 +70,7 @@ var mayImport = map[string][]string{
 	"internal/shares":                 {},
 	"fuse":                            {"internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly"},
 	"shell":                           {"internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
-	"client":                          {"internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
+	"client":                          {"internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},
 	"raftlog":                         {"diskspace", "latency"},
@@ -94,7 +95,7 @@ const masterBasics = "roles/master/internal/fserr roles/master/internal/nspath r
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{
-	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/lane", "internal/limits", "internal/history", "internal/namesonly"},
+	"google.golang.org/grpc":           {"wire", "internal/pki", "client", "roles", "test/write", "test/e2e", "kubernetes/test/sanity", "internal/blockcodec", "internal/lane", "internal/limits", "internal/history", "internal/namesonly"},
 	"go.etcd.io/bbolt":                 {"metastore", "blockcache"},
 	"go.etcd.io/raft":                  {"raftlog", "roles/master", "test/sim"},
 	"go.etcd.io/etcd":                  {"raftlog", "kubernetes/test/node"},

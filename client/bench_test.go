@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"goosefs/client/internal/reader"
+	"goosefs/internal/blockcodec"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -18,7 +19,7 @@ func BenchmarkFrame(b *testing.B) {
 		b.Fatal(err)
 	}
 	pool := new(wire.Buffers)
-	codec := newFrames()
+	codec := blockcodec.New()
 	p := make([]byte, wire.MaxFrame)
 	receive := func() (data mem.BufferSlice) {
 		for rest := message; len(rest) > 0; rest = rest[min(16<<10, len(rest)):] {

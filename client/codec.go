@@ -1,15 +1,13 @@
 package client
 
 import (
-	"encoding/binary"
 	"errors"
 
 	"goosefs/client/internal/reader"
+	"goosefs/internal/blockcodec"
 	"goosefs/wire/pb"
 
-	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -22,32 +20,8 @@ type frame struct {
 
 var errTooMuch = errors.New("the worker sent more bytes than requested")
 
-// writeFrame is a [pb.WriteRequest] with a chunk of data as it is sent. The codec takes the data's reference over.
-type writeFrame struct{ data mem.Buffer }
-
-// frames is the codec of block streams: gRPC's own, but for frames.
-type frames struct{ encoding.CodecV2 }
-
-func newFrames() frames { return frames{encoding.GetCodecV2("proto")} }
-
-// Marshal implements [encoding.CodecV2].
-func (c frames) Marshal(v any) (mem.BufferSlice, error) {
-	f, ok := v.(writeFrame)
-	if !ok {
-		return c.CodecV2.Marshal(v)
-	}
-	n := uint64(f.data.Len())
-	inner := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.BytesType), n) // the data of the chunk, which is field 2
-	head := protowire.AppendVarint(protowire.AppendTag(nil, 2, protowire.BytesType), uint64(len(inner))+n)
-	return mem.BufferSlice{mem.SliceBuffer(append(head, inner...)), f.data}, nil
-}
-
-// Unmarshal implements [encoding.CodecV2].
-func (c frames) Unmarshal(data mem.BufferSlice, v any) error {
-	f, ok := v.(*frame)
-	if !ok {
-		return c.CodecV2.Unmarshal(data, v)
-	}
+// Decode implements [blockcodec.Decoder].
+func (f *frame) Decode(data mem.BufferSlice) error {
 	f.err = f.decode(data)
 	return nil
 }
@@ -55,7 +29,7 @@ func (c frames) Unmarshal(data mem.BufferSlice, v any) error {
 func (f *frame) decode(data mem.BufferSlice) error {
 	r := data.Reader()
 	defer r.Close()
-	if chunk := enterField1(r); !chunk || !enterField1(r) { // not just a chunk of data: empty, or from a later version
+	if !blockcodec.SkipToData(r, blockcodec.ReadResponse) { // not just a chunk of data: empty, or from a later version
 		var resp pb.ReadResponse
 		if err := proto.Unmarshal(data.Materialize(), &resp); err != nil {
 			return err
@@ -67,14 +41,4 @@ func (f *frame) decode(data mem.BufferSlice) error {
 		return errTooMuch
 	}
 	return f.Fill(r, r.Remaining())
-}
-
-// enterField1 reads the tag and the length of a field 1 that holds bytes or a message. It is true if that is all there is.
-func enterField1(r *mem.Reader) bool {
-	const bytesField1 = 1<<3 | 2
-	if tag, err := r.ReadByte(); err != nil || tag != bytesField1 {
-		return false
-	}
-	length, err := binary.ReadUvarint(r)
-	return err == nil && length == uint64(r.Remaining())
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"goosefs/client/internal/reader"
+	"goosefs/internal/blockcodec"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
@@ -35,7 +36,7 @@ func FuzzFrames(f *testing.F) {
 		}
 		buf := make([]byte, 100_000)
 		f := frame{Sink: new(reader.Slice(buf))}
-		if err := newFrames().Unmarshal(slices, &f); err != nil {
+		if err := blockcodec.New().Unmarshal(slices, &f); err != nil {
 			t.Fatal(err)
 		}
 		if got := buf[:len(buf)-f.Missing()]; (f.err != nil) != (wantErr != nil) || f.err == nil && !bytes.Equal(got, want.GetChunk().GetData()) {
@@ -43,7 +44,7 @@ func FuzzFrames(f *testing.F) {
 		}
 		if n := len(want.GetChunk().GetData()); wantErr == nil && n > 0 {
 			f := frame{Sink: new(reader.Slice(buf[:n-1]))}
-			if err := newFrames().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || f.Missing() != n-1 {
+			if err := blockcodec.New().Unmarshal(slices, &f); err != nil || f.err != errTooMuch || f.Missing() != n-1 {
 				t.Fatalf("%d bytes into %d: %v, %v", n, n-1, err, f.err)
 			}
 		}
@@ -58,7 +59,7 @@ func TestWriteFrames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := newFrames().Marshal(writeFrame{mem.SliceBuffer(data)})
+		got, err := blockcodec.New().Marshal(blockcodec.Chunk{In: blockcodec.WriteRequest, Data: mem.SliceBuffer(data)})
 		if err != nil || !bytes.Equal(got.Materialize(), want) {
 			t.Errorf("%d bytes: a message of %d bytes, %v; want %d", n, got.Len(), err, len(want))
 		}

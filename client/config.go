@@ -50,7 +50,7 @@ type Config struct {
 	HedgeAfter     time.Duration // how long before a read is sent to another one as well; 2 s by default, negative for never
 	SlowFactor     int           // a worker that is so many times slower than others is asked last; 0: workers are not compared
 	WorkersFor     time.Duration // how old the list of workers may be; 30 s by default
-	ReadAhead      int64         // bytes buffered ahead of a sequential reader; workers cache 64 times as many; 16 MiB by default, negative for none
+	ReadAhead      int64         // bytes buffered ahead of a sequential reader; workers cache 48 times as many; 16 MiB by default, negative for none
 	ReadAheadTotal int64         // the same of all open files together; no limit by default
 	Reads          ReadPolicy    // whether what is read is kept by workers, whatever a file's namespace says; 0 leaves it to that
 	NoCache        bool          // what is read is not kept by workers where no namespace has a policy

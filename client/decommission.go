@@ -33,7 +33,7 @@ func (f *FS) Decommission(ctx context.Context, addr string, stay bool) error {
 func (f *FS) HandOver(ctx context.Context, from, block int64) error {
 	err := unreachable("hand over", "", syscall.ENOENT, "no other worker is there to take what only this one has")
 	f.workers.expireOlder(time.Second) // one may just have been started for it
-	for at := range f.workers.candidates(ctx, byRank(f.workers.list(ctx), block)) {
+	for at := range f.workers.candidatesFor(ctx, byRank(f.workers.list(ctx), block), 0) {
 		if at.WorkerID == from {
 			continue
 		}

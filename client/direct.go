@@ -26,14 +26,14 @@ const (
 // and stay, whatever becomes of the cache and the worker, until the descriptor and all its copies are closed. The caller
 // closes it. The error says why there is none; reading goes on through [File.ReadAt] then.
 func (x *File) Direct(ctx context.Context) (*os.File, error) {
-	if x.fs.cfg.NoShortCircuit {
-		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("goosefs.user.short.circuit.enabled is false")}
-	}
-	if x.checked {
-		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was opened for checked reads")}
-	}
-	if x.info.Patched {
-		return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: errors.New("it was changed in part, and is not persisted yet")}
+	refused := func(why error) error { return &fs.PathError{Op: "open directly", Path: x.info.Path, Err: why} }
+	switch {
+	case x.fs.cfg.NoShortCircuit:
+		return nil, refused(errors.New("goosefs.user.short.circuit.enabled is false"))
+	case x.checked:
+		return nil, refused(errors.New("it was opened for checked reads"))
+	case x.info.Patched:
+		return nil, refused(errors.New("it was changed in part, and is not persisted yet"))
 	}
 	var holders []Location
 	if len(x.info.Blocks) > 0 {
@@ -51,7 +51,7 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 		}
 		last, asked[at.Socket] = x.explainRefusal(err, keeper), true
 	}
-	return nil, &fs.PathError{Op: "open directly", Path: x.info.Path, Err: last}
+	return nil, refused(last)
 }
 
 // explainRefusal adds why a worker that lacks a part of the file is never going to have all of it.
@@ -212,8 +212,7 @@ func (s *socket) request(ctx context.Context, within time.Duration, req *cluster
 		conn.Close() // a late answer must not be taken for that to the next question
 		closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 		switch {
-		case closed && idle:
-			s.dropIdle() // it closed the others, too
+		case closed && idle: // try the next
 		case closed:
 			return nil, nil, fmt.Errorf("the worker at %s closed the connection; it accepts only root and its own user: %w", s.path, syscall.ECONNRESET)
 		default:
@@ -279,25 +278,14 @@ func (s *socket) connect() (conn *net.UnixConn, idle bool, err error) {
 	return conn, false, err
 }
 
-func (s *socket) dropIdle() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.dropIdleLocked()
-}
-
-func (s *socket) dropIdleLocked() {
-	for _, conn := range s.mu.idle {
-		conn.Close()
-	}
-	s.mu.idle = nil
-}
-
 // close ends the connections: those in use end with their questions.
 func (s *socket) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.dropIdleLocked()
-	s.mu.failed, s.mu.err = time.Now().Add(time.Hour), fs.ErrClosed
+	for _, conn := range s.mu.idle {
+		conn.Close()
+	}
+	s.mu.idle, s.mu.failed, s.mu.err = nil, time.Now().Add(time.Hour), fs.ErrClosed
 }
 
 // refusal is a worker's answer that there is no descriptor.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"goosefs/client/internal/reader"
+	"goosefs/internal/blockcodec"
 	"goosefs/internal/history"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
@@ -28,7 +29,7 @@ func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 	block := x.block(off)
 	end := off - block.Offset + int64(to.Missing())
 	return x.callWorker(ctx, "read", block, func(ctx context.Context, conn *grpc.ClientConn) error {
-		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, lane.ErrChunks) {
+		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, blockcodec.ErrMismatch) {
 			return err
 		}
 		return x.fetchHedged(ctx, conn, block, end, to)
@@ -153,7 +154,7 @@ func (f *FS) receive(ctx context.Context, conn *grpc.ClientConn, req *pb.ReadReq
 		}
 	}()
 	desc := grpc.StreamDesc{StreamName: "ReadBlock", ClientStreams: true, ServerStreams: true}
-	options := []grpc.CallOption{grpc.ForceCodecV2(newFrames())}
+	options := []grpc.CallOption{grpc.ForceCodecV2(blockcodec.New())}
 	if _, passes := to.(*forwarder); !passes && to.Missing() > 0 {
 		options = append(options, lane.Preferred{})
 	}

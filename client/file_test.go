@@ -362,7 +362,7 @@ func TestCandidates(t *testing.T) {
 	named := []Location{{Host: "w1", Port: 9203, Tier: "SSD"}, {Host: "w0", Port: 9203}, {Host: "w2", Port: 9203, Tier: "SSD"}}
 	order := func(named []Location) string {
 		var hosts []string
-		for l := range f.workers.candidates(t.Context(), named) {
+		for l := range f.workers.candidatesFor(t.Context(), named, 0) {
 			hosts = append(hosts, l.Host)
 		}
 		return strings.Join(hosts, " ")
@@ -382,7 +382,7 @@ func TestCandidates(t *testing.T) {
 		t.Errorf("a worker that failed: %s", got)
 	}
 	asked := len(p.masters[0].did())
-	for range f.workers.candidates(t.Context(), named) {
+	for range f.workers.candidatesFor(t.Context(), named, 0) {
 		break
 	}
 	if n := len(p.masters[0].did()); n != asked {

@@ -40,10 +40,8 @@ func (p *retry) wait(ctx context.Context, refused bool) bool {
 
 // sleep waits, but not beyond ctx.
 func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }

@@ -129,14 +129,9 @@ func (w *workers) failedLately(l Location) bool {
 	return unfit || w.suspects.has(address)
 }
 
-// candidates yields the workers to ask for a block, each once: those that the masters named for it, the one on this
+// candidatesFor yields the workers to ask for a block, each once: those that the masters named for it, the one on this
 // host first if it holds the block; then, if it comes to that, all others that live; last, those that failed lately.
-func (w *workers) candidates(ctx context.Context, named []Location) iter.Seq[Location] {
-	return w.candidatesFor(ctx, named, 0)
-}
-
-// candidatesFor is candidates with the other workers in the order of a key. So all clients choose the same one in the place of a worker
-// that has failed, and its blocks are spread over all.
+// The others come in the order of a key. So all clients choose the same one in the place of a failed worker, and its blocks are spread over all.
 func (w *workers) candidatesFor(ctx context.Context, named []Location, key int64) iter.Seq[Location] {
 	return func(yield func(Location) bool) {
 		asked := make(map[string]bool)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/blockcodec"
 	"goosefs/internal/limits"
 	"goosefs/wire"
 	"goosefs/wire/pb"
@@ -141,7 +142,7 @@ func (w *Writer) tryOpen(key int64, n int, others []Location, command *pb.WriteR
 	for began, patience := time.Now(), copiesFor; ; {
 		var last error
 		known := f.workers.list(w.ctx)
-		for at := range f.workers.candidates(w.ctx, byRank(known, key)) {
+		for at := range f.workers.candidatesFor(w.ctx, byRank(known, key), 0) {
 			if hosts[at.Host] || w.isFull(at) {
 				continue
 			}
@@ -206,7 +207,7 @@ func (w *Writer) openAt(at Location, command *pb.WriteRequestCommand) (*outStrea
 		ctx = wire.CacheOnly(ctx)
 	}
 	s := &outStream{end: cancel, at: at, path: w.info.Path, buffers: w.fs.workers.buffers}
-	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(newFrames())); err == nil {
+	if s.stream, err = pb.NewBlockWorkerClient(conn).WriteBlock(ctx, grpc.ForceCodecV2(blockcodec.New())); err == nil {
 		err = s.send(&pb.WriteRequest{Value: &pb.WriteRequest_Command{Command: command}})
 	}
 	var answered metadata.MD
@@ -241,7 +242,7 @@ func (s *outStream) write(p []byte) error {
 		part := p[:min(len(p), wire.MaxFrame)]
 		buf := s.buffers.Get(len(part)) // gRPC has it until the bytes are on their way, which is after it returns
 		copy(*buf, part)
-		if err := s.send(writeFrame{mem.NewBuffer(buf, s.buffers)}); err != nil {
+		if err := s.send(blockcodec.Chunk{In: blockcodec.WriteRequest, Data: mem.NewBuffer(buf, s.buffers)}); err != nil {
 			return s.failed(err)
 		}
 		s.sent += int64(len(part))

@@ -33,7 +33,7 @@ func userProperties() []Property {
 		{Name: "goosefs.user.worker.slow.factor", Type: Int, Sign: ZeroToo, Default: "10", Scope: Client,
 			Meaning: "Not in GooseFS. After slow reads, a client pings the worker and another one. A worker that is this many times slower is asked last until it recovers. 0: workers are not compared."},
 		{Name: "goosefs.user.streaming.readahead.bytes.max", Type: Size, Sign: ZeroToo, Default: "16MB", Scope: Client,
-			Meaning: "Not in GooseFS. The readahead that a sequential reader buffers in its own memory. Workers read up to 64 times as far ahead into their caches. 0: no readahead."},
+			Meaning: "Not in GooseFS. The readahead that a sequential reader buffers in its own memory. Workers read up to 48 times as far ahead into their caches. 0: no readahead."},
 		{Name: "goosefs.user.short.circuit.enabled", Type: Bool, Default: "true", Scope: Client,
 			Meaning: "Whether data of a worker on the same host is read directly from its disk, through descriptors that the worker passes. Otherwise all data is streamed."},
 		{Name: "goosefs.user.fill.enabled", Type: Bool, Default: "true", Scope: Client,

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"context"
-	"sync"
 	"syscall"
 	"time"
 
@@ -49,34 +48,8 @@ func (s *autoList) ended(kept bool) {
 	}
 }
 
-// autoLists has those of the directories whose names were asked for lately.
-type autoLists struct {
-	mu    sync.Mutex
-	nodes map[uint64]*autoList
-}
-
 // autoListsMax is of how many directories is known what was asked for. An epoch in random order visits all of its own in turn.
 const autoListsMax = 50_000
-
-func (a *autoLists) missed(dir uint64, had int) (most int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.nodes[dir] == nil {
-		if len(a.nodes) >= autoListsMax || a.nodes == nil {
-			a.nodes = make(map[uint64]*autoList)
-		}
-		a.nodes[dir] = &autoList{}
-	}
-	return a.nodes[dir].missed(had)
-}
-
-func (a *autoLists) ended(dir uint64, kept bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if s := a.nodes[dir]; s != nil {
-		s.ended(kept)
-	}
-}
 
 // missed notes that a name of the directory was asked for.
 func (n node) missed() {
@@ -87,15 +60,18 @@ func (n node) missed() {
 	if old := n.lastListing(); old != nil {
 		had = old.list.count
 	}
-	if most := n.m.autoLists.missed(n.id, had); most > 0 {
-		go n.listNames(most)
-	}
+	n.m.autoLists.changeBounded(n.id, autoListsMax, func(s *autoList) {
+		if most := s.missed(had); most > 0 {
+			go n.listNames(most)
+		}
+	})
 }
 
 // listNames lists the directory for the directory cache, up to so many entries.
 func (n node) listNames(most int) {
 	at := n.path()
-	n.m.autoLists.ended(n.id, at != "" && n.m.listUpTo(n.m.serving, at, n.ino(), most))
+	kept := at != "" && n.m.listUpTo(n.m.serving, at, n.ino(), most)
+	n.m.autoLists.change(n.id, func(s *autoList) { s.ended(kept) })
 }
 
 // listUpTo caches the listing of a directory, unless it has more than most entries.

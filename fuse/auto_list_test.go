@@ -54,12 +54,10 @@ func TestOldListingIsRenewedSoon(t *testing.T) {
 
 func TestEpochOverManyDirectoriesListsThem(t *testing.T) {
 	const dirs = 10_000
-	var lists autoLists
+	var lists lockedMap[uint64, autoList]
 	listed := 0
 	for i := range dirs * autoListAfter {
-		if lists.missed(uint64(i%dirs), 0) > 0 {
-			listed++
-		}
+		lists.changeBounded(uint64(i%dirs), autoListsMax, func(s *autoList) { listed += min(1, s.missed(0)) })
 	}
 	if listed != dirs {
 		t.Errorf("%d of %d directories are listed", listed, dirs)

@@ -16,6 +16,7 @@ import (
 
 // A file that a worker on this host holds whole is read from the worker's disk, through a descriptor that the worker
 // hands over. The kernel reads it itself (passthrough), without a request to us; where it cannot, we read it for it.
+// Its flock outlives the worker, which punches no hole in the file meanwhile. For small files the mount's own pages are faster.
 //
 // The kernel does not let an inode be open both ways: passthrough of an inode of which an open lives that is read through
 // us fails with EIO. So what the first of several opens of an inode finds is how all are read until the last is closed.

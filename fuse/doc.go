@@ -11,7 +11,7 @@
 //     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of
 //     the worker's file, and the kernel reads it without the mount. All other reads go through read.go to [File] ReadAt,
-//     which is client/read.go. With the option no_open files are read without an open request: readers.go.
+//     which is client/read.go, or through large_reads.go. With the option no_open files are read without an open request: readers.go.
 //   - The death of the process. connection.go has one process after the other serve a mount. What they share is in kept.go,
 //     open_files.go and node_table.go.
 //   - Requests of the kernel. router.go passes each to a view, whose fileSystem answers it in a file of its own, such as getattr.go.
@@ -51,7 +51,8 @@
 // [Attach] mounts, and [Serve] serves the mount, in any number of processes one after the other. The kernel sends again what a dead one
 // had read and not answered. They share some memory: a table of the nodes that the kernel knows, in some 90 bytes for each, which files
 // are open and how, and the first request of the kernel with its answer. Nodes have the numbers of files, handles mean little: a file
-// is read without one. A new process has the kernel ask again for all names. On kernels before 6.9 a mount ends with its process.
+// is read without one. A new process has the kernel ask again for all names. It finds unpublished writes in their journal
+// (draft/resume.go). On kernels before 6.9 open files end with the process.
 //
 // # Listing
 //
@@ -60,27 +61,8 @@
 // are valid. The mount keeps complete listings in dir_cache.go, some 50 bytes for each entry, until a path in them
 // changes: when the kernel forgets a directory and asks again, no master is called.
 //
-// # How a file is read
-//
-// If a worker on this host holds the whole file, the kernel reads the worker's disk (passthrough, Linux 6.9). The kernel
-// then allows no other kind of open for that inode, and no passthrough while a cached open exists: both fail with EIO. So
-// all opens of an inode are of one kind until the last one is closed. The descriptor has a flock, which outlives the
-// worker, and while it is held the worker punches no hole in the file.
-//
-// Otherwise the client reads for the kernel. It reads what a worker on this host caches in part from the worker's disk,
-// through a descriptor that the worker lends, and the rest from streams.
-//
-// What the mount reads from a worker's disk bypasses the page cache (internal/pagecache). So the kernel holds a second copy only of what
-// the worker has just fetched.
-//
-// For a small file the two requests OPEN and RELEASE cost more than its bytes. For such files the pages that the kernel
-// cached are faster than passthrough, and a mount without open requests is faster still: see readers.go.
-//
 // # Decisions
 //
-//   - How does an open file survive a takeover? The mount's processes share the connection to the kernel, and memory with the nodes, open
-//     files and locks. The kernel resends unanswered requests to the new process, which finds unpublished writes in a journal in TMPDIR
-//     (kept.go, draft/resume.go, draft/older_process.go).
 //   - How does a mount learn of a change? A mount subscribes to a directory before it asks about it. The leader pushes a change to the
 //     subscribers, and answers the writer when each has acknowledged it or lost its lease (subscriptions.go,
 //     roles/master/internal/sessions/audience.go, tell_kernel.go).

@@ -19,20 +19,20 @@ func (m *lockedMap[K, V]) of(key K) V {
 
 func (m *lockedMap[K, V]) set(key K, value V) { m.setBounded(key, value, math.MaxInt) }
 
-// setBounded is set that first empties a map with limit keys or more.
 func (m *lockedMap[K, V]) setBounded(key K, value V, limit int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.values == nil || len(m.values) >= limit {
-		m.values = make(map[K]V)
-	}
-	m.values[key] = value
+	m.changeBounded(key, limit, func(v *V) { *v = value })
 }
 
 // change updates a value under the lock, and returns the result.
-func (m *lockedMap[K, V]) change(key K, do func(*V)) V {
+func (m *lockedMap[K, V]) change(key K, do func(*V)) V { return m.changeBounded(key, math.MaxInt, do) }
+
+// changeBounded is change that first empties a map with limit keys or more.
+func (m *lockedMap[K, V]) changeBounded(key K, limit int, do func(*V)) V {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if len(m.values) >= limit {
+		m.values = nil
+	}
 	value := m.values[key]
 	do(&value)
 	setKey(&m.values, key, value)

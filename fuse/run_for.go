@@ -8,16 +8,12 @@ import (
 // runFor waits for do, but only so long, and not after ctx has ended. do goes on to its end in any case. It is for work that the kernel may
 // hold up until the caller has answered a request.
 func runFor(ctx context.Context, wait time.Duration, do func()) {
-	done := make(chan struct{})
+	ctx, done := context.WithTimeout(ctx, wait)
 	go func() {
-		defer close(done)
+		defer done()
 		do()
 	}()
-	select {
-	case <-done:
-	case <-time.After(wait):
-	case <-ctx.Done():
-	}
+	<-ctx.Done()
 }
 
 // runUntil is [runFor] that waits until enough says so. It asks every [blockedAfter], and says whether do has returned.

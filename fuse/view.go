@@ -30,7 +30,7 @@ type view struct {
 	answers     answers
 	pushes      pushes
 	listings    kernelListings
-	autoLists   autoLists
+	autoLists   lockedMap[uint64, autoList]
 	handles     *handles
 	openNodes   openNodes
 	retries     retries

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"goosefs/internal/blockcodec"
 )
 
 func sumsOf(content []byte) (sums []uint32) {
-	for chunk := range slices.Chunk(content, chunkSize) {
+	for chunk := range slices.Chunk(content, blockcodec.CheckedSize) {
 		sums = append(sums, crc32.Checksum(chunk, crc32.MakeTable(crc32.Castagnoli)))
 	}
 	return sums
@@ -21,7 +23,7 @@ func sumsOf(content []byte) (sums []uint32) {
 
 // Only a bare socket takes chunks. Damaged ones fail the call, and the next call does without.
 func TestChunksAreChecked(t *testing.T) {
-	const n = 40 * chunkSize
+	const n = 40 * blockcodec.CheckedSize
 	content := contentOf(0, n)
 	flipped := slices.Clone(content)
 	flipped[n-7] ^= 1
@@ -31,15 +33,15 @@ func TestChunksAreChecked(t *testing.T) {
 				file, err := os.Create(t.TempDir() + "/data")
 				if err == nil {
 					defer file.Close()
-					_, err = file.WriteAt(stored, chunkSize)
+					_, err = file.WriteAt(stored, blockcodec.CheckedSize)
 				}
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.blocks.chunks.Store(&Chunks{file, chunkSize, sumsOf(content)})
+				r.blocks.chunks.Store(&blockcodec.FileRange{File: file, Off: blockcodec.CheckedSize, Sums: sumsOf(content)})
 				var first error
 				if name != "intact" && strings.HasSuffix(t.Name(), "tcp") {
-					first = ErrChunks
+					first = blockcodec.ErrMismatch
 				}
 				for _, want := range []error{first, nil} {
 					r.awaitLane()
@@ -53,11 +55,12 @@ func TestChunksAreChecked(t *testing.T) {
 }
 
 func TestChunksAreReadInAnyPieces(t *testing.T) {
-	content, got := contentOf(0, 3*chunkSize), make([]byte, 3*chunkSize)
+	content, got := contentOf(0, 3*blockcodec.CheckedSize), make([]byte, 3*blockcodec.CheckedSize)
 	sums, _ := binary.Append(nil, binary.BigEndian, sumsOf(content))
 	content[len(content)-1]++
-	n, err := io.ReadFull(iotest.OneByteReader(&chunkReader{conn: bytes.NewReader(content), sums: sums}), got)
-	if err != ErrChunks || !bytes.Equal(got[:n], content[:2*chunkSize]) {
+	r, _ := blockcodec.Checked(bytes.NewReader(content), sums)
+	n, err := io.ReadFull(iotest.OneByteReader(r), got)
+	if err != blockcodec.ErrMismatch || !bytes.Equal(got[:n], content[:2*blockcodec.CheckedSize]) {
 		t.Errorf("%d bytes, %v", n, err)
 	}
 }

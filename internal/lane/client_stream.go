@@ -2,10 +2,10 @@ package lane
 
 import (
 	"context"
-	"hash/crc32"
 	"io"
 	"time"
 
+	"goosefs/internal/blockcodec"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -49,8 +49,8 @@ func (c *clientStream) SendMsg(m any) (err error) {
 	req, l := m.(*pb.ReadRequest), c.lane
 	md, _ := metadata.FromOutgoingContext(c.ctx)
 	c.left = req.GetLength()
-	if c.left > 2*chunkSize && time.Since(time.Unix(0, c.pool.mismatch.Load())) > refusedPause {
-		md = metadata.Join(md, metadata.Pairs(chunksKey, "1"))
+	if c.left > 2*blockcodec.CheckedSize && time.Since(time.Unix(0, c.pool.mismatch.Load())) > refusedPause {
+		md = metadata.Join(md, metadata.Pairs(checksKey, "1"))
 	}
 	if l.request, err = appendCall(l.request[:0], req, md, c.pool.header); err == nil {
 		_, err = l.conn.Write(l.request)
@@ -69,10 +69,10 @@ func (c *clientStream) RecvMsg(m any) error {
 	}
 	if c.inFrame == 0 {
 		n, kind, err := readHead(c.lane.conn, &c.lane.head)
-		if c.frame = c.lane.conn; kind == chunksBit {
-			chunks := &chunkReader{conn: c.lane.conn}
-			chunks.sums, err = readMessage(c.lane.conn, n)
-			c.frame, n = chunks, n/crc32.Size*chunkSize
+		if c.frame = c.lane.conn; kind == checksumsBit {
+			var sums []byte
+			sums, err = readMessage(c.lane.conn, n)
+			c.frame, n = blockcodec.Checked(c.lane.conn, sums)
 		}
 		switch {
 		case err != nil:
@@ -127,7 +127,7 @@ func (c *clientStream) fail(cause error) error {
 	c.lane, c.err = nil, status.Error(codes.Unavailable, "lost the connection: "+cause.Error())
 	if c.ctx.Err() != nil {
 		c.err = status.FromContextError(c.ctx.Err()).Err()
-	} else if cause == ErrChunks {
+	} else if cause == blockcodec.ErrMismatch {
 		c.err = cause
 		c.pool.mismatch.Store(time.Now().UnixNano())
 	}

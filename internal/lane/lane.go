@@ -10,7 +10,7 @@
 //	        requested length, a frame with a status follows. An empty frame of data says that the server is still at work
 //
 // A frame is its length in four bytes, big-endian, and so many bytes. The highest bit of the length marks a status. The next one
-// marks a list of checksums, which their [Chunks] follow.
+// marks the checksums of a [blockcodec.FileRange], whose bytes follow. After a mismatch the client asks for none for a while.
 package lane
 
 import (
@@ -27,13 +27,14 @@ import (
 )
 
 const (
-	preface = "GOOSEFS BLOCK LANE 1\r\n\r\n" // as long as that of HTTP/2
-	method  = pb.BlockWorker_ReadBlock_FullMethodName
+	preface   = "GOOSEFS BLOCK LANE 1\r\n\r\n" // as long as that of HTTP/2
+	method    = pb.BlockWorker_ReadBlock_FullMethodName
+	checksKey = "goosefs-checks" // in the metadata of a call whose client checks checksums
 
-	headSize    = 4
-	statusBit   = 1 << 31
-	chunksBit   = 1 << 30
-	mostMessage = 64 << 10 // bytes of a request or a status
+	headSize     = 4
+	statusBit    = 1 << 31
+	checksumsBit = 1 << 30
+	mostMessage  = 64 << 10 // bytes of a request or a status
 
 	handshakeWait = 5 * time.Second
 	clientIdle    = 30 * time.Second // a lane is not used after so long a pause, so that it is never one that the server is closing
@@ -47,7 +48,7 @@ func readHead(r io.Reader, buf *[headSize]byte) (n int, kind uint32, err error) 
 		return 0, 0, err
 	}
 	head := binary.BigEndian.Uint32(buf[:])
-	return int(head % chunksBit), head & (statusBit | chunksBit), nil
+	return int(head % checksumsBit), head & (statusBit | checksumsBit), nil
 }
 
 func readMessage(r io.Reader, n int) ([]byte, error) {

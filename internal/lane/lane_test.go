@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/blockcodec"
 	"goosefs/internal/pki"
 	"goosefs/internal/pki/pkitest"
 	"goosefs/test/wait"
@@ -46,7 +47,7 @@ func contentOf(off, n int64) []byte {
 type blocks struct {
 	pb.UnimplementedBlockWorkerServer
 	stalled atomic.Int32
-	chunks  atomic.Pointer[Chunks]
+	chunks  atomic.Pointer[blockcodec.FileRange]
 }
 
 func (b *blocks) ReadBlock(stream grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]) error {
@@ -71,7 +72,7 @@ func (b *blocks) ReadBlock(stream grpc.BidiStreamingServer[pb.ReadRequest, pb.Re
 		}
 		return nil
 	case fileBlock:
-		if TakesChunks(stream.Context()) {
+		if TakesFiles(stream.Context()) {
 			return stream.SendMsg(*b.chunks.Load())
 		}
 	case panicBlock:

@@ -24,7 +24,7 @@ const (
 type Pool struct {
 	dial     func(context.Context) (net.Conn, error)
 	header   metadata.MD
-	mismatch atomic.Int64 // when a call last failed with [ErrChunks], in Unix nanoseconds
+	mismatch atomic.Int64 // when a call last failed with [blockcodec.ErrMismatch], in Unix nanoseconds
 
 	mu struct {
 		sync.Mutex

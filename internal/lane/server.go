@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/blockcodec"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -85,8 +85,8 @@ func (s *Server) serve(conn net.Conn, from *peer.Peer) {
 			return
 		}
 		within, cancel := context.WithCancel(metadata.NewIncomingContext(ctx, md))
-		if _, bare := conn.(syscall.Conn); bare && len(md[chunksKey]) > 0 {
-			within = context.WithValue(within, takesChunks{}, true)
+		if _, bare := conn.(syscall.Conn); bare && len(md[checksKey]) > 0 {
+			within = context.WithValue(within, takesFiles{}, true)
 		}
 		call.ctx = within
 		err = s.wrap(s.service, call, info, s.handler)
@@ -109,8 +109,10 @@ func (s *Server) greet(ctx context.Context, conn net.Conn) bool {
 	return err == nil && conn.SetDeadline(time.Time{}) == nil
 }
 
-// Data is a message of a server that is nothing but bytes of a block. Sending it takes over their reference.
-type Data interface{ Data() mem.Buffer }
+type takesFiles struct{}
+
+// TakesFiles reports whether a call can be answered with a [blockcodec.FileRange]. With TLS it cannot.
+func TakesFiles(call context.Context) bool { return call.Value(takesFiles{}) != nil }
 
 // serverStream is one call on a lane.
 type serverStream struct {
@@ -153,15 +155,20 @@ func (c *serverStream) RecvMsg(m any) error {
 	return nil
 }
 
-// SendMsg takes [Chunks], a [Data] or a [pb.ReadResponse].
+// SendMsg takes [blockcodec.FileRange], a [blockcodec.Chunk] or a [pb.ReadResponse].
 func (c *serverStream) SendMsg(m any) error {
 	var data []byte
 	switch m := m.(type) {
-	case Chunks:
-		return c.sendChunks(m)
-	case Data:
-		defer m.Data().Free()
-		data = m.Data().ReadOnlyData()
+	case blockcodec.FileRange:
+		c.left -= m.Len()
+		err := m.Send(c.conn.(syscall.Conn), func(sums []byte) error { return c.write(sums, checksumsBit) })
+		if err != nil {
+			c.conn.Close() // a status would be taken for bytes
+		}
+		return err
+	case blockcodec.Chunk:
+		defer m.Data.Free()
+		data = m.Data.ReadOnlyData()
 	default:
 		data = m.(*pb.ReadResponse).GetChunk().GetData()
 	}

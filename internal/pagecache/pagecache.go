@@ -2,9 +2,6 @@
 //
 // A mount hands each byte to the kernel, which keeps it. A second copy, that of the worker's file, would halve the memory for warm data,
 // and allocating it is a large part of the cost of a cold read. Where the kernel or the file system lacks the means, all is buffered as usual.
-//
-// What does the page cache hold? A mount's pages, and on a worker what was just fetched or is read again and again. Cold reads of large
-// files pass it by (pagecache.go, blockcache/uncached.go).
 package pagecache
 
 import (

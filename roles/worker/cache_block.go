@@ -115,18 +115,16 @@ func (w *Worker) cachedWritten(block int64) int64 {
 
 // cachedOfFile is how many bytes of a block are cached that were fetched.
 func (w *Worker) cachedOfFile(block int64) int64 {
-	info, known := w.cache.Info(wire.FileID(block))
-	index := wire.BlockIndex(block)
-	if !known || info.Length == 0 || index > (info.Length-1)/info.BlockSize {
+	x, index := w.fills.openCached(wire.FileID(block)), wire.BlockIndex(block)
+	if x == nil {
 		return 0
 	}
-	x, err := w.cache.Acquire(info)
-	if err != nil {
+	defer x.Cached.Release()
+	if index > (x.Info.Length-1)/x.Info.BlockSize {
 		return 0
 	}
-	defer x.Release()
-	length := min(info.BlockSize, info.Length-index*info.BlockSize)
-	for _, gap := range x.Missing(index*info.BlockSize, length) {
+	length := min(x.Info.BlockSize, x.Info.Length-index*x.Info.BlockSize)
+	for _, gap := range x.Cached.Missing(index*x.Info.BlockSize, length) {
 		length -= gap.Len
 	}
 	return length

@@ -67,15 +67,13 @@ func sourceSilent(src *source, err error, patience time.Duration) error {
 
 // placeOf returns the URL or path that an error names.
 func placeOf(err error, otherwise string) string {
-	var at *fs.PathError
-	if errors.As(err, &at) && at.Path != "" {
+	if at, ok := errors.AsType[*fs.PathError](err); ok && at.Path != "" {
 		return at.Path
 	}
 	return otherwise
 }
 
 func errnoOf(err error) syscall.Errno {
-	var errno syscall.Errno
-	errors.As(err, &errno)
+	errno, _ := errors.AsType[syscall.Errno](err)
 	return errno
 }

@@ -76,6 +76,18 @@ func (f *fetcher) open(ctx context.Context, block int64, store bool) (x *file, e
 	return x, err
 }
 
+// openCached opens what the cache has under an id, or returns nil. What is neither there nor on its way fails with errNotHeld.
+func (f *fetcher) openCached(id int64) *file {
+	nowhere := func(context.Context, int64) (fill.Origin, error) { return fill.Origin{}, errNotHeld }
+	opened := f.Clock()
+	if info, known := f.cache.Info(id); known {
+		if cached, err := f.cache.Acquire(info); err == nil {
+			return &file{File: fill.File{Info: info, Cached: cached, Opened: opened, Near: true, Origin: nowhere}}
+		}
+	}
+	return nil
+}
+
 // origin says how the bytes at an offset are fetched.
 func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, error) {
 	src, err := f.sourceOf(ctx, x)

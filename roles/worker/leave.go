@@ -230,11 +230,7 @@ func (w *Worker) emptyIfLeft() {
 	if !left {
 		return
 	}
-	files := map[int64]bool{}
 	for b := range w.cache.Blocks() {
-		files[b.FileID] = true
-	}
-	for id := range files {
-		w.cache.Drop(id)
+		w.cache.Drop(b.FileID)
 	}
 }

@@ -73,13 +73,9 @@ func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, ove
 
 // want ranks what is cached under an id as if it had just been loaded.
 func (w *Worker) want(id int64) {
-	info, known := w.cache.Info(id)
-	if !known {
-		return
-	}
-	if cached, err := w.cache.Acquire(info); err == nil {
-		cached.Want(0, info.Length)
-		cached.Release()
+	if x := w.fills.openCached(id); x != nil {
+		x.Cached.Want(0, x.Info.Length)
+		x.Cached.Release()
 	}
 }
 
@@ -89,11 +85,9 @@ func (w *Worker) loadPiece(ctx context.Context, mount *clusterpb.FileSource, p *
 	if w.sources.peek(id) == nil && mount != nil {
 		src := p.GetSource()
 		src.Ufs, src.Options = mount.GetUfs(), mount.GetOptions()
-		m, err := w.sources.mount(src)
-		if err != nil {
-			return sourceFailed(err)
+		if _, err := w.sources.learn(src, time.Time{}, epoch); err != nil {
+			return err
 		}
-		w.sources.keep(&source{FileSource: src, mounted: m}, epoch)
 	}
 	x, err := w.fills.open(ctx, wire.BlockID(id, 0), true)
 	if err != nil {

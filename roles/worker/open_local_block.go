@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"goosefs/blockcache"
-	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -65,16 +64,21 @@ func (w *Worker) openBlockFile(ctx context.Context, block int64, anyPlace bool) 
 	if block <= 0 {
 		return nil, 0, 0, invalid(block)
 	}
-	info, off, length := w.blockFile(block)
+	x := w.fills.openCached(block) // as a client wrote it
+	if x != nil && isBlock(block) {
+		length = x.Info.Length
+	} else if x == nil {
+		if x = w.fills.openCached(wire.FileID(block)); x == nil {
+			return nil, 0, 0, notLocal(block)
+		}
+		off = wire.BlockIndex(block) * x.Info.BlockSize
+		length = min(x.Info.BlockSize, x.Info.Length-off)
+	}
+	defer x.Cached.Release()
 	if length <= 0 || off > 0 && !anyPlace {
 		return nil, 0, 0, notLocal(block)
 	}
-	cached, err := w.cache.Acquire(info)
-	if err != nil {
-		return nil, 0, 0, err
-	}
-	defer cached.Release()
-	if f, err = w.openVerified(ctx, &file{File: fill.File{Info: info, Cached: cached}}, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
+	if f, err = w.openVerified(ctx, x, off, off+length); err == blockcache.ErrMiss || err == blockcache.ErrTooMany {
 		err = notLocal(block)
 	}
 	if err != nil {
@@ -82,16 +86,6 @@ func (w *Worker) openBlockFile(ctx context.Context, block int64, anyPlace bool) 
 	}
 	w.counts.shortCircuits.Add(1)
 	return f, off, length, nil
-}
-
-// blockFile returns the cached file that has a block, and the range of the block in it. That is empty if there is no such file.
-func (w *Worker) blockFile(block int64) (info blockcache.FileInfo, off, length int64) {
-	if info, known := w.cache.Info(block); known && isBlock(block) {
-		return info, 0, info.Length
-	}
-	info, _ = w.cache.Info(wire.FileID(block))
-	off = wire.BlockIndex(block) * info.BlockSize
-	return info, off, min(info.BlockSize, info.Length-off)
 }
 
 // openVerified opens the file that x is cached in, once the bytes between two offsets are verified. The file is nil on error.

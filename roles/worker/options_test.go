@@ -11,6 +11,7 @@ import (
 
 	"goosefs/blockcache"
 	"goosefs/conf"
+	"goosefs/internal/blockcodec"
 	"goosefs/wire"
 	"goosefs/wire/auth"
 	"goosefs/wire/pb"
@@ -147,7 +148,7 @@ func TestWritesWithoutSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := wire.NewServer(slog.New(slog.DiscardHandler), append(g.ServerOptions(), grpc.ForceServerCodecV2(newFrames()))...)
+	server := wire.NewServer(slog.New(slog.DiscardHandler), append(g.ServerOptions(), grpc.ForceServerCodecV2(blockcodec.New()))...)
 	pb.RegisterBlockWorkerServer(server, pb.UnimplementedBlockWorkerServer{})
 	go server.Serve(l)
 	defer server.Stop()

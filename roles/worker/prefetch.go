@@ -69,12 +69,10 @@ func (s *prefetchService) sourcesOf(ctx context.Context, ids []int64, epoch int)
 		return nil, err
 	}
 	for _, reply := range found {
-		m, err := w.sources.mount(reply)
+		src, err := w.sources.learn(reply, time.Now(), epoch)
 		if err != nil {
-			return nil, sourceFailed(err)
+			return nil, err
 		}
-		src := &source{reply, m, time.Now()}
-		w.sources.keep(src, epoch)
 		sources = append(sources, src)
 	}
 	return sources, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/blockcodec"
 	"goosefs/internal/extent"
 	"goosefs/internal/lane"
 	"goosefs/wire"
@@ -85,7 +86,7 @@ func (s *blockService) ReadBlock(stream readStream) error {
 	if err != nil {
 		return err
 	}
-	if req.GetLength() < 0 {
+	if req.GetLength() < 0 || req.GetOffset() < 0 {
 		return invalid(req.GetBlockId())
 	}
 	if err := stream.SendHeader(metadata.MD{}); err != nil {
@@ -134,39 +135,25 @@ func (s *blockService) serve(ctx context.Context, stream readStream, req *pb.Rea
 // sendWritten sends what there is of a block that a client wrote, up to the first byte that is missing. all says that none
 // is.
 func (s *blockService) sendWritten(stream readStream, req *pb.ReadRequest) (sent int64, all bool, err error) {
-	block := req.GetBlockId()
-	info, known := s.cache.Info(block)
-	if !known || !isBlock(block) {
+	if !isBlock(req.GetBlockId()) {
 		return 0, false, nil
 	}
-	if req.GetOffset() < 0 {
-		return 0, false, invalid(block)
+	x := s.fills.openCached(req.GetBlockId())
+	if x == nil {
+		return 0, false, nil
 	}
-	off, n := within(info.Length, req.GetOffset(), req.GetLength())
-	cached, err := s.cache.Acquire(info)
-	if err != nil {
-		return 0, false, nil // it went just now
+	defer x.Cached.Release()
+	for off, n := within(x.Info.Length, req.GetOffset(), req.GetLength()); sent < n && err == nil; {
+		err = s.sendSome(stream, req, span{x, off + sent, n - sent}, func(n, _ int64) {
+			s.counts.fromCache.Add(n)
+			s.counts.sent.Add(n)
+			sent += n
+		})
 	}
-	defer cached.Release()
-	for sent < n {
-		buf := s.frames.Get(int(min(n-sent, wire.MaxFrame)))
-		m, err := cached.ReadAt(*buf, off+sent)
-		if m == 0 {
-			s.frames.Put(buf)
-			if errors.Is(err, blockcache.ErrMiss) {
-				return sent, false, nil
-			}
-			return sent, false, err
-		}
-		*buf = (*buf)[:m]
-		if err := sendFrames(stream, mem.NewBuffer(buf, s.frames), req.GetChunkSize()); err != nil {
-			return sent, false, err
-		}
-		s.counts.fromCache.Add(int64(m))
-		s.counts.sent.Add(int64(m))
-		sent += int64(m)
+	if errors.Is(err, errNotHeld) {
+		return sent, false, nil
 	}
-	return sent, true, nil
+	return sent, true, err
 }
 
 // discard takes acknowledgements off a stream, until it ends.
@@ -227,16 +214,16 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 
 // sendSome sends the first bytes of a span, by sendfile if it can. It calls count before the client has them.
 func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span, count func(n, hits int64)) error {
-	if lane.TakesChunks(stream.Context()) {
+	if lane.TakesFiles(stream.Context()) {
 		if file, sums := at.Cached.Resident(at.off, min(at.n, wire.MaxFrame)); file != nil {
 			defer file.Close()
 			n := int64(len(sums)) * chunk
 			count(n, n-s.fills.Consume(at.Info.ID, at.off, n))
-			return stream.SendMsg(lane.Chunks{File: file, Off: at.off, Sums: sums})
+			return stream.SendMsg(blockcodec.FileRange{File: file, Off: at.off, Sums: sums})
 		}
 	}
 	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
-	buf, pool := s.frames.lend(at.n)
+	buf, pool := s.frames.Lend(at.n)
 	n, hits, err := s.fills.Read(stream.Context(), &at.File, *buf, at.off, at.off+at.n, alive)
 	if n == 0 || err != nil {
 		pool.Put(buf)
@@ -256,7 +243,7 @@ func sendFrames(stream readStream, data mem.Buffer, size int64) error {
 	}
 	for off := 0; off < data.Len(); {
 		end := off + int(min(int64(data.Len()-off), size))
-		if err := stream.SendMsg(frame{data.Slice(off, end)}); err != nil {
+		if err := stream.SendMsg(blockcodec.Chunk{In: blockcodec.ReadResponse, Data: data.Slice(off, end)}); err != nil {
 			return err
 		}
 		off = end

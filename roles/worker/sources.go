@@ -116,15 +116,7 @@ func (s *sources) ask(ctx context.Context, id int64) (*source, error) {
 		case err != nil:
 			return nil, unknown(id, err)
 		}
-		m, err := s.mount(reply)
-		if err != nil {
-			return nil, sourceFailed(err)
-		}
-		src := &source{reply, m, time.Now()}
-		if reply.GetPersisted() { // what is not will be complete, or persisted, one day
-			s.keep(src, epoch)
-		}
-		return src, nil
+		return s.learn(reply, time.Now(), epoch)
 	})
 	select {
 	case r := <-flight:
@@ -133,6 +125,19 @@ func (s *sources) ask(ctx context.Context, id int64) (*source, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// learn opens the source of a file, and remembers it unless it is yet to be persisted.
+func (s *sources) learn(reply *clusterpb.FileSource, asked time.Time, epoch int) (*source, error) {
+	m, err := s.mount(reply)
+	if err != nil {
+		return nil, sourceFailed(err)
+	}
+	src := &source{reply, m, asked}
+	if reply.GetPersisted() {
+		s.keep(src, epoch)
+	}
+	return src, nil
 }
 
 // unknown is what a reader is told when the masters do not say where a file comes from. That they do not know its id

@@ -15,6 +15,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/blockcodec"
 	"goosefs/internal/history"
 	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
@@ -66,7 +67,7 @@ type Worker struct {
 
 	epochs     epochs
 	membership membership
-	frames     *frameBuffers // what is read of the cache, until it is sent
+	frames     *blockcodec.Buffers // what is read of the cache, until it is sent
 
 	ctx    context.Context // ends when the worker stops
 	cancel context.CancelFunc
@@ -83,7 +84,7 @@ const (
 // Start brings a worker up. Close stops it.
 func Start(o Options) (*Worker, error) {
 	o = o.WithDefaults()
-	w := &Worker{options: o, log: o.Log, started: time.Now(), async: semaphore.NewWeighted(asyncWaiting), relays: semaphore.NewWeighted(relaysAtOnce), loading: semaphore.NewWeighted(loadBytes), frames: newFrameBuffers()}
+	w := &Worker{options: o, log: o.Log, started: time.Now(), async: semaphore.NewWeighted(asyncWaiting), relays: semaphore.NewWeighted(relaysAtOnce), loading: semaphore.NewWeighted(loadBytes), frames: blockcodec.NewBuffers()}
 	w.conf.Store(o.Conf)
 	w.limiter = limits.New(o.Limits, o.Log)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -127,7 +128,7 @@ func (w *Worker) start() (err error) {
 	pins := history.Guard{Own: w.membership.served}
 	w.lanes = lane.NewServer(wire.StreamStatus(w.log))
 	w.server = wire.NewServer(w.log, slices.Concat(w.lanes.Options(wire.ServerCredentials()), w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
-		grpc.ForceServerCodecV2(newFrames()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
+		grpc.ForceServerCodecV2(blockcodec.New()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
 	})...)
 	gate.Register(w.server)
 	services := w.limiter.Registrar(w.server, gate)

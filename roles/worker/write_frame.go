@@ -3,10 +3,10 @@ package worker
 import (
 	"io"
 
+	"goosefs/internal/blockcodec"
 	"goosefs/wire/pb"
 
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -25,20 +25,14 @@ func (f *writeFrame) free() {
 	f.command, f.data, f.buf = nil, nil, nil
 }
 
-// chunkHead is how long what stands before the data of a chunk can be: two fields with their lengths.
-const chunkHead = 2 * (1 + 10)
-
-func (f *writeFrame) decode(message mem.BufferSlice) error {
+// Decode implements [blockcodec.Decoder].
+func (f *writeFrame) Decode(message mem.BufferSlice) error {
 	r := message.Reader()
 	defer r.Close()
-	head := make([]byte, min(chunkHead, r.Remaining()))
-	if _, err := io.ReadFull(r, head); err != nil {
-		return err
-	}
-	if at := dataOfChunk(head, message.Len()); at >= 0 {
-		f.buf = f.pool.Get(message.Len() - at)
+	if blockcodec.SkipToData(r, blockcodec.WriteRequest) {
+		f.buf = f.pool.Get(r.Remaining())
 		f.data = *f.buf
-		_, err := io.ReadFull(r, f.data[copy(f.data, head[at:]):])
+		_, err := io.ReadFull(r, f.data)
 		return err
 	}
 	var req pb.WriteRequest // a command, an empty chunk, or one from a later version
@@ -47,21 +41,4 @@ func (f *writeFrame) decode(message mem.BufferSlice) error {
 	}
 	f.command, f.data = req.GetCommand(), req.GetChunk().GetData()
 	return nil
-}
-
-// dataOfChunk says where in a message of so many bytes the data begins: it is field 1 of the chunk, which is field 2. It is -1 if
-// there is anything else.
-func dataOfChunk(head []byte, length int) (at int) {
-	for _, field := range []protowire.Number{2, 1} {
-		number, kind, n := protowire.ConsumeTag(head[at:])
-		if n < 0 || number != field || kind != protowire.BytesType {
-			return -1
-		}
-		at += n
-		rest, n := protowire.ConsumeVarint(head[at:])
-		if at += n; n < 0 || rest != uint64(length-at) {
-			return -1
-		}
-	}
-	return at
 }

@@ -134,7 +134,7 @@ func imageIDs(t *testing.T, f *client.FS, files int) (worker int64, ids []int64)
 
 // While the source answers no request of a prefetch, a reader gets a file that is in the same batch.
 func TestReadsGoBeforePrefetch(t *testing.T) {
-	const files, atOnce = 100, 96
+	const files, atOnce = 140, 128
 	goOn := make(chan struct{})
 	s := &store{before: func(ctx context.Context, name string) error {
 		if name != imageName(files-1) {

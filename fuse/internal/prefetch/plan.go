@@ -11,9 +11,6 @@
 //
 // A file that is fetched early has to stay in the cache until it is read. So a reader in no order is served only if all that is
 // left to read fits into the cache. A reader in the order of the listing always is, within a window.
-//
-// Which small files are prefetched? For each file that came from the source, the mount asks for four more from its tree, unless readers
-// take only parts there. Workers give readers priority (next.go, roles/worker/prefetch.go).
 package prefetch
 
 import (

@@ -16,7 +16,8 @@ type restoration struct {
 	inPack  bool                   // the entries that come are about that pack
 	files   map[int64][]savedBlock // those that are not packed
 	changed map[int64]bool
-	classes []int8 // by row
+	classes []int8   // by row
+	seen    []uint64 // see [restoration.mayRepeat]
 
 	snapshot     int64  // its size; 0: it has not ended
 	touches, now uint64 // the latest times
@@ -83,11 +84,25 @@ func (r *restoration) takeBlock(kind byte, s savedBlock) {
 	case kind == entryBlock:
 		r.files[s.info.ID] = append(r.files[s.info.ID], s)
 	case r.inPack && pack.Fits(s.info.Length) && s.info.Length <= s.info.BlockSize:
-		if old := t.dormant(s.info.ID); old != nil { // it was cached during the snapshot
-			t.remove(old)
+		if r.mayRepeat(s.info.ID) {
+			if old := t.dormant(s.info.ID); old != nil { // it was cached during the snapshot
+				t.remove(old)
+			}
 		}
 		r.fill(t.addPacked(s.info, s.place*pageSize), s)
 	}
+}
+
+// mayRepeat notes a file, and reports whether it may have come before. A bit for each hash spares most lookups, which miss the processor's caches.
+func (r *restoration) mayRepeat(file int64) bool {
+	if r.seen == nil {
+		r.seen = make([]uint64, 1+len(r.dir.mu.rows.buckets)/4)
+	}
+	hash := mix(uint64(file))
+	word, bit := &r.seen[hash/64%uint64(len(r.seen))], uint64(1)<<(hash%64)
+	had := *word&bit != 0
+	*word |= bit
+	return had
 }
 
 // fill gives a row its saved state. Its next read begins another use.

@@ -103,6 +103,9 @@ type sharedIndex struct {
 // sharedMost is how many files a shared index is made for at most. It then takes 64 MiB.
 const sharedMost = 2 << 20
 
+// sharedAtOnce is how many files are entered while the first reader waits. A larger index is filled in the background.
+const sharedAtOnce = 1 << 15
+
 // open returns a new descriptor of the index. If there is none, it is made of n files.
 func (x *sharedIndex) open(n int, files iter.Seq[packedFile]) (*os.File, error) {
 	x.mu.Lock()
@@ -112,15 +115,14 @@ func (x *sharedIndex) open(n int, files iter.Seq[packedFile]) (*os.File, error) 
 		if err != nil {
 			return nil, err
 		}
-		index, left := pack.NewIndex(min(n+n/2, sharedMost)), sharedMost
-		for f := range files {
-			if left--; left < 0 {
-				break
-			}
-			index.Set(f.id, f.at.At)
+		room := min(n+n/2, sharedMost)
+		x.file, x.size = os.NewFile(uintptr(fd), indexName), pack.IndexSize(room)
+		if n <= sharedAtOnce {
+			_, err = x.file.WriteAt(indexOf(files, room), 0)
+		} else if err = x.file.Truncate(x.size); err == nil {
+			go x.fill(x.file, files, room)
 		}
-		x.file, x.size = os.NewFile(uintptr(fd), indexName), int64(len(index.Bytes()))
-		if _, err := x.file.WriteAt(index.Bytes(), 0); err != nil {
+		if err != nil {
 			x.closeLocked()
 			return nil, err
 		}
@@ -130,6 +132,27 @@ func (x *sharedIndex) open(n int, files iter.Seq[packedFile]) (*os.File, error) 
 		return nil, err
 	}
 	return os.NewFile(uintptr(fd), indexName), nil
+}
+
+// fill writes the table of an index that is in use. It may undo updates that came meanwhile: each entry is only a hint.
+func (x *sharedIndex) fill(to *os.File, files iter.Seq[packedFile], room int) {
+	table := indexOf(files, room)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.file == to {
+		_, _ = to.WriteAt(table, 0) // or readers ask for each file
+	}
+}
+
+func indexOf(files iter.Seq[packedFile], room int) []byte {
+	index := pack.NewIndex(room)
+	for f := range files {
+		if room--; room < 0 {
+			break
+		}
+		index.Set(f.id, f.at.At)
+	}
+	return index.Bytes()
 }
 
 // update notes that a file is in a place, or is there no longer.

@@ -19,9 +19,10 @@ const (
 type Index struct{ table []byte }
 
 // NewIndex returns an index that so many files fill by half.
-func NewIndex(files int) *Index {
-	return &Index{make([]byte, (max(leastHomes, 2*files)+window)*slotSize)}
-}
+func NewIndex(files int) *Index { return &Index{make([]byte, IndexSize(files))} }
+
+// IndexSize is the length of the table of [NewIndex].
+func IndexSize(files int) int64 { return int64(max(leastHomes, 2*files)+window) * slotSize }
 
 // Capacity is how many files a table of a size holds before windows begin to be full.
 func Capacity(size int64) int { return int(homesOf(size) * 2 / 3) }

@@ -72,6 +72,16 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 		freeOrphans(stream.Context(), s.core, session, s.orphans.addNameless(s.core.Store, files))
 		s.core.Settings.PinOn(session, files)
 	}
+	compareAll := func(pages [][]int64) {
+		background.Lock()
+		defer background.Unlock()
+		for _, files := range pages {
+			if stream.Context().Err() == nil && s.ctx.Err() == nil { // the next stream repeats it
+				compare(files)
+			}
+		}
+	}
+	var unchecked [][]int64
 	for worker := int64(0); ; {
 		report, err := stream.Recv()
 		if err != nil {
@@ -95,13 +105,11 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 		if len(files) < longReport {
 			compare(files)
 		} else {
-			s.wg.Go(func() {
-				background.Lock()
-				defer background.Unlock()
-				if stream.Context().Err() == nil && s.ctx.Err() == nil { // the next stream repeats it
-					compare(files)
-				}
-			})
+			unchecked = append(unchecked, files)
+		}
+		if pages := unchecked; len(pages) > 0 && (report.GetTicket() > 0 || len(files) == 0) { // the report has ended
+			unchecked = nil
+			s.wg.Go(func() { compareAll(pages) })
 		}
 		s.core.Workers.MarkPersistedOn(session, persistedOf(s.core, kept))
 		s.tellShares(session, report)

@@ -69,11 +69,12 @@ func (t *locations) shard(block int64) *[][]location {
 
 // seek finds the first entry that is not below a block. If there is none, leaf is len(leaves).
 func seek(leaves [][]location, block int64) (leaf, at int) {
-	leaf = sort.Search(len(leaves), func(i int) bool { return leaves[i][len(leaves[i])-1].block >= block })
-	if leaf < len(leaves) {
-		at = sort.Search(len(leaves[leaf]), func(i int) bool { return leaves[leaf][i].block >= block })
+	reaches := func(i int) bool { return leaves[i][len(leaves[i])-1].block >= block }
+	if len(leaves) == 0 || !reaches(len(leaves)-1) { // as for most blocks of a tree that was loaded in order
+		return len(leaves), 0
 	}
-	return leaf, at
+	leaf = sort.Search(len(leaves), reaches)
+	return leaf, sort.Search(len(leaves[leaf]), func(i int) bool { return leaves[leaf][i].block >= block })
 }
 
 // between yields the entries of the blocks from first to last, which are of one file.
@@ -148,7 +149,7 @@ func (t *locations) add(l location) {
 		leaf, at = leaf-1, len(leaves[leaf-1])
 	}
 	if leaf == len(leaves) {
-		*shard = append(leaves, []location{l})
+		*shard = append(leaves, append(make([]location, 0, min(leaf, 1)*leafEntries), l)) // after a full leaf, more are likely
 		return
 	}
 	entries := leaves[leaf]

@@ -52,7 +52,14 @@ func writeBackup(ctx context.Context, name string, l layout, files int64) error 
 		return err
 	}
 	defer store.Close()
-	if err := applyFill(ctx, store, l, files); err != nil {
+	source, err := filepath.Abs(filepath.Join(filepath.Dir(name), "ufs"))
+	if err == nil {
+		err = os.Mkdir(source, 0o755)
+	}
+	if err != nil {
+		return err
+	}
+	if err := applyFill(ctx, store, source, l, files); err != nil {
 		return err
 	}
 	image, err := store.Snapshot()
@@ -69,11 +76,11 @@ func writeBackup(ctx context.Context, name string, l layout, files int64) error 
 	return errors.Join(err, z.Close(), f.Close())
 }
 
-// applyFill applies the commands that the calls of [run.fill] would cause.
-func applyFill(ctx context.Context, store *metastore.Store, l layout, files int64) error {
+// applyFill mounts a source, and applies the commands that the calls of [run.fill] would cause.
+func applyFill(ctx context.Context, store *metastore.Store, source string, l layout, files int64) error {
 	const batch = 1000
 	h := metastore.Header{Time: time.Now().UnixMilli(), User: "bench", Group: "bench"}
-	commands := [][]byte{metastore.RaiseFormat{Header: h, Format: metastore.Format}.Encode()}
+	commands := [][]byte{metastore.RaiseFormat{Header: h, Format: metastore.Format}.Encode(), metastore.AddMount{Header: h, Path: "/", UFS: source}.Encode()}
 	for first := int64(0); first < files && ctx.Err() == nil; first, commands = first+batch, nil {
 		for n := first; n < min(first+batch, files); n++ {
 			p := l.at(n)

@@ -124,10 +124,8 @@ const indexesEvery = 10 * time.Second
 // keepIndexes keeps in every master's memory what it needs once it leads, so that no election is followed by a walk. It takes a tenth
 // of the time at most. The store's errors end the master elsewhere.
 func keepIndexes(ctx context.Context, co *core.Core, o *orphans) {
-	for took, first := time.Duration(0), true; sleep.For(ctx, max(indexesEvery, 9*took)); first = false {
-		if first {
-			_, _ = co.Store.Unfinished(ctx)
-		}
+	for took := time.Duration(0); sleep.For(ctx, max(indexesEvery, 9*took)); {
+		_, _ = co.Store.Unfinished(ctx) // each time: an image drops the indexes
 		for _, set := range co.Settings.Current().List() {
 			if set.GetQuota() > 0 {
 				_, _, _ = co.QuotaUsed(ctx, set)

@@ -100,6 +100,7 @@ func spreadFiles(ctx context.Context, f *client.FS, dirs []string, count int) ([
 func (r *run) timeCalls(ctx context.Context, f *client.FS, work layout, c *Cached) error {
 	err := f.ChangeSettings(ctx, r.options.Path, client.SettingsChange{Quota: new(int64(1 << 50))})
 	each := func(call func(p string) error) float64 {
+		r.masters.awaitIdle(ctx)
 		ms := make([]float64, work.per)
 		for i := int64(0); i < work.per && err == nil; i++ {
 			began := time.Now()
@@ -129,6 +130,7 @@ func (r *run) failover(ctx context.Context, f *client.FS, work layout, workers [
 		if at < 0 {
 			return 0, cmp.Or(err, fmt.Errorf("%s leads, which this run has not started", leader))
 		}
+		r.masters.awaitIdle(ctx)
 		h, dir, began := r.masters.hosts[at], work.dir(1+i), time.Now()
 		r.masters.kill(h)
 		if err = f.Mkdir(ctx, dir, client.MkdirOptions{}); err == nil {
@@ -138,12 +140,13 @@ func (r *run) failover(ctx context.Context, f *client.FS, work layout, workers [
 		if err = errors.Join(err, r.masters.start()); err == nil {
 			err = r.awaitFollower(ctx, f, h)
 		}
-		if err == nil {
+		if err == nil && len(ms) < failoverTries {
 			err = r.masters.reportTo(ctx, h, workers)
 		}
 		if err != nil {
 			return 0, err
 		}
 	}
+	r.progress.say("failovers: %.0f ms", ms)
 	return median(ms), nil
 }

@@ -261,3 +261,15 @@ func (m *masters) busy() time.Duration {
 	}
 	return sum
 }
+
+// awaitIdle waits, for five minutes at most, until the masters have checked the workers' reports and built their indexes. Unlike real ones,
+// they share their processors.
+func (m *masters) awaitIdle(ctx context.Context) {
+	const period = 300 * time.Millisecond
+	for end := time.Now().Add(5 * time.Minute); ctx.Err() == nil && time.Now().Before(end); {
+		before := m.busy()
+		if time.Sleep(period); m.busy()-before < period/4 {
+			return
+		}
+	}
+}

@@ -15,7 +15,8 @@ import (
 // reported without a name. Every master keeps them until the workers have dropped them, because a leader may fail before it gives that
 // order. So a new leader checks these, and not all cached files.
 type orphans struct {
-	pruning sync.Mutex // taken before mu
+	comparing sync.Mutex // one long report at a time: those of all workers at once would starve the journal of a restarted master
+	pruning   sync.Mutex // taken before mu
 
 	mu         sync.Mutex
 	files      map[int64]bool

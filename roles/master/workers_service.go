@@ -3,7 +3,6 @@ package master
 import (
 	"context"
 	"fmt"
-	"sync"
 	"syscall"
 	"time"
 
@@ -67,14 +66,13 @@ func (s *workersService) Report(stream grpc.BidiStreamingServer[clusterpb.Worker
 const longReport = 5000
 
 func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.WorkerReport, clusterpb.WorkerOrders], session *workers.Session) error {
-	var background sync.Mutex // one long report at a time
 	compare := func(files []int64) {
 		freeOrphans(stream.Context(), s.core, session, s.orphans.addNameless(s.core.Store, files))
 		s.core.Settings.PinOn(session, files)
 	}
 	compareAll := func(pages [][]int64) {
-		background.Lock()
-		defer background.Unlock()
+		s.orphans.comparing.Lock()
+		defer s.orphans.comparing.Unlock()
 		for _, files := range pages {
 			if stream.Context().Err() == nil && s.ctx.Err() == nil { // the next stream repeats it
 				compare(files)

@@ -290,7 +290,7 @@ bench-listing: build
 	$(if $(filter-out hdfs,$(KIND)),,tools/hadoop && GOOSEFS_TEST_NAMES=$(or $(OBJECTS),1000000) $(GO) test -count=1 -timeout 0 -v -run 'TestManyNames$$' ./ufs/hdfs)
 
 # bench-full-disk measures memory and start of a worker with FILES=300000 cached small files, and the start of EARLIER=/path/goosefs.
-# It needs root, and 5 GB of disk for each million.
+# It needs root, and 15 GB of disk for up to 3 million.
 bench-full-disk: build
 	$(GO) test -count=1 -timeout 0 -v -run 'TestFullDisk$$' ./test/speed -args -- -program $(CURDIR)/goosefs -objects $(or $(FILES),300000) -earlier '$(EARLIER)'
 

@@ -27,7 +27,7 @@ func TestFullDisk(t *testing.T) {
 	if s.program == "" || s.objects == 0 {
 		t.Skip("make bench-full-disk runs it")
 	}
-	bucket := s3test.List(t, s3test.Generated{Count: s.objects, Key: func(i int) string { return fmt.Sprintf("%05d/%08d.jpg", i/1000, i) }})
+	bucket := s3test.List(t, images{s3test.Generated{Count: s.objects, Key: func(i int) string { return fmt.Sprintf("%05d/%08d.jpg", i/1000, i) }}})
 	d := &fullDisk{t: t, port: port(t), pages: port(t)}
 	d.cluster = startCluster(t, s.program, publicDir(t), "-Dgoosefs.web.profile.enabled=true", "-Dgoosefs.user.file.metadata.sync.interval=-1",
 		"-Dgoosefs.master.mount.table.root.readonly=false")
@@ -58,6 +58,15 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
+// images have 10 GB together, or 100 KiB each if that is less.
+type images struct{ s3test.Generated }
+
+func (g images) At(i int) s3test.Object {
+	o := g.Generated.At(i)
+	o.Size = min(100*kiB, 10e9/int64(g.Count))
+	return o
+}
+
 // fullDisk is a cluster whose one worker is started and stopped at will.
 type fullDisk struct {
 	*cluster
@@ -78,7 +87,9 @@ func (d *fullDisk) connect() *client.FS {
 	return fs
 }
 
-func contentOf(file client.Info) []byte { return bytes.Repeat([]byte(file.Name), 100)[:file.Length] }
+func contentOf(file client.Info) []byte {
+	return bytes.Repeat([]byte(file.Name), int(file.Length)/len(file.Name)+1)[:file.Length]
+}
 
 // fill puts all files into the cache of the stopped worker, which is many times faster than fetching them.
 func (d *fullDisk) fill(files int) {
@@ -121,7 +132,8 @@ func (d *fullDisk) start(program string, limit time.Duration) (took time.Duratio
 	began := time.Now()
 	must(d.t, process.Start())
 	d.t.Cleanup(func() { process.Wait() })
-	for d.process = process; ctx.Err() == nil && !serves; time.Sleep(10 * time.Millisecond) {
+	for d.process = process; ctx.Err() == nil && !serves; {
+		time.Sleep(10 * time.Millisecond)
 		serves = strings.HasPrefix(page(d.pages, "/readyz"), "ok") && (d.last.ID == 0 || d.hits(ctx))
 	}
 	return time.Since(began), serves

@@ -97,7 +97,11 @@ func (x *File) sendLastHints(complete bool) {
 	if complete {
 		local := x.localWorker(x.fs.ctx, x.block(0))
 		foreign := func(b Block) bool { return len(b.Locations) == 0 || b.Locations[0].address() != local.address }
-		if local.socket != "" && (len(x.fs.workers.here(x.fs.ctx)) > 0 || !slices.ContainsFunc(x.info.Blocks, foreign)) { // near copies may be off
+		useful := x.reader.Bytes() < x.info.Length // else an owner lacks only what it had no room for
+		if slices.ContainsFunc(x.info.Blocks, foreign) {
+			useful = len(x.fs.workers.here(x.fs.ctx)) > 0 // near copies may be off
+		}
+		if local.socket != "" && useful {
 			hints[local.address] = &clusterpb.ReadHint{Kind: clusterpb.ReadHint_COMPLETE}
 		}
 	}

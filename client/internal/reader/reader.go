@@ -91,6 +91,13 @@ func (r *Reader) Close() (complete bool) {
 	return complete
 }
 
+// Bytes returns how many bytes have been read.
+func (r *Reader) Bytes() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.pattern.bytes
+}
+
 // Expect says that exactly [off, off+n) is going to be read, in sequence.
 func (r *Reader) Expect(off, n int64) {
 	r.mu.Lock()

@@ -234,13 +234,14 @@ func manyAtOnce(t *testing.T, folder func() string, real func(string) int64) {
 	for _, info := range infos {
 		c.Drop(info.ID)
 	}
-	for _, u := range c.Usage() {
-		for _, d := range u.Dirs {
-			if most := int64(5+12) * pageSize; d.Used > most {
-				t.Errorf("%s: %d still used of an empty cache, %d expected at most", d.Path, d.Used, most)
+	wait.NoError(t, "only folders and the catalog take room", func() error { // an evictor may still have a file open
+		for _, d := range c.dirs {
+			if u, own := d.usage(); u.Used != own {
+				return fmt.Errorf("%s: %d still used of an empty cache, want %d", u.Path, u.Used, own)
 			}
 		}
-	}
+		return nil
+	})
 }
 
 // audit compares a cache's books with each other, as soon as the evictor is

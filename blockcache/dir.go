@@ -41,6 +41,7 @@ type dir struct {
 	packer packer
 	watch  diskWatch
 	pace   readPace
+	queue  readQueue
 	seeks  seekahead.Disk
 
 	changes *changeLog    // of the cache

@@ -141,9 +141,11 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 	}
 	d := s.body.dir
 	d.seeks.Before(files.data, s.body.entry.info.ID, s.first*ChunkSize)
-	began := time.Now()
+	d.queue.bytes.Add(int64(len(buf)))
+	began, weight := time.Now(), d.queue.weight(len(buf))
 	got, err := s.block.readData(files.data, buf, s.first*ChunkSize)
-	d.seeks.Took(len(buf), time.Since(began))
+	d.queue.bytes.Add(-int64(len(buf)))
+	d.seeks.Took(weight, time.Since(began))
 	switch {
 	case got == len(buf):
 		if d.readErrors.Load() != 0 {

@@ -21,6 +21,15 @@ const (
 	slowFor   = 10 * time.Minute
 )
 
+// readQueue counts the bytes that are being read from a disk. A read waits for the others, so many readers would make any disk seem slow.
+type readQueue struct{ bytes atomic.Int64 }
+
+// queueSpeedup is how many times leastRate a disk has to reach with a long queue. No hard disk does.
+const queueSpeedup = 3
+
+// weight returns how many bytes the duration of a queued read of n bytes stands for.
+func (q *readQueue) weight(n int) int { return max(n, int(q.bytes.Load()/queueSpeedup)) }
+
 // readPace notes whether a disk is slow. The zero value takes it for fast.
 type readPace struct {
 	slow  atomic.Int32 // reads in a row
@@ -62,8 +71,8 @@ func (k *block) readData(data diskFile, p []byte, off int64) (int, error) {
 	if k.streamed.Add(int64(len(p))) > coldPasses*min(info.BlockSize, info.Length-k.index*info.BlockSize) {
 		return data.ReadAt(p, off)
 	}
-	began := time.Now()
+	began, weight := time.Now(), k.body.dir.queue.weight(len(p))
 	n, err := file.readUncached(p, off)
-	pace.note(len(p), time.Since(began))
+	pace.note(weight, time.Since(began))
 	return n, err
 }

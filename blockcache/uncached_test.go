@@ -59,3 +59,21 @@ func TestSlowDisksKeepThePageCache(t *testing.T) {
 		}
 	})
 }
+
+// With many readers each read takes long, also on a fast disk.
+func TestQueueDoesNotMakeADiskSlow(t *testing.T) {
+	const size = 1 << 20
+	for _, readers := range []int{1, 8, 96} {
+		for each, slow := range map[time.Duration]bool{2 * time.Millisecond: false, 15 * time.Millisecond: true} {
+			var d dir
+			d.queue.bytes.Store(int64(readers) * size)
+			for range 2 * slowReads {
+				d.pace.note(d.queue.weight(size), time.Duration(readers)*each)
+				d.seeks.Took(d.queue.weight(size), time.Duration(readers)*each)
+			}
+			if d.pace.fast() == slow || d.seeks.Slow() != slow {
+				t.Errorf("%d readers, %v for a MiB: fast %v, bound by seeks %v", readers, each, d.pace.fast(), d.seeks.Slow())
+			}
+		}
+	}
+}

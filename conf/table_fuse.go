@@ -26,7 +26,7 @@ func fuseProperties() []Property {
 		{Name: "goosefs.fuse.no.open.after.files", Type: Int, Sign: ZeroToo, Scope: Client,
 			Ignored: "No effect: a mount never switches by itself. See goosefs.fuse.no.open.enabled.", Meaning: "No effect: a mount never switches by itself. See goosefs.fuse.no.open.enabled."},
 		{Name: "goosefs.fuse.prefetch.enabled", Type: Bool, Default: "true", Scope: Client,
-			Meaning: "Not in GooseFS. Whether workers prefetch the files of up to 4MB in a tree that a program reads through the mount, in any order. Each file that is read from the source lets them fetch four more, and up to 64 if the source is over 50 ms away."},
+			Meaning: "Not in GooseFS. Whether workers prefetch the files of up to 4MB in a tree that a program reads through the mount, in any order. Each file that is read from the source lets them fetch four more, and up to 64 if the source is over 16 ms away."},
 		{Name: "goosefs.fuse.memory.bytes.max", Type: Size, Default: "256MB", Scope: Client,
 			Meaning: "Not in GooseFS. How much memory a mount uses for names, listings, read-ahead and all else. Above its share, the kernel is asked to forget names that nobody uses, and less is read ahead."},
 		{Name: "goosefs.fuse.readahead.bytes", Type: Size, Sign: ZeroToo, Default: "1MB", Scope: Client,

@@ -27,8 +27,8 @@ const (
 	beginAfter  = 16                   // reads that earn nothing: a few files are not a tree
 	gain        = 4                    // files and listings that a read earns, and times its bytes
 	maxGain     = 64                   // of a distant source
-	gainEach    = 3 * time.Millisecond // of its latency
-	distantFrom = 50 * time.Millisecond
+	gainEach    = 2 * time.Millisecond // of its latency
+	distantFrom = 2 * gain * gainEach
 	samplePart  = 80              // of the files of a tree
 	paysFrom    = 0.1             // the share of reads that find a prefetched file, below which a reader may be taking a sample
 	listPerRead = 1024            // entries of a directory that are listed for each read in it: one request to a store

@@ -337,16 +337,18 @@ func TestCancel(t *testing.T) {
 
 // From a distant source an epoch has few misses, and a sample costs no more than from a near one.
 func TestDistantSource(t *testing.T) {
-	for _, levels := range [][]int{{6000}, {60, 100}, {3, 2000}, {6, 10, 100}} {
-		w := newWorld(t, 2<<30)
-		ids := shuffled(1, w.add("data", images, levels...))
-		w.read(ids[:8])
-		w.plan.Waited(200 * time.Millisecond)
-		if w.read(ids[8:60]); w.fetches > 3*60 {
-			t.Errorf("%v: %d files were fetched for a sample of 60", levels, w.fetches)
-		}
-		if w.read(ids[60:]); w.misses > 250 || w.fetches != len(ids) {
-			t.Errorf("%v: %d misses, %d fetches", levels, w.misses, w.fetches)
+	for latency, misses := range map[time.Duration]int{20 * time.Millisecond: 700, 200 * time.Millisecond: 250} {
+		for _, levels := range [][]int{{6000}, {60, 100}, {3, 2000}, {6, 10, 100}} {
+			w := newWorld(t, 2<<30)
+			ids := shuffled(1, w.add("data", images, levels...))
+			w.read(ids[:8])
+			w.plan.Waited(latency)
+			if w.read(ids[8:60]); w.fetches > 3*60 {
+				t.Errorf("%v: %d files were fetched for a sample of 60", levels, w.fetches)
+			}
+			if w.read(ids[60:]); w.misses > misses || w.fetches != len(ids) {
+				t.Errorf("%v: %d misses, %d fetches", levels, w.misses, w.fetches)
+			}
 		}
 	}
 }

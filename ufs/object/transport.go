@@ -75,8 +75,8 @@ func newTransport(opt Options) *transport {
 		MaxResponseHeaderBytes: 256 << 10,
 		MaxIdleConnsPerHost:    512, // as many as a worker has in flight
 		IdleConnTimeout:        60 * time.Second,
-		DisableCompression:     true, // what is asked for is what is counted
-		ReadBufferSize:         64 << 10,
+		DisableCompression:     true,    // what is asked for is what is counted
+		ReadBufferSize:         8 << 10, // for headers: what it takes of a body is copied twice
 		WriteBufferSize:        64 << 10,
 	}
 	if opt.Authorities != nil {

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math"
 	"slices"
@@ -33,8 +34,25 @@ func (pg *page) await(ctx context.Context) error {
 type stream struct {
 	reader  *Reader
 	at, end int64
+	ctx     context.Context
 	cancel  context.CancelFunc
 	pages   []*page // that are not complete; changed under the reader's lock
+}
+
+// errAbandoned is the error of a page whose stream was canceled. Other reads that wait for it ask again.
+var errAbandoned = errors.New("the stream was canceled")
+
+func (s *stream) run() error {
+	defer s.reader.calls.Done()
+	defer s.cancel()
+	err := s.reader.source.Stream(s.ctx, s, s.at)
+	if err != nil && s.ctx.Err() != nil {
+		err = errAbandoned
+	}
+	for len(s.pages) > 0 {
+		s.finishPage(err)
+	}
+	return err
 }
 
 func (s *stream) Missing() int { return int(s.end - s.at) }
@@ -133,8 +151,8 @@ func (r *Reader) dropLocked(unwanted func(*page) bool) {
 }
 
 // extend requests what the buffer lacks of a read of [off, end) and a window behind it. Two streams of half a window each take turns: one
-// would stand still between two calls, and more only cost calls.
-func (r *Reader) extend(off, end, window int64) {
+// would stand still between two calls, and more only cost calls. The caller runs the new streams.
+func (r *Reader) extend(off, end, window int64) (added []*stream) {
 	window = min(window, r.group.share(r))
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,7 +162,7 @@ func (r *Reader) extend(off, end, window int64) {
 		})
 	}
 	if r.closed || window <= 0 {
-		return
+		return nil
 	}
 	limit, size := min(end+window, r.file.Length), max(window/2/pageSize, 1)*pageSize
 	final := limit == r.file.Length || slices.ContainsFunc(r.pattern.recent(), func(r *run) bool { return r.until == limit })
@@ -163,26 +181,23 @@ func (r *Reader) extend(off, end, window int64) {
 		case stop <= at:
 			at = r.pages[i].end
 		case at >= end && stop > limit && limit-at < window/2 && !final: // not worth a call yet
-			return
+			return added
 		default:
-			r.startLocked(i, at, min(stop, limit))
+			added = append(added, r.insertLocked(i, at, min(stop, limit)))
 		}
 	}
+	return added
 }
 
-// startLocked inserts the pages of a range at a place, and fetches them.
-func (r *Reader) startLocked(i int, off, end int64) {
-	ctx, cancel := context.WithCancel(r.ctx)
-	s := &stream{reader: r, at: off, end: end, cancel: cancel}
+// insertLocked inserts the pages of a range at a place.
+func (r *Reader) insertLocked(i int, off, end int64) *stream {
+	s := &stream{reader: r, at: off, end: end}
+	s.ctx, s.cancel = context.WithCancel(r.ctx)
 	for at := off; at < end; at += pageSize - at%pageSize {
 		s.pages = append(s.pages, &page{off: at, end: min(at+pageSize-at%pageSize, end), stream: s, done: make(chan struct{}), refs: 2})
 	}
 	r.pages = slices.Insert(r.pages, i, s.pages...)
 	r.group.count(r, end-off)
-	r.calls.Go(func() {
-		defer cancel()
-		for err := r.source.Stream(ctx, s, off); len(s.pages) > 0; {
-			s.finishPage(err)
-		}
-	})
+	r.calls.Add(1)
+	return s
 }

@@ -109,16 +109,19 @@ func (r *Reader) Expect(off, n int64) {
 func (r *Reader) Prepare(ctx context.Context) error {
 	var first plan
 	if r.file.Length <= smallFile && !r.pattern.habit.parts {
-		first.buffer = r.file.Length
+		first = plan{buffer: r.file.Length, inline: true}
 	}
-	_, err := r.readSome(ctx, make([]byte, 1), 0, first)
+	_, err := r.read(ctx, make([]byte, 1), 0, first)
 	return err
 }
 
 // ReadAt fills p, all of which lies within the file.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
-	next := r.note(off, int64(len(p)))
-	for n < len(p) && err == nil {
+	return r.read(ctx, p, off, r.note(off, int64(len(p))))
+}
+
+func (r *Reader) read(ctx context.Context, p []byte, off int64, next plan) (n int, err error) {
+	for n < len(p) && (err == nil || err == errAbandoned && ctx.Err() == nil) {
 		var got int
 		got, err = r.readSome(ctx, p[n:], off+int64(n), next)
 		n += got
@@ -133,7 +136,7 @@ func (r *Reader) View(ctx context.Context, off, n int64) (data []byte, release f
 		return nil, nil
 	}
 	if off+n <= pg.end {
-		if r.streamAhead(ctx, off, off+n, r.note(off, n)); pg.await(ctx) == nil {
+		if r.streamAhead(ctx, off, off+n, r.note(off, n)) == nil && pg.await(ctx) == nil {
 			return (*pg.data)[off-pg.off:][:n], func() { r.release(pg) }
 		}
 	}
@@ -148,6 +151,7 @@ func (r *Reader) Note(off, n int64) { r.note(off, n) }
 type plan struct {
 	buffer int64 // bytes behind it that should be in the buffer
 	hinted bool  // workers fetch those, so that a local reader needs no buffer
+	inline bool  // the read fetches them itself: a new goroutine would have to grow its stack
 }
 
 // note adds a read to the pattern, and sends the hints that are due.
@@ -198,7 +202,9 @@ func (r *Reader) readSome(ctx context.Context, p []byte, off int64, next plan) (
 			return n, nil
 		}
 	}
-	if r.streamAhead(ctx, off, end, next); pg == nil {
+	if err := r.streamAhead(ctx, off, end, next); pg == nil && err != nil {
+		return 0, err
+	} else if pg == nil {
 		pg, gap = r.hold(off)
 	}
 	if pg != nil {
@@ -218,11 +224,19 @@ func (r *Reader) readSome(ctx context.Context, p []byte, off int64, next plan) (
 }
 
 // streamAhead fills the buffer for a read that comes from a stream.
-func (r *Reader) streamAhead(ctx context.Context, off, end int64, next plan) {
-	activity.Streamed(ctx, r.local.Load())
-	if next.buffer > 0 && !(next.hinted && r.local.Load()) {
-		r.extend(off, end, next.buffer)
+func (r *Reader) streamAhead(ctx context.Context, off, end int64, next plan) error {
+	if activity.Streamed(ctx, r.local.Load()); next.buffer == 0 || next.hinted && r.local.Load() {
+		return nil
 	}
+	streams := r.extend(off, end, next.buffer)
+	if next.inline && len(streams) == 1 {
+		defer context.AfterFunc(ctx, streams[0].cancel)()
+		return streams[0].run()
+	}
+	for _, s := range streams {
+		go s.run()
+	}
+	return nil
 }
 
 func (r *Reader) blockEnd(off int64) int64 {

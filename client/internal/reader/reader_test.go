@@ -247,3 +247,28 @@ func BenchmarkWindow(b *testing.B) {
 		p.buffer(r, p.ahead(r), 16*mib)
 	}
 }
+
+// An open fetches a small file for all who wait. When it is interrupted, another takes over.
+func TestInterruptedPrepareFailsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &workers{hold: make(chan struct{})}
+		r, results := open(t, newGroup(), 100*kib, w), make(chan error)
+		first, interrupt := context.WithCancel(t.Context())
+		for _, ctx := range []context.Context{first, t.Context(), t.Context()} {
+			go func() { results <- r.Prepare(ctx) }()
+			synctest.Wait()
+		}
+		if interrupt(); <-results == nil {
+			t.Error("the interrupted call succeeded")
+		}
+		close(w.hold)
+		for range 2 {
+			if err := <-results; err != nil {
+				t.Error(err)
+			}
+		}
+		if read(t, r, 0, 100*kib, 100*kib); w.streams != 2 {
+			t.Errorf("%d streams, want 2", w.streams)
+		}
+	})
+}

@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/sessions":  {"metastore", "wire", "internal/coherence"},
 	"roles/master/internal/health":    {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares", "internal/smallmap"},
-	"roles/worker":                    {"internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane"},
+	"roles/worker":                    {"internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane", "internal/pagecache"},
 	"roles/bench":                     {"client", "conf", "diskspace", "fuse/mountinfo", "metastore", "wire", "internal/ports"},
 	"roles/proxy":                     {"client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},
 	"roles/usage":                     {"ufs", "wire"},

@@ -43,28 +43,17 @@ func (x *File) Borrow(ctx context.Context, off, n int64) Borrowed {
 				return Borrowed{f, off, n}
 			}
 		}
-		if b := x.borrowRange(ctx, block, off, inBlock); b.Length > 0 {
-			return b
+		if at := x.localWorker(ctx, block); at.socket != "" {
+			switch reply, f := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: min(inBlock, borrowAgain)}); {
+			case f != nil:
+				x.reader.Note(off, min(inBlock, reply.GetReady()))
+				return Borrowed{f, off, min(inBlock, reply.GetReady())}
+			case reply.GetPartial():
+				return Borrowed{Length: min(inBlock, borrowAgain)}
+			}
 		}
 	}
 	return x.borrowWritten(ctx, block, off, inBlock)
-}
-
-// borrowRange borrows bytes of one block of a file that came from an under file system. The length is 0 if no worker here would lend them.
-func (x *File) borrowRange(ctx context.Context, block Block, off, n int64) Borrowed {
-	at := x.localWorker(ctx, block)
-	if at.socket == "" {
-		return Borrowed{}
-	}
-	reply, f := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: min(n, borrowAgain)})
-	switch {
-	case f != nil:
-		x.reader.Note(off, min(n, reply.GetReady()))
-		return Borrowed{f, off, min(n, reply.GetReady())}
-	case reply.GetPartial():
-		return Borrowed{Length: min(n, borrowAgain)}
-	}
-	return Borrowed{}
 }
 
 // borrowWritten borrows a block that a client has written: a worker keeps it as a file of its own, under the block's id.

@@ -7,8 +7,6 @@ import (
 
 	"goosefs/internal/hits"
 	"goosefs/wire/pb"
-
-	"google.golang.org/grpc"
 )
 
 // Bytes that programs read from the disk of a worker on their own host pass no worker. The client counts them, and reports
@@ -69,12 +67,10 @@ func (f *FS) LocalReads(ctx context.Context) (int64, error) {
 // MasterMetrics are the numbers that the leading master knows, by GooseFS's names: what clients reported, with "Client." before it,
 // and what it did itself.
 func (f *FS) MasterMetrics(ctx context.Context) (map[string]int64, error) {
-	return callLeader(ctx, f, "metrics", "/", func(ctx context.Context, conn *grpc.ClientConn) (map[string]int64, error) {
-		reply, err := pb.NewMetricsMasterClientServiceClient(conn).GetMetrics(ctx, &pb.GetMetricsPOptions{})
-		all := make(map[string]int64)
-		for name, m := range reply.GetMetrics() {
-			all[name] = int64(m.GetDoubleValue())
-		}
-		return all, err
-	})
+	reply, err := pb.NewMetricsMasterClientServiceClient(f.toLeader("metrics", "/")).GetMetrics(ctx, &pb.GetMetricsPOptions{})
+	all := make(map[string]int64)
+	for name, m := range reply.GetMetrics() {
+		all[name] = int64(m.GetDoubleValue())
+	}
+	return all, err
 }

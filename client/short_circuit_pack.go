@@ -59,8 +59,7 @@ func (x *File) readPacked(p []byte, off int64) bool {
 		if x.readOnce {
 			reader = b.once
 		}
-		at, err := b.findFile(x.info)
-		if err != nil || at == 0 || reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
+		if at := b.placeOf(x.info); at == 0 || reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
 			continue
 		}
 		if !x.shortCircuit.told.Swap(true) {
@@ -73,10 +72,7 @@ func (x *File) readPacked(p []byte, off int64) bool {
 
 // Packed says whether a worker on this host is known to have the file in a pack. It asks nobody.
 func (x *File) Packed() bool {
-	return slices.ContainsFunc(x.fs.packs.list(), func(b *borrowedPack) bool {
-		at, err := b.findFile(x.info)
-		return err == nil && at != 0
-	})
+	return slices.ContainsFunc(x.fs.packs.list(), func(b *borrowedPack) bool { return b.placeOf(x.info) != 0 })
 }
 
 var errPackLease = errors.New("the worker has not confirmed the pack lately")
@@ -89,18 +85,12 @@ func (b *borrowedPack) find(file int64) (at int64, err error) {
 	return pack.Lookup(b.index, b.indexSize, file)
 }
 
-// findFile is find for a file of any cluster.
-func (b *borrowedPack) findFile(file Info) (at int64, err error) {
-	if file.ClusterID != b.cluster {
-		return 0, nil
+// placeOf is where a file of any cluster can be read in the pack, or 0.
+func (b *borrowedPack) placeOf(file Info) int64 {
+	if at, err := b.find(file.ID); err == nil && file.ClusterID == b.cluster {
+		return at
 	}
-	return b.find(file.ID)
-}
-
-// confirm extends the lease, from the time of a request that the worker has answered.
-func (b *borrowedPack) confirm(asked time.Time) {
-	until := asked.Add(packLease)
-	b.until.Store(&until)
+	return 0
 }
 
 func (b *borrowedPack) use(file int64) {
@@ -181,7 +171,7 @@ func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRe
 		file.Close() // nil is fine
 		return nil, err
 	}
-	b.confirm(asked)
+	b.until.Store(new(asked.Add(packLease)))
 	return file, nil
 }
 

@@ -162,7 +162,7 @@ func TestAPackIsReadOnlyWhileTheWorkerConfirmsIt(t *testing.T) {
 	l.read(t)
 	b := l.borrowed()[0]
 	l.told.Lock() // no report is answered
-	b.confirm(time.Now().Add(-2 * packLease))
+	b.until.Store(new(time.Now().Add(-2 * packLease).Add(packLease)))
 	_, err := b.find(l.x.info.ID)
 	l.told.gone = true
 	l.told.Unlock()

@@ -1,17 +1,17 @@
 package fuse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"goosefs/client"
 	"goosefs/internal/pagecache"
-
-	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // A file that a worker on this host holds whole is read from the worker's disk, through a descriptor that the worker
@@ -29,145 +29,100 @@ type directer interface {
 	Direct(ctx context.Context) (*os.File, error)
 }
 
-// openMode is how an inode is open: by a descriptor, or by requests to the tree; never both. The zero value is not open.
-type openMode struct {
-	mu struct {
-		sync.Mutex
-		descriptor    *os.File          // of all direct opens
-		uncached      *pagecache.Reader // of descriptor
-		revision      int64             // of its bytes
-		seen          stamp             // of the descriptor, when its worker vouched for it last
-		direct        int               // open handles
-		streams       int               // open handles
-		noPassthrough bool              // the kernel did not take the descriptor, or may not: we read from it until the last handle is closed
-		why           error             // streams are not direct
+// descriptor is a worker's file, shared by all open handles of an inode.
+type descriptor struct {
+	file          *os.File
+	reader        *pagecache.Reader     // of file
+	revision      int64                 // of its bytes
+	seen          atomic.Pointer[stamp] // when its worker vouched for it last
+	noPassthrough atomic.Bool           // the kernel did not take it, or may not
+}
+
+func (d *descriptor) close() {
+	if d != nil {
+		d.reader.Close()
+		d.file.Close()
 	}
 }
 
-// open decides how a new handle is read. It gives the descriptor, or nil and why there is none; errStaleInode says that there
-// is to be no handle. passed says whether the kernel may have the descriptor, if there was none before.
-func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (*os.File, error) {
-	if f, err, settled := w.join(); settled {
-		return f, err
-	} else if f != nil {
-		return w.rejoin(ctx, file, f)
-	}
-	f, err := ask(ctx, file)
-	now := stampOf(f)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if f != nil && (w.mu.descriptor != nil || w.mu.streams > 0) { // another open was faster
-		f.Close()
-		f, err = nil, errOtherWay
-	}
-	if f != nil {
-		w.mu.descriptor, w.mu.revision, w.mu.seen, w.mu.noPassthrough = f, revision, now, !passed
-		w.mu.uncached = pagecache.NewReader(f)
-	}
-	if w.mu.descriptor == nil {
-		if w.mu.streams++; w.mu.streams == 1 {
-			w.mu.why = err
-		}
-		return nil, err
-	}
-	w.mu.direct++
-	return w.mu.descriptor, nil
+func (d *descriptor) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
+	return d.reader.ReadAt(p, off)
 }
 
-// join opens as the others that are open do, if there are any. A descriptor without that being settled is one of a file
-// that was changed since: the handle is counted as direct, so that the descriptor lives, until rejoin has decided.
-func (w *openMode) join() (f *os.File, err error, settled bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch {
-	case w.mu.descriptor != nil:
-		w.mu.direct++
-		return w.mu.descriptor, nil, !stampOf(w.mu.descriptor).differs(w.mu.seen)
-	case w.mu.streams > 0:
-		w.mu.streams++
-		return nil, errOtherWay, true
-	}
-	return nil, nil, false
+func (d *descriptor) view(_ context.Context, off int64, n int) ([]byte, func()) {
+	return d.reader.Map(off, n)
 }
 
-// rejoin has the worker say whether a file that was changed is right. If it does not hand out this very file any more, the
-// inode is stale.
-func (w *openMode) rejoin(ctx context.Context, file File, ours *os.File) (*os.File, error) {
-	now := stampOf(ours) // before the question, so that what is changed after it is seen next time
+// intact reports whether the file is unchanged, or its worker still hands out this very file.
+func (d *descriptor) intact(ctx context.Context, file File) bool {
+	now := stampOf(d.file) // before the question, so that what is changed after it is seen next time
+	if !now.differs(*d.seen.Load()) {
+		return true
+	}
 	f, _ := ask(ctx, file)
-	same := f != nil && sameFile(f, ours)
-	f.Close() // nil is fine
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if same {
-		w.mu.seen = now
-		return ours, nil
+	defer f.Close() // nil is fine
+	if f == nil || !sameFile(f, d.file) {
+		return false
 	}
-	w.dropLocked()
-	return nil, errStaleInode
+	d.seen.Store(&now)
+	return true
 }
 
-// dropLocked ends a direct handle.
-func (w *openMode) dropLocked() {
-	if w.mu.direct--; w.mu.direct == 0 {
-		w.mu.uncached.Close()
-		w.mu.descriptor.Close()
-		w.mu.descriptor = nil
-	}
+// openMode is how all handles of an inode read: by a descriptor, or by requests to the tree. The zero value is not open.
+type openMode struct {
+	mu         sync.Mutex
+	handles    int
+	descriptor *descriptor
+	why        error // there is none
 }
 
-// stream opens a handle that is read through us. It gives the descriptor that it is read from if others are open by one.
-func (w *openMode) stream() *os.File {
+// open adds a handle. It returns the descriptor, or nil and why there is none; after errStaleInode there is no handle.
+// passed says whether the kernel may have a new descriptor.
+func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (d *descriptor, err error) {
+	w.mu.Lock()
+	d, first := w.descriptor, w.handles == 0
+	if !first {
+		w.handles++
+	}
+	w.mu.Unlock()
+	if first {
+		var f *os.File
+		if f, err = ask(ctx, file); f != nil {
+			d = &descriptor{file: f, reader: pagecache.NewReader(f), revision: revision}
+			d.seen.Store(new(stampOf(f)))
+			d.noPassthrough.Store(!passed)
+		}
+		d = w.join(d, err)
+	} else if d != nil && !d.intact(ctx, file) {
+		w.close()
+		return nil, errStaleInode
+	}
+	if d == nil {
+		return nil, cmp.Or(err, errOtherWay)
+	}
+	return d, nil
+}
+
+// join adds a handle, and returns the inode's descriptor. It takes over the offered one, which counts only for the first handle.
+func (w *openMode) join(offered *descriptor, why error) *descriptor {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.descriptor != nil {
-		w.mu.direct++
-		return w.mu.descriptor
+	if w.handles++; w.handles == 1 {
+		w.descriptor, w.why = offered, why
+	} else {
+		offered.close()
 	}
-	w.mu.streams++
-	return nil
+	return w.descriptor
 }
 
 // close ends a handle.
-func (w *openMode) close(direct bool) {
+func (w *openMode) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if direct {
-		w.dropLocked()
-	} else {
-		w.mu.streams--
+	if w.handles--; w.handles == 0 {
+		w.descriptor.close()
+		w.descriptor, w.why = nil, nil
 	}
-}
-
-// reader reads the descriptor, for a handle that is open by it.
-func (w *openMode) reader() *pagecache.Reader {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mu.uncached
-}
-
-// has says whether the descriptor is of a revision.
-func (w *openMode) has(revision int64) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mu.revision == revision
-}
-
-// passthroughFd is the descriptor of a revision for the kernel, if it may have it.
-func (w *openMode) passthroughFd(revision int64) (fd int, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.mu.descriptor == nil || w.mu.noPassthrough || w.mu.revision != revision {
-		return 0, false
-	}
-	return int(w.mu.descriptor.Fd()), true
-}
-
-// refusePassthrough notes that the kernel did not take it.
-func (w *openMode) refusePassthrough() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.mu.noPassthrough = true
 }
 
 // ask asks for a descriptor.
@@ -195,7 +150,7 @@ func (m *view) wantsDirect(info client.Info) bool {
 func (h *handle) begin(ctx context.Context, flags uint32) error {
 	n, mode, info := h.n, &h.inode.mode, *h.opened
 	if !n.m.wantsDirect(info) || n.draft() != nil {
-		h.direct = mode.stream()
+		h.direct = mode.join(nil, nil)
 	} else {
 		file := n.m.tree.OpenInfo(info)
 		defer file.Close()
@@ -218,51 +173,29 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 	return nil
 }
 
-// hasDescriptor says whether the file is open by a descriptor of a worker's file.
-func (n node) hasDescriptor() bool {
-	i := n.m.openNodes.find(n.id)
-	if i == nil {
-		return false
+// descriptor returns the worker's file by which the node is open, or why an open has got none.
+func (n node) descriptor() (d *descriptor, why error) {
+	o := n.m.openNodes.find(n.id)
+	if o == nil {
+		return nil, nil
 	}
-	i.mode.mu.Lock()
-	defer i.mode.mu.Unlock()
-	return i.mode.mu.descriptor != nil
-}
-
-// readDirect reads from the descriptor.
-func (h *handle) readDirect(want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	n, err := h.inode.mode.reader().ReadAt(want, off)
-	if n < len(want) {
-		return nil, h.n.m.failed("read", h.n.path(), err)
-	}
-	h.n.m.stats.bytes.Add(int64(n))
-	if h.n.m.localReads != nil {
-		h.n.m.localReads.CountLocalRead(int64(n))
-	}
-	return gofuse.ReadResultData(want), 0
+	o.mode.mu.Lock()
+	defer o.mode.mu.Unlock()
+	return o.mode.descriptor, o.mode.why
 }
 
 // readMode tells how the file is read now or, if it is not open, would be.
 func (n node) readMode(ctx context.Context, info client.Info) string {
 	by := "passthrough"
-	if n.m.passthrough.unable.Load() || !n.m.mayPass(info) {
+	d, why := n.descriptor()
+	if n.m.passthrough.unable.Load() || !n.m.mayPass(info) || d != nil && d.noPassthrough.Load() {
 		by = "descriptor"
 	}
-	if inode := n.m.openNodes.find(n.id); inode != nil {
-		mode := &inode.mode
-		mode.mu.Lock()
-		direct, streams, unmapped, why := mode.mu.direct > 0, mode.mu.streams > 0, mode.mu.noPassthrough, mode.mu.why
-		mode.mu.Unlock()
-		switch {
-		case direct && unmapped:
-			return "descriptor"
-		case direct:
-			return by
-		case streams && why != nil:
-			return "mount, until the file is closed everywhere; reason when it was opened: " + bare(why)
-		}
-	}
 	switch {
+	case d != nil:
+		return by
+	case why != nil:
+		return "mount, until the file is closed everywhere; reason when it was opened: " + bare(why)
 	case n.draft() != nil:
 		return "mount: it was written through this mount"
 	case n.m.withoutOpen():

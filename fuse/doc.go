@@ -66,16 +66,14 @@
 //   - How does a mount learn of a change? A mount subscribes to a directory before it asks about it. The leader pushes a change to the
 //     subscribers, and answers the writer when each has acknowledged it or lost its lease (subscriptions.go,
 //     roles/master/internal/sessions/audience.go, tell_kernel.go).
-//   - What if a name changes during a call? The mount answers ESTALE, and the kernel looks the path up once more. The mount holds what that
-//     second try finds. A call to the leader names the directory that it means, and is sent back if that has been moved (retries.go,
-//     by_path.go, moved_dirs.go, show_path.go, roles/master/internal/core/moved.go).
 //   - How does the kernel learn an open file's length? It drops attributes that cross a notice. So the mount raises the length with a
 //     notice of its own, and has the kernel confirm a smaller one before it answers a read short (lengths.go).
 //
 // # Names that change during a call
 //
 // A call by path finds the old or the new file while a name, a link or a directory on the way is being replaced. The mount answers ESTALE,
-// and the kernel looks the path up again, but only once.
+// and the kernel looks the path up again, but only once. The mount holds what that second try finds. A call to the leader names the directory
+// that it means, and is sent back if that has been moved (retries.go, by_path.go, moved_dirs.go, show_path.go, roles/master/internal/core/moved.go).
 //
 // What a program may see while
 //

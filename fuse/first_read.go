@@ -39,7 +39,7 @@ func (h *handle) firstRead(ctx context.Context, thread uint32) error {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
 	m, began := h.n.m, time.Now()
-	err := prepareFile(ctx, k.file)
+	err := prepareFile(ctx, k.File)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.set(h.n.id, time.Now().UnixNano())
 		k.first.CompareAndSwap(nil, h.newFirstPass(thread))

@@ -13,10 +13,7 @@ import (
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
-const (
-	minView  = 512 << 10 // bytes of a read; fewer are as cheap to copy
-	dropStep = 8 << 20
-)
+const dropStep = 8 << 20
 
 // viewer is the ability of a [File] to be read without a copy.
 type viewer interface {
@@ -34,22 +31,16 @@ func (r viewResult) Bytes(p []byte) ([]byte, gofuse.Status) { return p[:copy(p, 
 func (r viewResult) Size() int                              { return len(r.data) }
 func (r viewResult) Done()                                  { r.release() }
 
-// view answers a read without a copy, or returns nil. A writable mount needs the copy: a draft notes what the kernel was given.
-func (k *nodeReader) view(ctx context.Context, off int64, n int) gofuse.ReadResult {
-	file, able := k.file.(viewer)
-	pass := k.first.Load()
+func (k *nodeReader) view(ctx context.Context, off int64, n int) (data []byte, release func()) {
+	pass, mapped := k.first.Load(), false
 	end, due := pass.advance(off, int64(n))
-	if !able || n < minView || k.n.m.changes != nil {
-		return nil
-	}
-	data, release, mapped := file.View(ctx, off, n)
-	if data == nil {
-		return nil
+	if file, able := k.File.(viewer); able {
+		data, release, mapped = file.View(ctx, off, n)
 	}
 	if due && mapped {
 		go pass.drop(k.n, end)
 	}
-	return viewResult{data, release}
+	return data, release
 }
 
 // firstPass drops the mount's pages behind the program that streams a file into the cache. The worker's file has the same bytes in
@@ -63,7 +54,7 @@ type firstPass struct {
 // newFirstPass returns nil if later opens need the mount's pages.
 func (h *handle) newFirstPass(thread uint32) *firstPass {
 	m := h.n.m
-	if !m.wantsDirect(*h.opened) || !m.kept.offer().Has(kernel.Passthrough) || m.passthrough.unable.Load() || m.at.helper != "" {
+	if !m.wantsDirect(*h.opened) || m.changes != nil || !m.kept.offer().Has(kernel.Passthrough) || m.passthrough.unable.Load() || m.at.helper != "" {
 		return nil
 	}
 	return &firstPass{isMapped: sync.OnceValue(func() bool {

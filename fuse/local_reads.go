@@ -16,7 +16,7 @@ type localReadCounter interface{ CountLocalRead(bytes int64) }
 func (h *handle) countPassthrough() {
 	if counter, able := h.n.m.localReads.(interface{ CountPassthrough(bytes int64) }); able {
 		bytes, stat := h.opened.Length, unix.Cachestat_t{}
-		if unix.Cachestat(uint(h.direct.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
+		if unix.Cachestat(uint(h.direct.file.Fd()), &unix.CachestatRange{}, &stat, 0) == nil {
 			bytes = min(bytes, int64(stat.Cache+stat.Evicted)*int64(os.Getpagesize()))
 		}
 		counter.CountPassthrough(bytes)

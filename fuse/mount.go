@@ -14,6 +14,7 @@ import (
 
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/activity"
+	"goosefs/internal/pagecache"
 	"goosefs/latency"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -36,6 +37,7 @@ type Mounted struct {
 	took        latency.ByName // answers to the kernel, by operation
 	activity    activity.Hub
 	passthrough passthrough
+	buffers     pagecache.Buffers
 	openEnded   bool // see [kept].noOpen
 	views       views
 	outlives    bool // the mount outlives this process

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"context"
-	"os"
 	"sync/atomic"
 	"syscall"
 
@@ -15,7 +14,7 @@ import (
 type handle struct {
 	n      node
 	inode  *openNode
-	direct *os.File // of the inode; nil: it has none
+	direct *descriptor // of the inode; nil: it has none
 	opened *client.Info
 
 	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
@@ -144,7 +143,7 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 		err = syscall.ESTALE
 	}
 	if err != nil {
-		h.inode.mode.close(h.direct != nil)
+		h.inode.mode.close()
 		h.end()
 		return nil, err
 	}
@@ -187,7 +186,7 @@ func (s *fileSystem) Release(_ <-chan struct{}, in *gofuse.ReleaseIn) {
 		s.m.notifier.UnregisterBackingFd(unused)
 	}
 	if h != nil {
-		h.inode.mode.close(h.direct != nil)
+		h.inode.mode.close()
 		h.end() // now the next open is the first
 	}
 }

@@ -18,21 +18,20 @@ type passthrough struct {
 // pass has the kernel read an open file itself, if it can. backing is what it calls the worker's file, or 0. If another process
 // passed the file through, and it is still open, the kernel has a descriptor and takes no other.
 func (m *view) pass(h *handle, request uint64) (backing int32) {
-	mode := &h.inode.mode
+	d := h.direct
 	backing, noted := m.open.opened(h.n.id, request, func() int32 {
-		fd, ok := mode.passthroughFd(h.opened.Revision)
-		if !ok || m.passthrough.unable.Load() || h.n.wantedByWriter() {
+		if d == nil || d.noPassthrough.Load() || d.revision != h.opened.Revision || m.passthrough.unable.Load() || h.n.wantedByWriter() {
 			return 0
 		}
-		id, errno := m.register(fd)
+		id, errno := m.register(int(d.file.Fd()))
 		if errno != 0 {
-			mode.refusePassthrough()
+			d.noPassthrough.Store(true)
 			return 0
 		}
 		return id
 	})
-	if !noted {
-		mode.refusePassthrough()
+	if !noted && d != nil {
+		d.noPassthrough.Store(true)
 	}
 	return backing
 }

@@ -24,9 +24,13 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, in.Fh, buf, off)
 		if f := n.draft(); f != nil && errno == 0 && in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // a read that bypasses the pages names its owner
+			if _, viewed := result.(viewResult); viewed { // the draft has just begun, and needs the bytes in buf
+				result.Done()
+				continue
+			}
 			f.Gave(buf[:result.Size()], off, len(buf))
 		}
-		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try == reloads {
+		if errno != 0 || result.Size() == len(buf) || !s.m.follows() || try >= reloads {
 			return result, status(errno)
 		}
 		if changing != nil {
@@ -102,8 +106,12 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 
 // read fills want with bytes of a version.
 func (h *handle) read(ctx context.Context, version *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	if len(want) > 0 && h.direct != nil && h.inode.mode.has(version.Revision) {
-		return h.readDirect(want, off)
+	if h.direct != nil && h.direct.revision == version.Revision {
+		result, errno := h.n.answerRead(ctx, h.direct, want, off)
+		if errno == 0 && h.n.m.localReads != nil {
+			h.n.m.localReads.CountLocalRead(int64(len(want)))
+		}
+		return result, errno
 	}
 	k := h.use(version)
 	defer h.n.m.readers.release(k, true)
@@ -112,31 +120,44 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 
 // fill reads all of want.
 func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	n := k.n
+	ctx, stop := withInterruptGrace(ctx)
+	defer stop()
+	result, errno := k.n.answerRead(ctx, k, want, off)
+	if errno != 0 {
+		k.n.m.prefetcher.failed()
+		k.n.m.readers.retire(k)
+	}
+	return result, errno
+}
+
+// byteSource is a [nodeReader] or a [descriptor]. view returns bytes that are in memory already, until release, or else nil.
+type byteSource interface {
+	view(ctx context.Context, off int64, n int) (data []byte, release func())
+	ReadAt(ctx context.Context, p []byte, off int64) (int, error)
+}
+
+// answerRead reads len(want) bytes. It uses want only if it has no better memory.
+func (n node) answerRead(ctx context.Context, from byteSource, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	if len(want) == 0 {
 		return gofuse.ReadResultData(nil), 0
 	}
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
-	if result := k.view(ctx, off, len(want)); result != nil {
-		n.m.stats.bytes.Add(int64(len(want)))
-		return result, 0
-	}
-	for done := 0; done < len(want); {
-		got, err := k.file.ReadAt(ctx, want[done:], off+int64(done))
-		done += got
-		if done == len(want) {
-			break
+	data, release := from.view(ctx, off, len(want))
+	done := len(data)
+	if data == nil {
+		if data, release = n.m.buffers.Get(len(want)); data == nil {
+			data, release = want, func() {}
 		}
+	}
+	for done < len(want) {
+		got, err := from.ReadAt(ctx, data[done:], off+int64(done))
 		if err == nil && got == 0 || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		if err != nil {
-			n.m.prefetcher.failed()
-			n.m.readers.retire(k)
+		if done += got; err != nil && done < len(want) {
+			release()
 			return nil, n.m.failed("read", n.path(), err)
 		}
 	}
 	n.m.stats.bytes.Add(int64(len(want)))
-	return gofuse.ReadResultData(want), 0
+	return viewResult{data, release}, 0
 }

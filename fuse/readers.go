@@ -36,8 +36,8 @@ type readers struct {
 
 // nodeReader is a node's file.
 type nodeReader struct {
+	File
 	n       node
-	file    File
 	version readVersion
 	counted bool // as an open file, for it had no handle
 	retired bool // another version has its place: it is closed after its last read
@@ -106,7 +106,7 @@ func (s *readers) acquire(n node, version readVersion, unopened bool, open func(
 		k.retired, k = true, nil
 	}
 	if k == nil {
-		k = &nodeReader{n: n, file: open(), version: version, counted: unopened}
+		k = &nodeReader{n: n, File: open(), version: version, counted: unopened}
 		if setKey(&s.mu.nodes, n.id, k); unopened {
 			n.m.stats.opens.Add(1)
 			n.m.stats.openNow.Add(1)
@@ -154,7 +154,7 @@ func (s *readers) removeLocked(k *nodeReader) File {
 	if k.counted {
 		k.n.m.stats.openNow.Add(-1)
 	}
-	return k.file
+	return k.File
 }
 
 func (s *readers) sweepLaterLocked() {

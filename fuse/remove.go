@@ -69,7 +69,7 @@ func (s *fileSystem) losingName(ctx context.Context, dir node, name string) (cal
 func (n node) keepHere(ctx context.Context) (done func(lost bool), err error) {
 	f := n.draft()
 	info, known := n.version()
-	if !n.isOpen() || !known || f == nil && n.hasDescriptor() {
+	if d, _ := n.descriptor(); !n.isOpen() || !known || f == nil && d != nil {
 		return func(bool) {}, nil // nobody reads it, or the worker's file is open
 	}
 	f = n.m.changes.files.Open(info)

@@ -17,6 +17,8 @@ import (
 // Page is the unit of direct reads.
 const Page = 4096
 
+const minMapped = 512 << 10 // fewer bytes are as cheap to copy
+
 // Reader reads a file from the page cache if that has the bytes, and else straight from the disk. It is safe for concurrent use.
 type Reader struct {
 	file   *os.File
@@ -42,9 +44,9 @@ func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n + rest, err
 }
 
-// Map maps a range that the page cache holds, or returns nil. A truncation would be SIGBUS, so only the kernel may touch the bytes.
+// Map maps a large range that the page cache holds, or returns nil. A truncation would be SIGBUS, so only the kernel may touch the bytes.
 func (r *Reader) Map(off int64, n int) (mapped []byte, unmap func()) {
-	if !r.Lacks(off, n) && !r.unable.Load() {
+	if n >= minMapped && !r.Lacks(off, n) && !r.unable.Load() {
 		_ = control(r.file, func(fd int) (err error) { // mapped stays nil
 			mapped, err = unix.Mmap(fd, off, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
 			return err

@@ -221,9 +221,17 @@ func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span,
 			count(n, n-s.fills.Consume(at.Info.ID, at.off, n))
 			return stream.SendMsg(blockcodec.FileRange{File: file, Off: at.off, Sums: sums})
 		}
+		if p, release := s.buffers.Get(int(min(at.n, wire.MaxFrame))); p != nil {
+			defer release() // a lane has sent the bytes when SendMsg returns
+			return s.sendCopy(stream, req, at, &p, mem.NopBufferPool{}, count)
+		}
 	}
-	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
 	buf, pool := s.frames.Lend(at.n)
+	return s.sendCopy(stream, req, at, buf, pool, count)
+}
+
+func (s *blockService) sendCopy(stream readStream, req *pb.ReadRequest, at span, buf *[]byte, pool mem.BufferPool, count func(n, hits int64)) error {
+	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
 	n, hits, err := s.fills.Read(stream.Context(), &at.File, *buf, at.off, at.off+at.n, alive)
 	if n == 0 || err != nil {
 		pool.Put(buf)

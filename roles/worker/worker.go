@@ -20,6 +20,7 @@ import (
 	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
+	"goosefs/internal/pagecache"
 	"goosefs/roles/inspect"
 	"goosefs/roles/metrics"
 	"goosefs/wire"
@@ -68,6 +69,7 @@ type Worker struct {
 	epochs     epochs
 	membership membership
 	frames     *blockcodec.Buffers // what is read of the cache, until it is sent
+	buffers    pagecache.Buffers
 
 	ctx    context.Context // ends when the worker stops
 	cancel context.CancelFunc

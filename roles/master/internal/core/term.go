@@ -55,9 +55,9 @@ func (co *Core) Leads() (*Term, error) {
 	ready := t != nil && t.ready
 	co.leadership.mu.Unlock()
 	switch {
-	case t == nil:
+	case t == nil && co.LeaderAddress() != co.Options.Address:
 		return nil, co.NotLeader()
-	case !ready:
+	case !ready: // also between the election and the start of the term
 		return nil, wire.SafeMode()
 	}
 	return t, nil

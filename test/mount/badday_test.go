@@ -8,12 +8,9 @@ import (
 	"testing"
 
 	"goosefs/client"
-	"goosefs/fuse"
 	"goosefs/roles/rolestest"
 	"goosefs/test/need"
 	"goosefs/test/wait"
-
-	"golang.org/x/sys/unix"
 )
 
 // cacheFile is the file in which a worker keeps what path is now.
@@ -73,22 +70,6 @@ func overwrite(path string, off int64, data []byte) error {
 	return err
 }
 
-// readUntilDirect reads a damaged file until that happens directly. A chunk that two find damaged at once may be dropped after its repair,
-// and only a read that misses the kernel's pages fetches it again.
-func readUntilDirect(t *testing.T, m *fuse.Mounted, path string, want []byte) {
-	t.Helper()
-	wait.Until(t, path+" is read directly", func() bool {
-		before := m.Stats().Direct
-		f := open(t, path)
-		defer f.Close()
-		same(t, path, f, want)
-		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
-			t.Fatal(err)
-		}
-		return m.Stats().Direct > before
-	})
-}
-
 // A cache file is damaged while two mounts have it open, and read it directly. Whoever opens it from then on, on either,
 // gets the right bytes, first by stream and then directly again.
 func TestDamageWhileOpen(t *testing.T) {
@@ -112,8 +93,8 @@ func TestDamageWhileOpen(t *testing.T) {
 				readOnce(t, one+"/f", data)
 				readOnce(t, two+"/f", data)
 			}
-			readUntilDirect(t, m, one+"/f", data)
-			readUntilDirect(t, n, two+"/f", data)
+			same(t, "directly again, in one", direct(t, m, one+"/f"), data)
+			same(t, "directly again, in the other", direct(t, n, two+"/f"), data)
 		})
 	}
 }
@@ -136,7 +117,7 @@ func TestDamageWhileClosed(t *testing.T) {
 			for range 3 {
 				readOnce(t, dir+"/f", data)
 			}
-			readUntilDirect(t, m, dir+"/f", data)
+			same(t, "directly again", direct(t, m, dir+"/f"), data)
 		})
 	}
 }

@@ -110,7 +110,7 @@
 //
 //	absent    nothing on disk
 //	writing   one Put owns it
-//	evicting  the evictor, or a reader that found it damaged, owns it
+//	evicting  the evictor owns it
 //	invalid   space is allocated, the bytes are not valid; Put may overwrite them
 //
 // All disk work on a chunk is done by whoever owns it, without a lock.
@@ -124,7 +124,7 @@
 //	Cache.cluster   the directories change to another cluster
 //	dir.evicting    one goroutine at a time frees space in a directory
 //	placements.mu   one goroutine at a time chooses the directory of a new file
-//	entry.names     the names of one file's pair are created, opened, punched or unlinked
+//	entry.names     the names of one file's pair are created, opened, punched or unlinked, or a damaged chunk is dropped
 //	Cache.files     the map of entries
 //	entry.mu        everything known of one file
 //	packer.mu       a directory's pack or catalog is written; never under entry.mu

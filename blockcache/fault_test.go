@@ -205,6 +205,36 @@ func TestOneBadSectorIsAMissManyAreASickDisk(t *testing.T) {
 	}
 }
 
+// Two readers find one damaged chunk, and one of them fetches it again.
+func TestARepairIsNotLost(t *testing.T) {
+	c, disk, _, _ := sick(t)
+	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 4 * mib, BlockSize: mib})
+	put(t, f, 0, 4*mib)
+	late, _ := f.entry.pin(0, ChunkSize, nil)
+	defer c.unpin(late.body, late.block)
+	flip(t, late.body.dataPath(), 0)
+	disk.set(func(op, path string) error {
+		if op == "write" && strings.HasSuffix(path, ".idx") {
+			if disk.set(nil); len(f.Missing(0, mib)) > 0 && !put(t, f, 0, ChunkSize) {
+				t.Error("the chunk is missing, and cannot be put")
+			}
+		}
+		return nil
+	})
+	if check(t, f, 0, 10) != 0 || !put(t, f, 0, ChunkSize) {
+		t.Fatal("the damaged chunk was read, or cannot be replaced")
+	}
+	files, err := c.fds.get(late.body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.fds.release(files)
+	c.invalidate(late, 0, late.records[0], files, make([]byte, ChunkSize))
+	if check(t, f, 0, 4*mib) != 4*mib || c.Stats().Damaged != 1 {
+		t.Errorf("the later reader has dropped the repaired chunk: %+v", c.Stats())
+	}
+}
+
 func TestAShortageOfOurOwnIsAMissAndNoDamage(t *testing.T) {
 	for _, op := range []string{"open", "read"} {
 		c, disk, _, _ := sick(t)

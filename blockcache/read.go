@@ -169,40 +169,53 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 			return start, false
 		}
 		end := min(start+ChunkSize, len(buf))
-		if end > got || !recordFits(record, buf[start:end]) {
-			c.invalidate(s, s.first+int64(j), record, files)
+		if end > got {
+			c.invalidate(s, s.first+int64(j), record, files, nil)
+			return start, false
+		}
+		if !recordFits(record, buf[start:end]) {
+			c.invalidate(s, s.first+int64(j), record, files, buf[start:end])
 			return start, false
 		}
 	}
 	return len(buf), true
 }
 
-// invalidate drops a damaged chunk of a pinned block. Its space stays allocated: the
-// reader is about to fetch and put it again. A sealed file is dropped whole.
-func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair) {
+// invalidate drops a damaged chunk of a pinned block. Its space stays allocated: the reader is about to fetch and put it again. A sealed
+// file is dropped whole.
+//
+// Several readers may find the same damage, and a repaired chunk has the same record. So a caller that passes a buffer of the chunk's length
+// has it read again first. The chunk goes straight from present to writable: a repair that found it in between would not be stored.
+func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair, again []byte) {
 	b, e := s.body, s.body.entry
-	e.mu.Lock()
-	if b.gone || b.slotLocked(chunk) != record {
-		e.mu.Unlock()
-		return
-	}
 	if b.seal != 0 {
-		e.mu.Unlock()
 		c.openFailed(b, errDamaged)
 		return
 	}
-	b.setSlotLocked(chunk, evicting)
-	s.block.bytes -= e.info.chunkLen(chunk)
+	e.names.Lock()
+	e.mu.Lock()
+	damaged := !b.gone && b.slotLocked(chunk) == record
 	e.mu.Unlock()
-	c.counts.damaged.Add(1)
-	c.changes.note(blockKey{e.info.ID, s.block.index})
+	if damaged && again != nil {
+		n, _ := files.data.ReadAt(again, chunk*ChunkSize)
+		damaged = n < len(again) || !recordFits(record, again)
+	}
+	if !damaged {
+		e.names.Unlock()
+		return
+	}
 	c.log.Warn("damaged chunk in a cached file, dropped", "path", b.dataPath(), "offset", chunk*ChunkSize)
-
-	b.noteChanged()
 	_, err := files.index.WriteAt(encodeSlots([]uint64{absent}), slotOffset(chunk))
 	e.mu.Lock()
-	b.setSlotLocked(chunk, invalid)
+	if b.slotLocked(chunk) == record {
+		b.setSlotLocked(chunk, invalid)
+		s.block.bytes -= e.info.chunkLen(chunk)
+	}
 	e.mu.Unlock()
+	e.names.Unlock()
+	b.noteChanged()
+	c.counts.damaged.Add(1)
+	c.changes.note(blockKey{e.info.ID, s.block.index})
 	if judge(err) == faultDevice {
 		c.failDir(b.dir, err)
 	}

@@ -204,7 +204,7 @@ func (c *Cache) rotten(s span, chunk int64, record uint64, buf []byte) {
 		return
 	}
 	c.log.Error("the scrubber found a damaged chunk", "path", b.dataPath(), "offset", off, "persisted", !kept, "open_elsewhere", b.shared.Load())
-	c.invalidate(s, chunk, record, files)
+	c.invalidate(s, chunk, record, files, nil)
 }
 
 func rewrite(data diskFile, record uint64, buf []byte, off int64) bool {

@@ -30,6 +30,7 @@ type descriptors struct {
 type pair struct {
 	data, index diskFile // index is nil if the data is sealed
 	body        *body
+	writing     sync.Mutex    // held while data is written: the file system takes one write at a time, and the others would spin
 	refs        int           // descriptors.mu
 	place       *list.Element // descriptors.mu; nil when stale
 }

@@ -230,7 +230,9 @@ func (c *Cache) writeClaim(cl claim, p []byte, records []uint64) (written int64,
 		return 0, err
 	}
 	defer c.fds.release(files)
-	if _, err := files.data.WriteAt(p, cl.first*ChunkSize); err != nil {
+	files.writing.Lock()
+	_, err = files.data.WriteAt(p, cl.first*ChunkSize)
+	if files.writing.Unlock(); err != nil {
 		return 0, err
 	}
 	if s, err := files.data.stat(); err == nil {

@@ -61,13 +61,16 @@ func TestSlowDisksKeepThePageCache(t *testing.T) {
 }
 
 // With many readers each read takes long, also on a fast disk.
-func TestQueueDoesNotMakeADiskSlow(t *testing.T) {
+func TestQueueDoesNotMakeADiskSlow(t *testing.T) { synctest.Test(t, testQueueDoesNotMakeADiskSlow) }
+
+func testQueueDoesNotMakeADiskSlow(t *testing.T) {
 	const size = 1 << 20
 	for _, readers := range []int{1, 8, 96} {
 		for each, slow := range map[time.Duration]bool{2 * time.Millisecond: false, 15 * time.Millisecond: true} {
 			var d dir
 			d.queue.bytes.Store(int64(readers) * size)
 			for range 2 * slowReads {
+				time.Sleep(each)
 				d.pace.note(d.queue.weight(size), time.Duration(readers)*each)
 				d.seeks.Took(d.queue.weight(size), time.Duration(readers)*each)
 			}

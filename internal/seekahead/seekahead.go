@@ -30,8 +30,9 @@ const (
 
 // Disk watches the reads of one disk, and reads ahead once they prove slow. The zero value is ready. It is safe for concurrent use.
 type Disk struct {
-	score atomic.Int32
-	until atomic.Pointer[time.Time]
+	score    atomic.Int32
+	lastSlow atomic.Pointer[time.Time] // the end of the last slow read that counted
+	until    atomic.Pointer[time.Time]
 
 	queue sync.Mutex // held while windows are submitted, so that they reach the disk one after the other
 
@@ -67,7 +68,8 @@ func (d *Disk) Slow() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// Took notes the duration of a read.
+// Took notes the duration of a read that has just ended. A hard disk ends one read for each seek. Slow reads that end together were held
+// up by something else, such as busy processors, and count once.
 func (d *Disk) Took(bytes int, took time.Duration) {
 	if took < seekTime+time.Duration(bytes)*time.Second/leastRate {
 		if d.score.Load() > 0 {
@@ -75,11 +77,12 @@ func (d *Disk) Took(bytes int, took time.Duration) {
 		}
 		return
 	}
-	if d.score.Add(2) < slowScore {
+	now, last := time.Now(), d.lastSlow.Load()
+	if last != nil && now.Sub(*last) < seekTime || !d.lastSlow.CompareAndSwap(last, &now) || d.score.Add(2) < slowScore {
 		return
 	}
 	d.score.Store(0)
-	d.until.Store(new(time.Now().Add(slowFor)))
+	d.until.Store(new(now.Add(slowFor)))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.windows = ring{} // they may have left the page cache

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -21,12 +22,31 @@ func run(reads []place, size int64, seek time.Duration) (seeks, bytes int64) {
 		if !cached[place{p.file, p.off / window * window}] {
 			took, seeks, bytes = seek, seeks+1, bytes+size
 		}
+		time.Sleep(took)
 		d.Took(int(size), took)
 	}
 	return seeks, bytes
 }
 
-func TestSeeksAndBytes(t *testing.T) {
+// A pause of the process or the device ends many reads at once.
+func TestOneStallDoesNotMakeADiskSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d Disk
+		for stall := 1; stall <= slowScore/2; stall++ {
+			time.Sleep(10 * seekTime)
+			for range 96 {
+				d.Took(100<<10, 10*seekTime)
+			}
+			if d.Slow() != (stall == slowScore/2) {
+				t.Fatalf("after %d stalls without a fast read: slow %v", stall, d.Slow())
+			}
+		}
+	})
+}
+
+func TestSeeksAndBytes(t *testing.T) { synctest.Test(t, testSeeksAndBytes) }
+
+func testSeeksAndBytes(t *testing.T) {
 	const size, hard = 128 << 10, 7 * time.Millisecond
 	r := rand.New(rand.NewPCG(1, 2))
 	var rough, random, streams []place

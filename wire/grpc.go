@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -95,4 +96,4 @@ func recovered(log *slog.Logger, method string, err *error) {
 }
 
 // HostPort joins a host and a port number.
-func HostPort(host string, port int) string { return net.JoinHostPort(host, fmt.Sprint(port)) }
+func HostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

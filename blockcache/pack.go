@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/pack"
+	"goosefs/internal/pagecache"
 
 	"golang.org/x/sys/unix"
 )
@@ -46,6 +47,8 @@ type packFile struct {
 	header pack.Header
 	state  diskState // when it was opened
 	reader *pack.Reader
+	cold   *pack.Reader      // see uncached.go
+	direct *pagecache.Reader // of cold; nil: the file has no such means
 	shared sharedIndex
 
 	size    int64
@@ -128,7 +131,13 @@ func (d *dir) newPackFile(file diskFile, header pack.Header) (*packFile, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size, reader: header.Reader(file, &d.seeks)}, nil
+	p := &packFile{id: PackID(max(1, rand.Uint64())), file: file, header: header, state: state, size: state.size, reader: header.Reader(file, &d.seeks)}
+	p.cold = p.reader
+	if plain, ok := file.(osFile); ok {
+		p.direct = pagecache.NewReader(plain.File, pagecache.Bypass)
+		p.cold = p.reader.By(p.direct)
+	}
+	return p, nil
 }
 
 // removeRecord takes the record of a file out of its pack, and releases its space.
@@ -212,7 +221,9 @@ func (d *dir) discardLocked() (freed int64) {
 func (d *dir) closePackLocked() {
 	if p := d.packer.mu.current; p != nil {
 		p.shared.close()
-		_ = p.file.Close()
+		if _ = p.file.Close(); p.direct != nil {
+			p.direct.Close()
+		}
 		p.closed, d.packer.mu.current = true, nil
 		d.packer.exists.Store(false)
 	}

@@ -21,7 +21,7 @@ const inHead = 1 << 32
 // readPacked is [Cache.readVerified] for a packed file.
 func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
 	b, info := s.body, s.body.entry.info
-	err := b.packed.pack.reader.Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
+	err := s.block.packReader().Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
 	if err != nil {
 		c.packedFailed(b, err)
 		return 0, false

@@ -33,7 +33,7 @@ func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
 	defer c.fds.release(files)
 	n = int64(len(s.records)) * ChunkSize
 	data, plain := files.data.(osFile)
-	if !plain || pagecache.NewReader(data.File).Lacks(off, int(n)) {
+	if !plain || pagecache.NewReader(data.File, pagecache.Bypass).Lacks(off, int(n)) {
 		return nil, nil
 	}
 	fd, err := unix.FcntlInt(data.Fd(), unix.F_DUPFD_CLOEXEC, 0)

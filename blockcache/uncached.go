@@ -4,12 +4,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"goosefs/internal/pack"
 	"goosefs/internal/pagecache"
 )
 
 // The page cache is for what is read again and again. Otherwise each epoch over a large dataset would displace all that is hot, and a mount
-// on this host would hold each byte twice. So the first two passes over a block of a large file bring nothing into it, unless the disk is too
-// slow to stand in for memory. Fills do go through it: their readers would otherwise wait for the disk to write the bytes and read them back.
+// on this host would hold each byte twice. So the first two passes over a packed file or a block of a large one bring nothing into it, unless
+// the disk is too slow to stand in for memory. Fills do go through it: their readers would otherwise wait for the disk to write the bytes and read them back.
 
 const (
 	uncachedFrom = 16 << 20  // bytes of a file
@@ -56,9 +57,20 @@ type uncached interface {
 }
 
 func (f osFile) readUncached(p []byte, off int64) (int, error) {
-	r := pagecache.NewReader(f.File)
+	r := pagecache.NewReader(f.File, pagecache.Bypass)
 	defer r.Close()
 	return r.ReadAt(p, off)
+}
+
+// packReader returns the reader for a pinned block in a pack. Only the adaptive policy counts its passes.
+func (k *block) packReader() *pack.Reader {
+	d, p := k.body.dir, k.body.packed.pack
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.adaptive == nil || k.standing.earlier > 0 || d.seeks.Slow() {
+		return p.reader
+	}
+	return p.cold
 }
 
 // readData reads from the data file of a pinned block.

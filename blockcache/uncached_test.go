@@ -45,6 +45,22 @@ func TestOnlyHotBlocksOfLargeFilesFillThePageCache(t *testing.T) {
 	}
 }
 
+func TestOnlyHotPackedFilesFillThePageCache(t *testing.T) {
+	c := mustOpen(t, packing(t.TempDir(), 16*mib))
+	info := little(6)
+	f := mustAcquire(t, c, info)
+	put(t, f, 0, mib)
+	b := f.entry.body()
+	for pass := 1; pass <= coldPasses+1; pass++ {
+		if check(t, f, 0, info.Length) != info.Length {
+			t.Fatal("a miss")
+		}
+		if cold := b.blocks.Get(0).packReader() != b.packed.pack.reader; cold != (pass <= coldPasses) {
+			t.Errorf("pass %d: bypasses the page cache: %v", pass, cold)
+		}
+	}
+}
+
 func TestSlowDisksKeepThePageCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, f, p := blockOfLength(uncachedFrom), &notingFile{takes: 10 * time.Millisecond}, make([]byte, testBlock)

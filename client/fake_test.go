@@ -44,7 +44,10 @@ func newPlay(t testing.TB, masters, workers int) *play {
 	for i := range workers {
 		w := &prompter{name: fmt.Sprintf("w%d", i)}
 		p.workers = append(p.workers, w)
-		p.serve(w.name, 9203, func(s *grpc.Server) { pb.RegisterBlockWorkerServer(s, w) })
+		p.serve(w.name, 9203, func(s *grpc.Server) {
+			pb.RegisterBlockWorkerServer(s, w)
+			clusterpb.RegisterPrefetchServer(s, w)
+		})
 	}
 	return p
 }
@@ -250,16 +253,31 @@ func (m *actor) ListWorkers(ctx context.Context, req *clusterpb.ListWorkersReque
 // prompter is a worker. It says what the test tells it to say.
 type prompter struct {
 	pb.UnimplementedBlockWorkerServer
+	clusterpb.UnimplementedPrefetchServer
 	name string
 
 	mu struct {
 		sync.Mutex
 		data  []byte // of the file
 		reads []string
+		used  [][]int64 // by each call of NoteUses
 		asked []*pb.ReadRequest
 		do    func(req *pb.ReadRequest, stream grpc.BidiStreamingServer[pb.ReadRequest, pb.ReadResponse]) error
 		load  func(req *pb.SyncCacheRequest) error
 	}
+}
+
+func (w *prompter) NoteUses(_ context.Context, req *clusterpb.FileIDs) (*clusterpb.UsesNoted, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.used = append(w.mu.used, req.GetIds())
+	return &clusterpb.UsesNoted{}, nil
+}
+
+func (w *prompter) uses() [][]int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.mu.used)
 }
 
 const playBlock = 4 << 20 // size of a block

@@ -86,7 +86,7 @@ func (f *FS) Close() error {
 	if f.binding != nil {
 		return nil
 	}
-	f.reportLastUses()
+	f.reportUses(f.ctx, directFor)
 	f.mu.Lock()
 	f.mu.closed = true
 	f.mu.Unlock()

@@ -11,8 +11,6 @@ import (
 	"goosefs/internal/history"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
-
-	"google.golang.org/grpc"
 )
 
 // PrefetchWorker is the id of the worker to ask for a file with [FS.Prefetch]. It is false if this client's reads of the file are not
@@ -29,7 +27,15 @@ func (f *FS) PrefetchWorker(info Info) (worker int64, ok bool) {
 // over. It is a hint: the worker skips files that are gone or too large, and no other worker is tried.
 func (f *FS) Prefetch(ctx context.Context, worker int64, files []int64) error {
 	what := fmt.Sprint("files on worker ", worker)
-	conn, err := f.connOfWorker(ctx, "prefetch", worker)
+	live := f.workers.list(ctx)
+	i := slices.IndexFunc(live, func(l Location) bool { return l.WorkerID == worker })
+	if i < 0 {
+		f.workers.expireList()
+	}
+	if i < 0 || f.workers.failedLately(live[i]) {
+		return &fs.PathError{Op: "prefetch", Path: what, Err: syscall.EHOSTDOWN}
+	}
+	conn, err := f.workers.conn(live[i])
 	if err != nil {
 		return err
 	}
@@ -40,19 +46,6 @@ func (f *FS) Prefetch(ctx context.Context, worker int64, files []int64) error {
 		}
 	}
 	return nil
-}
-
-// connOfWorker is the connection to the live worker with an id.
-func (f *FS) connOfWorker(ctx context.Context, op string, worker int64) (*grpc.ClientConn, error) {
-	live := f.workers.list(ctx)
-	i := slices.IndexFunc(live, func(l Location) bool { return l.WorkerID == worker })
-	if i < 0 {
-		f.workers.expireList()
-	}
-	if i < 0 || f.workers.failedLately(live[i]) {
-		return nil, &fs.PathError{Op: op, Path: fmt.Sprint("files on worker ", worker), Err: syscall.EHOSTDOWN}
-	}
-	return f.workers.conn(live[i])
 }
 
 // FindSources is [FS.Source] for many files. It leaves out those that are gone or not persisted.

@@ -53,7 +53,7 @@ func (x *File) View(ctx context.Context, off int64, n int) (data []byte, release
 		return data, release, false
 	}
 	if d, _, ready := x.shortCircuit.findReady(off); d != nil && ready >= int64(n) {
-		if data, release = d.once.Map(off, n); data != nil {
+		if data, release = d.reader.Map(off, n); data != nil {
 			x.reader.Note(off, int64(n))
 			x.fs.CountLocalRead(int64(n))
 		}

@@ -27,7 +27,7 @@ const (
 // said is ready. Bytes that are ready stay, whatever becomes of the cache and the worker, until the descriptor is closed.
 // All else is read by streams.
 type shortCircuit struct {
-	told atomic.Bool // the worker knows that the file is used, or is about to be told; see short_circuit_pack.go
+	reported atomic.Bool // the worker knows that a packed file is used, or is about to
 
 	mu struct {
 		sync.Mutex
@@ -39,10 +39,10 @@ type shortCircuit struct {
 
 // borrowedFile is a descriptor from one worker. It may be closed while it is read: that read fails, or ends first.
 type borrowedFile struct {
-	f     *os.File
-	once  *pagecache.Reader // of f
-	id    uint64
-	ready byteRanges
+	f      *os.File
+	reader *pagecache.Reader // of f
+	id     uint64
+	ready  byteRanges
 }
 
 // ReadLocal implements [reader.Source].
@@ -55,7 +55,7 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 		if small && x.readPacked(p, off) {
 			n = len(p)
 		} else {
-			n = l.readReady(p, off, x.readOnce)
+			n = l.readReady(p, off)
 		}
 		if n > 0 {
 			x.fs.CountLocalRead(int64(n))
@@ -68,9 +68,9 @@ func (x workerSource) ReadLocal(ctx context.Context, p []byte, off int64) (n int
 		reply, file := x.requestRange(ctx, at, &clusterpb.HandoutRequest{Offset: off, Length: int64(len(p)), Lent: l.lent(at.address), ReadsPacks: small && try < packTries})
 		switch {
 		case reply.GetReady() > 0:
-			l.record(at.address, off, reply, file)
+			l.record(at.address, off, reply, file, pagecache.Mode(!x.readOnce))
 		case reply.GetPack() != 0:
-			l.told.Store(true)
+			l.reported.Store(true)
 			if err := x.fs.borrowPack(ctx, x.info.ClusterID, at.address, at.socket, reply.GetPack()); err != nil {
 				x.fs.cfg.Log.Debug("cannot borrow the worker's pack", "worker", at.address, "reason", err)
 			}
@@ -114,16 +114,12 @@ func (l *shortCircuit) findReady(off int64) (d *borrowedFile, at string, n int64
 }
 
 // readReady reads what is known to be ready.
-func (l *shortCircuit) readReady(p []byte, off int64, once bool) int {
+func (l *shortCircuit) readReady(p []byte, off int64) int {
 	d, at, ready := l.findReady(off)
 	if d == nil {
 		return 0
 	}
-	read := d.f.ReadAt
-	if once {
-		read = d.once.ReadAt
-	}
-	n, err := read(p[:min(int64(len(p)), ready)], off)
+	n, err := d.reader.ReadAt(p[:min(int64(len(p)), ready)], off)
 	if err == nil {
 		return n
 	}
@@ -142,7 +138,7 @@ func (l *shortCircuit) lent(at string) uint64 {
 
 // record notes what a worker has ready, and takes over the file. What is ready in a descriptor that another request has replaced or lost
 // meanwhile is asked for again.
-func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutReply, file *os.File) {
+func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutReply, file *os.File, mode pagecache.Mode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d := l.mu.files[at]
@@ -152,7 +148,7 @@ func (l *shortCircuit) record(at string, off int64, reply *clusterpb.HandoutRepl
 		file.Close()
 	default:
 		l.dropLocked(at)
-		d = &borrowedFile{f: file, once: pagecache.NewReader(file), id: reply.GetLent()}
+		d = &borrowedFile{f: file, reader: pagecache.NewReader(file, mode), id: reply.GetLent()}
 		setKey(&l.mu.files, at, d)
 	}
 	if n := reply.GetReady(); n > 0 && d != nil && d.id == reply.GetLent() {
@@ -177,7 +173,7 @@ func (l *shortCircuit) backOff(at string) {
 func (l *shortCircuit) dropLocked(at string) {
 	if d := l.mu.files[at]; d != nil {
 		delete(l.mu.files, at)
-		d.once.Close()
+		d.reader.Close()
 		d.f.Close()
 	}
 }

@@ -16,14 +16,12 @@ import (
 
 // A worker keeps small files in packs. When it answers that a file is in one, the client borrows the pack and its index, and from
 // then on finds that worker's small files by itself. Each read is verified, so nothing has to be invalidated. Once a second the
-// client tells the worker which files were read, and so hears that the pack is still that of its cluster.
+// worker confirms that the pack is still that of the client's cluster.
 
 const (
-	packReportEvery = time.Second
-	packLease       = 3 * time.Second // how long after the worker's last answer a pack is read
-	packIdleReports = 5               // without a read; then the pack is given back
-	packUsesAtOnce  = 960             // ids that fit into one request
-	packUsesMost    = 1 << 18         // that wait for a report; further uses are not told
+	packConfirmEvery = time.Second
+	packLease        = 3 * time.Second // how long after the worker's last answer a pack is read
+	packIdle         = 5               // confirmations without a read; then the pack is given back
 )
 
 // packs are those that the client has borrowed. The zero value has none.
@@ -45,11 +43,7 @@ type borrowedPack struct {
 	uncached       *pagecache.Reader         // of records
 	reader, once   *pack.Reader              // through the page cache, and by uncached
 	until          atomic.Pointer[time.Time] // the end of the lease
-
-	mu struct {
-		sync.Mutex
-		used []int64
-	}
+	idle           atomic.Int32              // confirmations since the last read
 }
 
 // readPacked fills p from a borrowed pack, or returns false.
@@ -62,8 +56,8 @@ func (x *File) readPacked(p []byte, off int64) bool {
 		if at := b.placeOf(x.info); at == 0 || reader.Read(at, x.info.ID, x.info.Length, p, off) != nil {
 			continue
 		}
-		if !x.shortCircuit.told.Swap(true) {
-			b.use(x.info.ID)
+		if b.idle.Store(0); !x.shortCircuit.reported.Swap(true) {
+			x.fs.noteUse(useTarget{b.worker, b.cluster}, x.info.ID)
 		}
 		return true
 	}
@@ -91,21 +85,6 @@ func (b *borrowedPack) placeOf(file Info) int64 {
 		return at
 	}
 	return 0
-}
-
-func (b *borrowedPack) use(file int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.mu.used) < packUsesMost {
-		b.mu.used = append(b.mu.used, file)
-	}
-}
-
-func (b *borrowedPack) takeUses() (used []int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	used, b.mu.used = b.mu.used, nil
-	return used
 }
 
 func (s *packs) list() []*borrowedPack {
@@ -141,15 +120,15 @@ func (f *FS) borrowPack(ctx context.Context, cluster, worker, socket string, id 
 }
 
 func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
-	if b.records, err = f.askPack(ctx, b, &clusterpb.PackRequest{Open: clusterpb.PackRequest_RECORDS}); err != nil {
+	if b.records, err = f.askPack(ctx, b, clusterpb.PackRequest_RECORDS); err != nil {
 		return err
 	}
 	if b.reader, err = pack.NewReader(b.records); err != nil {
 		return err
 	}
-	b.uncached = pagecache.NewReader(b.records)
+	b.uncached = pagecache.NewReader(b.records, pagecache.Bypass)
 	b.once = b.reader.By(b.uncached)
-	if b.index, err = f.askPack(ctx, b, &clusterpb.PackRequest{Open: clusterpb.PackRequest_INDEX}); err != nil {
+	if b.index, err = f.askPack(ctx, b, clusterpb.PackRequest_INDEX); err != nil {
 		return err
 	}
 	stat, err := b.index.Stat()
@@ -160,11 +139,10 @@ func (f *FS) openPack(ctx context.Context, b *borrowedPack) (err error) {
 }
 
 // askPack sends a request about a pack. There is a file if and only if one was asked for.
-func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRequest) (*os.File, error) {
-	req.Id = b.id
-	asked := time.Now()
+func (f *FS) askPack(ctx context.Context, b *borrowedPack, open clusterpb.PackRequest_Part) (*os.File, error) {
+	req, asked := &clusterpb.PackRequest{Id: b.id, Open: open}, time.Now()
 	reply, file, err := f.sockets.request(ctx, f, b.socket, shortCircuitTimeout, &clusterpb.HandoutRequest{ClusterId: b.cluster, Pack: req}, nil)
-	if err == nil && (reply.GetPack() != b.id || (file != nil) != (req.GetOpen() != clusterpb.PackRequest_NONE)) {
+	if err == nil && (reply.GetPack() != b.id || (file != nil) != (open != clusterpb.PackRequest_NONE)) {
 		err = errors.New("the worker does not lend the pack: " + reply.GetRefused())
 	}
 	if err != nil {
@@ -175,45 +153,12 @@ func (f *FS) askPack(ctx context.Context, b *borrowedPack, req *clusterpb.PackRe
 	return file, nil
 }
 
-// keepPack reports the uses of a pack until it is idle, replaced, or not the worker's any more. Then it gives the pack back.
+// keepPack renews the lease of a pack until it is idle, replaced, or not the worker's any more. Then it gives the pack back.
 func (f *FS) keepPack(ctx context.Context, b *borrowedPack) {
 	defer f.packs.remove(b)
-	tick := time.NewTicker(packReportEvery)
-	defer tick.Stop()
-	for idle := 0; idle < packIdleReports; idle++ {
-		select {
-		case <-ctx.Done():
+	for sleep(ctx, packConfirmEvery); ctx.Err() == nil && b.idle.Add(1) <= packIdle && slices.Contains(f.packs.list(), b); sleep(ctx, packConfirmEvery) {
+		if _, err := f.askPack(ctx, b, clusterpb.PackRequest_NONE); err != nil {
 			return
-		case <-tick.C:
-		}
-		kept, used := slices.Contains(f.packs.list(), b), b.takeUses()
-		if len(used) > 0 {
-			idle = -1
-		}
-		if !kept && len(used) == 0 || f.reportUses(ctx, b, used) != nil || !kept {
-			return
-		}
-	}
-}
-
-// reportUses sends one request at least.
-func (f *FS) reportUses(ctx context.Context, b *borrowedPack, used []int64) error {
-	for {
-		n := min(len(used), packUsesAtOnce)
-		_, err := f.askPack(ctx, b, &clusterpb.PackRequest{Used: used[:n]})
-		if used = used[n:]; err != nil || len(used) == 0 {
-			return err
-		}
-	}
-}
-
-// reportLastUses is for a client that is about to be closed.
-func (f *FS) reportLastUses() {
-	for _, b := range f.packs.list() {
-		if used := b.takeUses(); len(used) > 0 {
-			ctx, cancel := context.WithTimeout(f.ctx, directFor)
-			_ = f.reportUses(ctx, b, used) // they are only evicted a little sooner
-			cancel()
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/internal/pack"
 	"goosefs/test/wait"
+	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
@@ -26,7 +27,6 @@ type packLender struct {
 
 	told struct {
 		sync.Mutex
-		used  []int64
 		parts int // descriptors
 		own   int // requests for a file of its own
 		gone  bool
@@ -53,7 +53,6 @@ func newPackLender(t *testing.T) *packLender {
 	l.says(func(req *clusterpb.HandoutRequest) (*clusterpb.HandoutReply, *os.File) {
 		l.told.Lock()
 		defer l.told.Unlock()
-		l.told.used = append(l.told.used, req.GetPack().GetUsed()...)
 		switch open := req.GetPack().GetOpen(); {
 		case req.GetPack() != nil && l.told.gone:
 			return &clusterpb.HandoutReply{Refused: "no such pack"}, nil
@@ -78,10 +77,10 @@ func (l *packLender) read(t *testing.T) {
 	wantRead(t, x, l.data, 70000, int64(len(l.data))-70000)
 }
 
-func (l *packLender) counts() (used []int64, parts, own int) {
+func (l *packLender) counts() (parts, own int) {
 	l.told.Lock()
 	defer l.told.Unlock()
-	return slices.Clone(l.told.used), l.told.parts, l.told.own
+	return l.told.parts, l.told.own
 }
 
 func (l *packLender) borrowed() []*borrowedPack {
@@ -90,7 +89,7 @@ func (l *packLender) borrowed() []*borrowedPack {
 
 func TestReadsFromAPack(t *testing.T) {
 	l := newPackLender(t)
-	const opens = 2*packUsesAtOnce + 2
+	const opens = 100
 	for range opens {
 		l.read(t)
 	}
@@ -99,11 +98,11 @@ func TestReadsFromAPack(t *testing.T) {
 	if _, err := closed.ReadAt(t.Context(), make([]byte, 1), 0); errnoOf(err) != syscall.EBADF {
 		t.Errorf("a closed file: %v", err)
 	}
-	wait.Until(t, "all uses but that of the first request are told", func() bool {
-		used, _, _ := l.counts()
-		return len(used) == opens-1 && used[0] == l.x.info.ID
+	wait.Until(t, "the uses are reported", func() bool {
+		calls := l.play.workers[0].uses()
+		return len(calls) > 0 && slices.Equal(calls[0], []int64{l.x.info.ID})
 	})
-	if _, parts, own := l.counts(); parts != 2 || own != 0 || len(l.play.workers[0].did()) != 0 {
+	if parts, own := l.counts(); parts != 2 || own != 0 || len(l.play.workers[0].did()) != 0 {
 		t.Errorf("%d descriptors of the pack, %d of the file, streams: %v", parts, own, l.play.workers[0].did())
 	}
 	if got := l.x.fs.localReads.Load(); got != opens*int64(len(l.data)) {
@@ -122,7 +121,20 @@ func TestTheLastUsesAreToldAtClose(t *testing.T) {
 	l.read(t)
 	l.read(t)
 	l.x.fs.Close()
-	wait.Until(t, "the use is told", func() bool { used, _, _ := l.counts(); return len(used) == 1 })
+	wait.Until(t, "the use is reported", func() bool { return len(l.play.workers[0].uses()) == 1 })
+}
+
+func TestUsesAreReportedInParts(t *testing.T) {
+	p := newPlay(t, 1, 1)
+	f, to := p.client(), useTarget{worker: "w0:9203"}
+	f.uses.files = map[useTarget][]int64{} // no report is scheduled
+	for id := range int64(maxUses + 5) {
+		f.noteUse(to, id+1)
+	}
+	f.reportUses(t.Context(), wait.Limit)
+	if calls := p.workers[0].uses(); len(calls) != maxUses/wire.MaxUses || len(slices.Concat(calls...)) != maxUses {
+		t.Errorf("%d uses in %d calls", len(slices.Concat(calls...)), len(calls))
+	}
 }
 
 func TestABadPackIsNotRead(t *testing.T) {
@@ -149,7 +161,7 @@ func TestABadPackIsNotRead(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.read(t)
-			if _, _, own := l.counts(); own != 1 {
+			if _, own := l.counts(); own != 1 {
 				t.Errorf("%d requests for a file of its own", own)
 			}
 		})

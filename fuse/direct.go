@@ -29,7 +29,7 @@ type directer interface {
 	Direct(ctx context.Context) (*os.File, error)
 }
 
-// descriptor is a worker's file, shared by all open handles of an inode.
+// descriptor is a worker's file as a [File], shared by all open handles of an inode.
 type descriptor struct {
 	file          *os.File
 	reader        *pagecache.Reader     // of file
@@ -38,19 +38,21 @@ type descriptor struct {
 	noPassthrough atomic.Bool           // the kernel did not take it, or may not
 }
 
-func (d *descriptor) close() {
-	if d != nil {
-		d.reader.Close()
-		d.file.Close()
+func (d *descriptor) Close() error {
+	if d == nil {
+		return nil
 	}
+	d.reader.Close()
+	return d.file.Close()
 }
 
 func (d *descriptor) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
 	return d.reader.ReadAt(p, off)
 }
 
-func (d *descriptor) view(_ context.Context, off int64, n int) ([]byte, func()) {
-	return d.reader.Map(off, n)
+func (d *descriptor) View(_ context.Context, off int64, n int) (data []byte, release func(), mapped bool) {
+	data, release = d.reader.Map(off, n)
+	return data, release, data != nil
 }
 
 // intact reports whether the file is unchanged, or its worker still hands out this very file.
@@ -77,8 +79,8 @@ type openMode struct {
 }
 
 // open adds a handle. It returns the descriptor, or nil and why there is none; after errStaleInode there is no handle.
-// passed says whether the kernel may have a new descriptor.
-func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (d *descriptor, err error) {
+// passed says whether the kernel may have a new descriptor, and mode how we read it.
+func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool, mode pagecache.Mode) (d *descriptor, err error) {
 	w.mu.Lock()
 	d, first := w.descriptor, w.handles == 0
 	if !first {
@@ -88,7 +90,7 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	if first {
 		var f *os.File
 		if f, err = ask(ctx, file); f != nil {
-			d = &descriptor{file: f, reader: pagecache.NewReader(f), revision: revision}
+			d = &descriptor{file: f, reader: pagecache.NewReader(f, mode), revision: revision}
 			d.seen.Store(new(stampOf(f)))
 			d.noPassthrough.Store(!passed)
 		}
@@ -110,7 +112,7 @@ func (w *openMode) join(offered *descriptor, why error) *descriptor {
 	if w.handles++; w.handles == 1 {
 		w.descriptor, w.why = offered, why
 	} else {
-		offered.close()
+		offered.Close()
 	}
 	return w.descriptor
 }
@@ -120,7 +122,7 @@ func (w *openMode) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.handles--; w.handles == 0 {
-		w.descriptor.close()
+		w.descriptor.Close()
 		w.descriptor, w.why = nil, nil
 	}
 }
@@ -155,7 +157,7 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 		file := n.m.tree.OpenInfo(info)
 		defer file.Close()
 		var err error
-		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
+		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info), pagecache.Mode(h.bypasses()))
 		switch {
 		case err == errStaleInode:
 			n.m.inodes.giveUp(n.id)

@@ -29,7 +29,7 @@ const smallFile = 1 << 20 // is read at once when it is opened for the first tim
 // firstRead reads the beginning of a file that no worker has yet: it may have changed in its source since it was listed, and
 // only the source knows. Then the masters look at the source again, and the kernel, told ESTALE, opens the new version. Later,
 // during a read, it would be too late for that. What is read stays for the program; what fails would fail again.
-func (h *handle) firstRead(ctx context.Context, thread uint32) error {
+func (h *handle) firstRead(ctx context.Context) error {
 	info := h.opened
 	if info.Length == 0 || h.n.m.firstReads.since(h.n.id, h.n.lastAnswer()) {
 		return nil
@@ -42,7 +42,7 @@ func (h *handle) firstRead(ctx context.Context, thread uint32) error {
 	err := prepareFile(ctx, k.File)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.set(h.n.id, time.Now().UnixNano())
-		k.first.CompareAndSwap(nil, h.newFirstPass(thread))
+		h.beginFirstPass()
 		m.prefetcher.waited(time.Since(began))
 		return nil
 	}

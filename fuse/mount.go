@@ -37,6 +37,7 @@ type Mounted struct {
 	took        latency.ByName // answers to the kernel, by operation
 	activity    activity.Hub
 	passthrough passthrough
+	streamers   lockedMap[streamer, bypassRight]
 	buffers     pagecache.Buffers
 	openEnded   bool // see [kept].noOpen
 	views       views

@@ -16,15 +16,19 @@ type handle struct {
 	inode  *openNode
 	direct *descriptor // of the inode; nil: it has none
 	opened *client.Info
+	stream *stream // nil: the file is too small for that
 
 	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
 }
 
+// bypasses reports whether the kernel keeps no pages of what is read.
+func (h *handle) bypasses() bool { return h.n.m.opts.DirectIO || h.stream != nil && h.stream.bypasses }
+
 // use returns the inode's reader of a version, which the caller releases. The handle keeps it open, too.
 func (h *handle) use(version *client.Info) *nodeReader {
-	k := h.n.reader(version, false)
+	k := h.n.reader(version, h)
 	if h.reader.Load() != k {
-		h.keep(h.n.reader(version, false))
+		h.keep(h.n.reader(version, h))
 	}
 	return k
 }
@@ -36,18 +40,14 @@ func (h *handle) keep(k *nodeReader) {
 	}
 }
 
-// openVersion opens a file to read it for the kernel.
-func (m *view) openVersion(info client.Info) File {
+// openVersion opens a file to read it for the kernel, which does not keep the pages of nodes that it is asked to forget. h may be nil.
+func (m *view) openVersion(info client.Info, h *handle) File {
 	file := m.tree.OpenInfo(info)
-	if once, able := file.(interface{ ReadOnce() }); able && m.kernelKeeps(info) {
+	kept := (h == nil || !h.bypasses()) && (info.Length > smallFile || !m.crowded.Load())
+	if once, able := file.(interface{ ReadOnce() }); able && kept {
 		once.ReadOnce()
 	}
 	return file
-}
-
-// kernelKeeps reports whether the kernel is expected to keep the pages of a file. It does not keep those of nodes that it is asked to forget.
-func (m *view) kernelKeeps(info client.Info) bool {
-	return !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load())
 }
 
 // Open opens the file that a node stands for. If the name means another one by now, or the inode is stale, it says
@@ -70,7 +70,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	s.m.retries.end(in.Pid)
 	// Nothing is ever written, so close needs no FLUSH request.
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
-	if s.m.opts.DirectIO {
+	if h.bypasses() {
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_NOFLUSH
 	}
 	if out.BackingID = s.m.pass(h, in.Unique); out.BackingID != 0 {
@@ -130,14 +130,15 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 	}
 	n.m.stats.opens.Add(1)
 	n.m.stats.openNow.Add(1)
-	n.m.nodes.use(n.id)
 	h := &handle{n: n, inode: o, opened: o.version.Load()}
+	h.stream = n.newStream(in.Pid, h.opened.Length)
+	n.m.nodes.use(n.id)
 	if h.begin(ctx, in.Flags) != nil {
 		h.end()
 		return nil, syscall.ESTALE
 	}
 	if h.direct == nil && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
-		err = h.firstRead(ctx, in.Pid)
+		err = h.firstRead(ctx)
 	}
 	if err == nil && needsLookup { // only now: a change in the source must not be found by the last try
 		err = syscall.ESTALE

@@ -21,10 +21,15 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 			changing.refills.reading(off, off+int64(len(buf)))
 		}
 	}
+	h, intoPages := s.m.handles.files.of(in.Fh), in.ReadFlags&gofuse.READ_LOCKOWNER == 0 // any other read names its owner
 	for try := 1; ; try++ {
-		result, errno := n.read(ctx, in.Fh, buf, off)
-		if f := n.draft(); f != nil && errno == 0 && in.ReadFlags&gofuse.READ_LOCKOWNER == 0 { // a read that bypasses the pages names its owner
-			if _, viewed := result.(viewResult); viewed { // the draft has just begun, and needs the bytes in buf
+		result, errno := n.read(ctx, h, in.Fh&handleWritten == 0, buf, off)
+		view, viewed := result.(viewResult)
+		if viewed && h != nil && h.stream != nil {
+			h.stream.note(n, off, view, intoPages)
+		}
+		if f := n.draft(); f != nil && errno == 0 && intoPages {
+			if viewed { // the draft has just begun, and needs the bytes in buf
 				result.Done()
 				continue
 			}
@@ -44,11 +49,11 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	}
 }
 
-func (n node) read(ctx context.Context, fh uint64, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	h := n.m.handles.files.of(fh)
+// read reads by a handle, which may be nil. readOnly reports whether the file was opened only for reading.
+func (n node) read(ctx context.Context, h *handle, readOnly bool, buf []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	for try := 0; ; try++ {
 		if f := n.draft(); f != nil {
-			return n.readDraft(ctx, f, buf, off, fh&handleWritten == 0)
+			return n.readDraft(ctx, f, buf, off, readOnly)
 		}
 		version := n.readable(ctx)
 		if version == nil {
@@ -122,7 +127,7 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	ctx, stop := withInterruptGrace(ctx)
 	defer stop()
-	result, errno := k.n.answerRead(ctx, k, want, off)
+	result, errno := k.n.answerRead(ctx, k.File, want, off)
 	if errno != 0 {
 		k.n.m.prefetcher.failed()
 		k.n.m.readers.retire(k)
@@ -130,34 +135,48 @@ func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.R
 	return result, errno
 }
 
-// byteSource is a [nodeReader] or a [descriptor]. view returns bytes that are in memory already, until release, or else nil.
-type byteSource interface {
-	view(ctx context.Context, off int64, n int) (data []byte, release func())
-	ReadAt(ctx context.Context, p []byte, off int64) (int, error)
+// viewer is the ability of a [File] to be read without a copy, see [client.File.View].
+type viewer interface {
+	View(ctx context.Context, off int64, n int) (data []byte, release func(), mapped bool)
 }
 
+// viewResult needs Slices: after Bytes, go-fuse calls Done before it writes.
+type viewResult struct {
+	data    []byte
+	release func()
+	mapped  bool
+}
+
+func (r viewResult) Slices() ([][]byte, gofuse.Status)      { return [][]byte{r.data}, gofuse.OK }
+func (r viewResult) Bytes(p []byte) ([]byte, gofuse.Status) { return p[:copy(p, r.data)], gofuse.OK }
+func (r viewResult) Size() int                              { return len(r.data) }
+func (r viewResult) Done()                                  { r.release() }
+
 // answerRead reads len(want) bytes. It uses want only if it has no better memory.
-func (n node) answerRead(ctx context.Context, from byteSource, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+func (n node) answerRead(ctx context.Context, from File, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
 	if len(want) == 0 {
 		return gofuse.ReadResultData(nil), 0
 	}
-	data, release := from.view(ctx, off, len(want))
-	done := len(data)
-	if data == nil {
-		if data, release = n.m.buffers.Get(len(want)); data == nil {
-			data, release = want, func() {}
+	var r viewResult
+	if file, able := from.(viewer); able {
+		r.data, r.release, r.mapped = file.View(ctx, off, len(want))
+	}
+	done := len(r.data)
+	if r.data == nil {
+		if r.data, r.release = n.m.buffers.Get(len(want)); r.data == nil {
+			r.data, r.release = want, func() {}
 		}
 	}
 	for done < len(want) {
-		got, err := from.ReadAt(ctx, data[done:], off+int64(done))
+		got, err := from.ReadAt(ctx, r.data[done:], off+int64(done))
 		if err == nil && got == 0 || errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		if done += got; err != nil && done < len(want) {
-			release()
+			r.release()
 			return nil, n.m.failed("read", n.path(), err)
 		}
 	}
 	n.m.stats.bytes.Add(int64(len(want)))
-	return viewResult{data, release}, 0
+	return r, 0
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"goosefs/client"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,7 +40,6 @@ type nodeReader struct {
 	version readVersion
 	counted bool // as an open file, for it had no handle
 	retired bool // another version has its place: it is closed after its last read
-	first   atomic.Pointer[firstPass]
 	readers int
 	place   *list.Element // nil while there are readers
 	since   time.Time     // it has had none
@@ -60,12 +58,12 @@ func readVersionOf(info *client.Info) readVersion {
 // withoutOpen reports whether files are read without being opened.
 func (m *Mounted) withoutOpen() bool { return m.opts.NoOpen || m.openEnded }
 
-// reader returns the reader of a version, which the caller releases.
-func (n node) reader(info *client.Info, unopened bool) *nodeReader {
+// reader returns the reader of a version, which the caller releases. h is nil for a read without a handle.
+func (n node) reader(info *client.Info, h *handle) *nodeReader {
 	fresh := false
-	k := n.m.readers.acquire(n, readVersionOf(info), unopened, func() File {
+	k := n.m.readers.acquire(n, readVersionOf(info), h == nil, func() File {
 		fresh = true
-		return n.m.openVersion(*info)
+		return n.m.openVersion(*info, h)
 	})
 	if fresh {
 		n.m.nodes.use(n.id)
@@ -76,7 +74,7 @@ func (n node) reader(info *client.Info, unopened bool) *nodeReader {
 
 // readUnopened reads without a handle.
 func (n node) readUnopened(ctx context.Context, info *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	k := n.reader(info, true)
+	k := n.reader(info, nil)
 	result, errno := k.fill(ctx, want, off)
 	n.m.readers.release(k, errno == 0 && int64(len(want)) == info.Length) // then the kernel has all its pages
 	return result, errno

@@ -1,6 +1,6 @@
-// Package pagecache reads the files of a cache without leaving their bytes in the kernel's page cache.
+// Package pagecache reads the files of a cache so that the kernel's page cache holds their bytes once.
 //
-// A mount hands each byte to the kernel, which keeps it. A second copy, that of the worker's file, would halve the memory for warm data,
+// A mount hands each byte to the kernel, which usually keeps it. A second copy, that of the worker's file, would halve the memory for warm data,
 // and allocating it is a large part of the cost of a cold read. Where the kernel or the file system lacks the means, all is buffered as usual.
 package pagecache
 
@@ -19,9 +19,19 @@ const Page = 4096
 
 const minMapped = 512 << 10 // fewer bytes are as cheap to copy
 
-// Reader reads a file from the page cache if that has the bytes, and else straight from the disk. It is safe for concurrent use.
+// Mode says what becomes of bytes that the page cache lacks.
+type Mode bool
+
+// The modes.
+const (
+	Bypass Mode = false // they come straight from the disk, because the caller keeps them
+	Fill   Mode = true  // they come through the page cache, with the kernel's readahead
+)
+
+// Reader reads a file from the page cache if that has the bytes, and else as its mode says. It is safe for concurrent use.
 type Reader struct {
 	file   *os.File
+	mode   Mode
 	unable atomic.Bool
 
 	open   sync.Once
@@ -29,12 +39,12 @@ type Reader struct {
 }
 
 // NewReader returns a reader of a file, which stays the caller's.
-func NewReader(file *os.File) *Reader { return &Reader{file: file} }
+func NewReader(file *os.File, mode Mode) *Reader { return &Reader{file: file, mode: mode} }
 
 // ReadAt implements [io.ReaderAt]. Only whole pages, read into aligned memory, bypass the page cache.
 func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	whole := len(p) / Page * Page
-	if whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.Lacks(off, whole) {
+	if r.mode == Bypass && whole > 0 && off%Page == 0 && uintptr(unsafe.Pointer(&p[0]))%Page == 0 && r.Lacks(off, whole) {
 		n = r.readDirect(p[:whole], off)
 	}
 	if n == len(p) {
@@ -44,15 +54,29 @@ func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n + rest, err
 }
 
-// Map maps a large range that the page cache holds, or returns nil. A truncation would be SIGBUS, so only the kernel may touch the bytes.
-func (r *Reader) Map(off int64, n int) (mapped []byte, unmap func()) {
-	if n >= minMapped && !r.Lacks(off, n) && !r.unable.Load() {
-		_ = control(r.file, func(fd int) (err error) { // mapped stays nil
-			mapped, err = unix.Mmap(fd, off, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
-			return err
-		})
+// Map maps a large range that the page cache holds or, in the mode Fill, can be filled with. Otherwise it returns nil. A truncation would be
+// SIGBUS, so only the kernel may touch the bytes.
+func (r *Reader) Map(off int64, n int) (data []byte, unmap func()) {
+	if n < minMapped {
+		return nil, nil
 	}
-	return mapped, func() { _ = unix.Munmap(mapped) }
+	var mapped []byte
+	lacks, before, flags := r.Lacks(off, n), off%int64(os.Getpagesize()), unix.MAP_SHARED
+	if !lacks {
+		flags |= unix.MAP_POPULATE
+	}
+	if lacks && r.mode == Bypass || r.unable.Load() || control(r.file, func(fd int) (err error) {
+		mapped, err = unix.Mmap(fd, off-before, int(before)+n, unix.PROT_READ, flags)
+		return err
+	}) != nil {
+		return nil, nil
+	}
+	unmap = func() { _ = unix.Munmap(mapped) }
+	if lacks && (unix.Madvise(mapped, unix.MADV_SEQUENTIAL) != nil || unix.Madvise(mapped, unix.MADV_POPULATE_READ) != nil) { // Linux 5.14; it reports a bad sector
+		unmap()
+		return nil, nil
+	}
+	return mapped[before:], unmap
 }
 
 // Lacks reports whether the page cache is known to lack some of a range.

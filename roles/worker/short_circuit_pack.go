@@ -8,7 +8,7 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// answerPack takes note of the files that a client has read from a pack, and returns the descriptor that it asks for.
+// answerPack confirms a pack, and returns the descriptor that a client asks for. Older clients also report the files that they have read.
 func (w *Worker) answerPack(req *clusterpb.PackRequest) (*clusterpb.HandoutReply, *os.File) {
 	id := blockcache.PackID(req.GetId())
 	var f *os.File

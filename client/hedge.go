@@ -19,7 +19,7 @@ import (
 const (
 	hedgeWorkers = 2                // other workers that one late read is sent to, one after the other
 	hedgeBudget  = 16               // hedges of reads from workers that are only busy
-	hedgePeriod  = 4 * time.Second  // of that budget
+	hedgePeriod  = 20 * time.Second // of that budget: by then a worker has taken a hung disk out of service
 	standInFor   = 30 * time.Second // how long a suspect may just be restarting
 )
 

@@ -171,10 +171,12 @@ func TestHedgesOfABusyWorker(t *testing.T) {
 			}
 		})
 		var readers sync.WaitGroup
-		for i := range int64(96) {
-			readers.Go(func() { wantRead(t, x, data, 5000+i*40_000, 1000) })
+		for range 3 { // for 15 s
+			for i := range int64(96) {
+				readers.Go(func() { wantRead(t, x.fs.OpenInfo(x.info), data, 5000+i*40_000, 1000) })
+			}
+			readers.Wait()
 		}
-		readers.Wait()
 		if n := len(workers[1].did()); n != hedgeBudget || f.workers.suspects.has("w0:9203") || cachedReads(workers[1]) > 0 {
 			t.Errorf("%d hedges, of which %d are cached", n, cachedReads(workers[1]))
 		}

@@ -12,7 +12,7 @@ import (
 
 const (
 	streamedFile = 16 << 20  // bytes from which on a file may be streamed
-	streamedRead = 128 << 10 // the kernel's first read, if the program asks for more than 32 KiB
+	streamedRead = 128 << 10 // the kernel's first read, if the program asks for about 32 KiB or more
 	dropStep     = 8 << 20
 	maxStreamers = 4096
 )

@@ -15,15 +15,15 @@ func TestFirstPassKeepsOneCopy(t *testing.T) {
 	need.Root(t)
 	need.Mount(t)
 	file := span{1, 96 * miB}
-	b := startDistantBucket(t, newPattern(), map[string]span{"read": file, "mapped": file})
+	b := startDistantBucket(t, newPattern(), map[string]span{"read/f": file, "mapped/f": file}) // apart, so that neither bypasses the pages
 	b.export(t)
 	dir, cache := mountPoint(t)
 	serve(t, mountedAt(dir), program.Path(t, ""), "mount", "--foreground", "--cache", cache, "--size", "1G", "-Dgoosefs.fuse.umount.timeout=1s", "s3://"+datasetBucket+"/", dir)
 	for _, name := range []string{"read", "mapped"} {
-		must(t, (&patternFile{span: file, pattern: b.pattern}).openAs(dir+"/"+name, name == "mapped", func(f *patternFile) {
+		must(t, (&patternFile{span: file, pattern: b.pattern}).openAs(dir+"/"+name+"/f", name == "mapped", func(f *patternFile) {
 			for at := int64(0); at < f.size; at += miB {
 				if f.read(at, miB, false); at == 8*miB { // the next bytes are then in the worker's file, however busy the machine is
-					command(t, program.Path(t, ""), "fs", "load", dir+"/"+name)
+					command(t, program.Path(t, ""), "fs", "load", dir+"/"+name+"/f")
 				}
 			}
 			dropped := func() bool { // pages that the kernel reclaims by itself count as evicted

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"syscall"
 	"time"
@@ -184,6 +185,15 @@ func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg
 			}
 			return wait()
 		},
+	}
+}
+
+// spareProcessors lets more goroutines run at once on a small host. Up to three threads of a mount wait in the kernel for requests, and
+// each keeps one of Go's processors until the runtime takes it back: answers that are ready would wait for that.
+func spareProcessors() {
+	const least = 6
+	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < least {
+		runtime.GOMAXPROCS(least)
 	}
 }
 

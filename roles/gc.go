@@ -32,15 +32,6 @@ func limitMemory(log *slog.Logger) {
 	}
 }
 
-// spareProcessors lets more goroutines run at once on a small host. Threads that wait in the kernel, for a mount's requests or for a disk,
-// each keep one of Go's processors until the runtime takes it back: answers that are ready would wait for that.
-func spareProcessors() {
-	const least = 6
-	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < least {
-		runtime.GOMAXPROCS(least)
-	}
-}
-
 // capMemory lowers GOMEMLIMIT to what a process may use for itself.
 func capMemory(most int64) { debug.SetMemoryLimit(min(most, debug.SetMemoryLimit(-1))) }
 

@@ -276,7 +276,6 @@ func (e Env) localWorker(ctx context.Context, properties []string, log *slog.Log
 	if o.Network, err = serverNetwork(ctx, cfg, o.Network, pki.Worker, log); err != nil {
 		return nil, err
 	}
-	spareProcessors()
 	return worker.Start(o)
 }
 

@@ -42,7 +42,6 @@ func (e Env) runWorker(ctx context.Context) error {
 		if o.Network, err = serverNetwork(ctx, cfg, o.Network, pki.Worker, log); err != nil {
 			return service{}, err
 		}
-		spareProcessors()
 		w, err := worker.Start(o)
 		if err != nil {
 			return service{}, explainStart(err, conf.RoleWorker, cfg)

@@ -86,10 +86,11 @@ func (s *step) top(g *grant) (top *dir) {
 // fits reports whether what a grant fetches stays in the cache until it is read. By default a full cache evicts down to 70 %.
 // Before a file is read, those that were fetched before it are, and as many may be fetched behind it.
 //
-// What is left to read is estimated: if one read in ten is of a listed file, a tenth of the files are listed.
+// What is left to read is estimated: if one read in ten is of a listed file, a tenth of the files are listed. A reader that is beyond a
+// sample of a distant tree gets the benefit of a second estimate, from the tree's listings.
 func (s *step) fits(g *grant) bool {
 	left := float64(s.unread) / max(s.known, 1.0/knownOver)
-	if s.tree.files > 0 {
+	if s.beyondSample && s.tree.files > 0 {
 		left = min(left, float64(s.tree.room))
 	}
 	return left <= float64(s.room)*2/3 && s.ahead < s.room/3 || g.inOrder && s.ahead < s.window()

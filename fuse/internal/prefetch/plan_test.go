@@ -343,8 +343,10 @@ func TestDistantSource(t *testing.T) {
 			ids := shuffled(1, w.add("data", images, levels...))
 			w.read(ids[:8])
 			w.plan.Waited(latency)
-			if w.read(ids[8:60]); w.fetches > 3*60 {
-				t.Errorf("%v: %d files were fetched for a sample of 60", levels, w.fetches)
+			near := newWorld(t, 2<<30)
+			near.read(shuffled(1, near.add("data", images, levels...))[:60])
+			if w.read(ids[8:60]); w.fetches > min(3*60, near.fetches*11/10) {
+				t.Errorf("%v: %d files were fetched for a sample of 60, and %d from a near source", levels, w.fetches, near.fetches)
 			}
 			if w.read(ids[60:]); w.misses > misses || w.fetches != len(ids) {
 				t.Errorf("%v: %d misses, %d fetches", levels, w.misses, w.fetches)

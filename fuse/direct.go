@@ -79,8 +79,8 @@ type openMode struct {
 }
 
 // open adds a handle. It returns the descriptor, or nil and why there is none; after errStaleInode there is no handle.
-// passed says whether the kernel may have a new descriptor, and mode how we read it.
-func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool, mode pagecache.Mode) (d *descriptor, err error) {
+// passed says whether the kernel may have a new descriptor.
+func (w *openMode) open(ctx context.Context, file File, revision int64, passed bool) (d *descriptor, err error) {
 	w.mu.Lock()
 	d, first := w.descriptor, w.handles == 0
 	if !first {
@@ -90,7 +90,7 @@ func (w *openMode) open(ctx context.Context, file File, revision int64, passed b
 	if first {
 		var f *os.File
 		if f, err = ask(ctx, file); f != nil {
-			d = &descriptor{file: f, reader: pagecache.NewReader(f, mode), revision: revision}
+			d = &descriptor{file: f, reader: pagecache.NewReader(f, pagecache.Bypass), revision: revision}
 			d.seen.Store(new(stampOf(f)))
 			d.noPassthrough.Store(!passed)
 		}
@@ -157,7 +157,7 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 		file := n.m.tree.OpenInfo(info)
 		defer file.Close()
 		var err error
-		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info), pagecache.Mode(h.bypasses()))
+		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
 			n.m.inodes.giveUp(n.id)

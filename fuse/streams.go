@@ -18,6 +18,7 @@ const (
 )
 
 // stream watches the reads of one open large file, so that a single pass over it does not fill the memory with the mount's pages.
+// A file that is whole on this host's disk needs none: passthrough, or reads that leave the worker's file without pages, keep one copy.
 //
 // Bypassing the pages (FOPEN_DIRECT_IO) saves allocating them and one of two copies, but makes each read a request, and is decided at the
 // open. So it is earned: a thread that has read most of a large file in large reads gets it for its next file of that directory, unless

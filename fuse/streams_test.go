@@ -84,6 +84,21 @@ func TestBypassIsEarned(t *testing.T) {
 	}
 }
 
+// Direct I/O would leave such a file in memory twice after its second pass.
+func TestNoBypassOfAFileOnThisHost(t *testing.T) {
+	disk, data := newDiskTree(), randomBytes(streamedFile)
+	disk.put("/a/0", data)
+	disk.keep(t, disk.put("/a/1", data), data)
+	dir, m := mounted(t, disk, Options{})
+	m.passthrough.unable.Store(true)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	tree := streamedTree{t, dir, m, data}
+	if tree.read("/a/0", 1<<20, streamedFile); tree.read("/a/1", 1<<20, streamedFile) || m.Stats().Direct != 1 {
+		t.Errorf("the file bypasses the pages, or is not read from the disk: %+v", m.Stats())
+	}
+}
+
 func TestBypassIsNotPassedOn(t *testing.T) {
 	tree := newStreamedTree(t)
 	tree.read("/a/0", 1<<20, streamedFile)

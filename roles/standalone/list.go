@@ -47,26 +47,26 @@ func merge(table []mountinfo.Mount, folders []candidate) (all []Mount) {
 		if c.busy {
 			m.PID = c.PID
 		}
-		// The kernel reuses device numbers, so that of an idle folder may be another mount's by now.
-		at := slices.IndexFunc(table, func(t mountinfo.Mount) bool {
-			return c.shows(t.Dev) && t.Point == c.Point && (t.Source == c.Source || c.busy && t.Type != fuse.Type)
-		})
+		at := slices.IndexFunc(table, func(t mountinfo.Mount) bool { return c.matches(t) && t.Point == c.Point })
 		if at >= 0 && !listed[c.Dev] {
-			m.Mounted, m.ReadOnly = true, table[at].ReadOnly
-		}
-		if m.Mounted || c.busy && !c.Stopping {
-			listed[c.Dev] = true
+			m.Mounted, m.ReadOnly, listed[c.Dev] = true, table[at].ReadOnly, true
 		}
 		all = append(all, m)
 	}
 	for _, t := range table {
-		if !listed[t.Dev] {
+		if !listed[t.Dev] && !slices.ContainsFunc(folders, func(c candidate) bool { return c.busy && c.matches(t) }) {
 			listed[t.Dev] = true
 			all = append(all, Mount{Point: t.Point, Source: t.Source, ReadOnly: t.ReadOnly, Cluster: !ofSource(t.Source), Mounted: true})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Mount) int { return cmp.Compare(a.Point, b.Point) })
 	return all
+}
+
+// matches reports whether m is the folder's mount, or a bind mount of it. The device number alone does not prove that: the kernel reuses
+// it as soon as a mount has ended, which is before its process can record that.
+func (c candidate) matches(m mountinfo.Mount) bool {
+	return c.shows(m.Dev) && (m.Source == c.Source || c.busy && m.Point == c.Point) // an image, or the option fsname, shows another source
 }
 
 // servedMounts returns the mounts of goosefs. An image without its process is left out, because it would look healthy.

@@ -195,7 +195,7 @@ func TestReadaheadTakesLittleMemory(t *testing.T) {
 		fl := newFlight(b.Scheduler, b.open(1, 2*mib), Origin{Link: &b.link}, blockcache.Range{Len: 2 * mib}) // nothing stores it
 		fl.priority, fl.speculative = Readahead, true
 		go fl.Append(t.Context(), make([]byte, 2*mib))
-		if synctest.Wait(); len(fl.pieces) != unstoredPieces+1 {
+		if synctest.Wait(); len(fl.pieces) != unstoredPieces {
 			t.Errorf("%d pieces wait for the disk", len(fl.pieces))
 		}
 		fl.noteStored(pieceSize, true)

@@ -11,7 +11,7 @@ import (
 
 const (
 	pieceSize      = 256 << 10        // of a buffer
-	unstoredPieces = 2                // by which a flight that no reader waits for may be ahead of the disk
+	unstoredPieces = 1                // that a flight holds if no reader waits for it; one is stored while the processor has it cached
 	abandonAfter   = 30 * time.Second // how long a flight goes on after its last reader, or waits for a disk
 )
 
@@ -84,7 +84,7 @@ func (fl *Flight) Rest() (off, n int64) {
 func (fl *Flight) Buffer(ctx context.Context) ([]byte, error) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
-	for fl.priority != Demand && fl.storing && fl.readers == 0 && fl.verified-fl.stored > unstoredPieces*fl.piece && fl.wantedLocked() {
+	for fl.priority != Demand && fl.storing && fl.readers == 0 && fl.verified-fl.stored >= unstoredPieces*fl.piece && fl.wantedLocked() {
 		changed, hung := fl.changedLocked(), false
 		fl.mu.Unlock()
 		select {

@@ -24,7 +24,8 @@ const (
 
 // Direct gives a descriptor of the whole file, if a worker on this host holds it: its bytes are those of this version,
 // and stay, whatever becomes of the cache and the worker, until the descriptor and all its copies are closed. The caller
-// closes it. The error says why there is none; reading goes on through [File.ReadAt] then.
+// closes it. The error says why there is none; reading goes on through [File.ReadAt] then. EAGAIN means that there will be one once
+// the file has been read.
 func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	refused := func(why error) error { return &fs.PathError{Op: "open directly", Path: x.info.Path, Err: why} }
 	switch {
@@ -54,17 +55,18 @@ func (x *File) Direct(ctx context.Context) (*os.File, error) {
 	return nil, refused(last)
 }
 
-// explainRefusal adds why a worker that lacks a part of the file is never going to have all of it.
+// explainRefusal adds whether a worker that lacks a part of the file is going to have all of it, or why not.
 func (x *File) explainRefusal(err error, keeper Location) error {
 	var r *refusal
-	if !errors.As(err, &r) || !r.partial || r.worker == keeper.WorkerID {
+	if !errors.As(err, &r) || !r.partial || !x.cached() {
 		return err
 	}
 	own := slices.DeleteFunc(slices.Clone(x.info.Blocks), func(b Block) bool { return !slices.ContainsFunc(b.Locations, Location{WorkerID: r.worker}.is) })
-	switch len(own) {
-	case len(x.info.Blocks):
+	switch {
+	case r.worker == keeper.WorkerID || len(own) == len(x.info.Blocks):
+		r.cause = syscall.EAGAIN
 		return err
-	case 0:
+	case len(own) == 0:
 		return fmt.Errorf("the file belongs to a worker on another host: %w", err)
 	}
 	return fmt.Errorf("the file is spread over several workers: %d of its %d blocks belong to the worker on this host: %w", len(own), len(x.info.Blocks), err)
@@ -141,7 +143,7 @@ func (s *sockets) requestFile(ctx context.Context, f *FS, path string, info Info
 	case err != nil:
 		return nil, err
 	case file == nil:
-		return nil, &refusal{reply.GetRefused(), reply.GetWorkerId(), reply.GetPartial() || reply.GetLater()}
+		return nil, &refusal{text: reply.GetRefused(), worker: reply.GetWorkerId(), partial: reply.GetPartial() || reply.GetLater()}
 	}
 	if err := checkDescriptor(file, info); err != nil {
 		return nil, err
@@ -293,9 +295,11 @@ type refusal struct {
 	text    string
 	worker  int64
 	partial bool // for it does not hold all of the file, or does not know yet if what it holds is right
+	cause   error
 }
 
 func (r *refusal) Error() string { return r.text }
+func (r *refusal) Unwrap() error { return r.cause }
 
 // errForeign says that worker and client are not of the same cluster.
 var errForeign = errors.New("the worker on this host belongs to another cluster")

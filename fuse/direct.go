@@ -12,6 +12,8 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/pagecache"
+
+	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // A file that a worker on this host holds whole is read from the worker's disk, through a descriptor that the worker
@@ -149,7 +151,7 @@ func (m *view) wantsDirect(info client.Info) bool {
 
 // begin opens a handle, one way or the other. What is opened with O_DIRECT we read ourselves: the worker's disk may want
 // reads to be aligned otherwise than the program aligns them. It fails with errStaleInode.
-func (h *handle) begin(ctx context.Context, flags uint32) error {
+func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 	n, mode, info := h.n, &h.inode.mode, *h.opened
 	if !n.m.wantsDirect(info) || n.draft() != nil {
 		h.direct = mode.join(nil, nil)
@@ -157,12 +159,15 @@ func (h *handle) begin(ctx context.Context, flags uint32) error {
 		file := n.m.tree.OpenInfo(info)
 		defer file.Close()
 		var err error
-		h.direct, err = mode.open(ctx, file, info.Revision, flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
+		h.direct, err = mode.open(ctx, file, info.Revision, in.Flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
 		switch {
 		case err == errStaleInode:
 			n.m.inodes.giveUp(n.id)
 			n.m.log.Warn("reopening a file: another process changed it on the worker's disk", "path", n.path())
 			return err
+		case errors.Is(err, syscall.EAGAIN):
+			h.stream = n.newStream(in.Pid, info)
+			fallthrough
 		case err != nil:
 			n.m.stats.streams.Add(1)
 			n.m.log.Debug("cannot read the file directly", "path", n.path(), "reason", err)

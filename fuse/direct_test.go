@@ -19,7 +19,8 @@ import (
 // diskTree is a memTree some of whose files are on a disk of this host as well.
 type diskTree struct {
 	*memTree
-	disk struct {
+	fills bool // a worker on this host is going to hold what is read
+	disk  struct {
 		sync.Mutex
 		paths map[int64]string // by id
 		asked int
@@ -47,6 +48,9 @@ func (f *diskFile) Direct(context.Context) (*os.File, error) {
 	f.t.disk.asked++
 	if p := f.t.disk.paths[f.info.ID]; p != "" {
 		return os.Open(p)
+	}
+	if f.t.fills {
+		return nil, syscall.EAGAIN
 	}
 	return nil, errors.New("no worker has it")
 }

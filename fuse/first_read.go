@@ -42,7 +42,6 @@ func (h *handle) firstRead(ctx context.Context) error {
 	err := prepareFile(ctx, k.File)
 	if err == nil || errors.Is(err, io.EOF) {
 		m.firstReads.set(h.n.id, time.Now().UnixNano())
-		h.beginFirstPass()
 		m.prefetcher.waited(time.Since(began))
 		return nil
 	}

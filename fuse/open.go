@@ -16,7 +16,7 @@ type handle struct {
 	inode  *openNode
 	direct *descriptor // of the inode; nil: it has none
 	opened *client.Info
-	stream *stream // nil: the file is small, or has a descriptor
+	stream *stream // nil: the kernel keeps its pages as usual
 
 	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
 }
@@ -131,12 +131,9 @@ func (n node) open(ctx context.Context, in *gofuse.OpenIn) (*handle, error) {
 	n.m.stats.opens.Add(1)
 	n.m.stats.openNow.Add(1)
 	h := &handle{n: n, inode: o, opened: o.version.Load()}
-	if h.begin(ctx, in.Flags) != nil {
+	if h.begin(ctx, in) != nil {
 		h.end()
 		return nil, syscall.ESTALE
-	}
-	if h.direct == nil {
-		h.stream = n.newStream(in.Pid, h.opened.Length)
 	}
 	if n.m.nodes.use(n.id); h.direct == nil && !firstBlockCached(*h.opened) && !h.opened.Patched && n.draft() == nil {
 		err = h.firstRead(ctx)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"testing"
 
@@ -20,7 +19,8 @@ type streamedTree struct {
 }
 
 func newStreamedTree(t *testing.T) streamedTree {
-	tree, data := newMemTree(), randomBytes(streamedFile+5)
+	tree, data := newDiskTree(), randomBytes(streamedFile+5)
+	tree.fills = true
 	for i := range 8 {
 		tree.put(fmt.Sprint("/a/", i), data)
 	}
@@ -75,8 +75,7 @@ func TestBypassIsEarned(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tree := newStreamedTree(t)
 			for i, s := range steps {
-				// Older kernels could not map such a file.
-				if got := tree.read(s.name, s.piece, s.bytes); got != (s.bypasses && tree.m.notifier.mapsDirect()) {
+				if got := tree.read(s.name, s.piece, s.bytes); got != (s.bypasses && tree.m.expectsPassthrough()) {
 					t.Errorf("step %d, %+v: bypasses %v", i, s, got)
 				}
 			}
@@ -84,18 +83,12 @@ func TestBypassIsEarned(t *testing.T) {
 	}
 }
 
-// Direct I/O would leave such a file in memory twice after its second pass.
-func TestNoBypassOfAFileOnThisHost(t *testing.T) {
-	disk, data := newDiskTree(), randomBytes(streamedFile)
-	disk.put("/a/0", data)
-	disk.keep(t, disk.put("/a/1", data), data)
-	dir, m := mounted(t, disk, Options{})
-	m.passthrough.unable.Store(true)
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	tree := streamedTree{t, dir, m, data}
-	if tree.read("/a/0", 1<<20, streamedFile); tree.read("/a/1", 1<<20, streamedFile) || m.Stats().Direct != 1 {
-		t.Errorf("the file bypasses the pages, or is not read from the disk: %+v", m.Stats())
+// Without passthrough a second pass needs the mount's pages.
+func TestNoBypassWithoutPassthrough(t *testing.T) {
+	tree := newStreamedTree(t)
+	tree.m.passthrough.unable.Store(true)
+	if tree.read("/a/0", 1<<20, streamedFile); tree.read("/a/1", 1<<20, streamedFile) {
+		t.Error("the file bypasses the pages")
 	}
 }
 
@@ -106,24 +99,6 @@ func TestBypassIsNotPassedOn(t *testing.T) {
 	go func() { other <- tree.read("/a/1", 1<<20, 1) }() // on another thread
 	if <-other {
 		t.Error("another thread has bypassed the pages")
-	}
-}
-
-// The kernel must agree: after a pass that has bypassed its pages, the same bytes take a request again.
-func TestBypassKeepsNoPages(t *testing.T) {
-	tree := newStreamedTree(t)
-	tree.read("/a/0", 1<<20, streamedFile)
-	f, err := os.Open(tree.dir + "/a/1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if !bytes.Equal(whole(t, f), tree.data) {
-		t.Error("wrong bytes")
-	}
-	before := tree.m.Stats().Reads
-	if _, err := f.ReadAt(make([]byte, 1), streamedFile); err != nil || (tree.m.Stats().Reads > before) != tree.m.notifier.mapsDirect() {
-		t.Errorf("%d requests, %v", tree.m.Stats().Reads-before, err)
 	}
 }
 

@@ -3,11 +3,16 @@ package mount
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 
+	"goosefs/client"
+	"goosefs/internal/kernel"
 	"goosefs/roles/rolestest"
+	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,6 +37,40 @@ func TestAppendKeepsPages(t *testing.T) {
 		if again := h.mounts[0].Stats().Bytes - before; again > 1<<20 {
 			t.Errorf("round %d: %d bytes were read again", round, again)
 		}
+	}
+}
+
+// A stream bypasses the kernel's pages only if the next pass reads those of a worker on this host. Any other file stays warm in the mount.
+func TestStreamsKeepTheOnlyCopy(t *testing.T) {
+	need.Root(t) // for passthrough
+	for name, change := range map[string]func(*client.Config){
+		"local":      func(*client.Config) {},
+		"remote":     func(o *client.Config) { o.NoShortCircuit = true },
+		"not cached": func(o *client.Config) { o.NoCache = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
+			data := randomBytes(2, 16<<20)
+			write(t, c, "0", data)
+			write(t, c, "1", data)
+			dir, m := show(t, c.ClientOn(0, change))
+			runtime.LockOSThread() // a thread earns the bypass
+			defer runtime.UnlockOSThread()
+			got, bypassed := make([]byte, len(data)), false
+			for _, file := range []string{"/0", "/1"} {
+				f := open(t, dir+file)
+				if _, err := io.ReadFull(f, got); err != nil || !bytes.Equal(got, data) {
+					t.Fatalf("%s has %s; %v", file, difference(got, data), err)
+				}
+				before := m.Stats().Reads
+				_, err := f.ReadAt(got[:1], int64(len(data)-1))
+				check(t, err)
+				bypassed = m.Stats().Reads > before
+			}
+			if want := name == "local" && kernel.Probe()[kernel.Passthrough]; bypassed != want {
+				t.Errorf("the second file has bypassed the pages: %v, want %v", bypassed, want)
+			}
+		})
 	}
 }
 

@@ -126,9 +126,7 @@ func TestServingMasterRejoins(t *testing.T) {
 	q.start(0, nil, 0, 1, 2)
 	q.wantNamespaceOf(f, 0)
 	q.start(1, nil, 0, 1, 2)
-	q.awaitAdvice(f, 1, 1)
-	// The other master has just started, so this one may still pause before it dials again.
-	wait.Until(t, "the serving master reaches the other and rejoins", func() bool { return f.Rejoin(t.Context(), address(0), id) == nil })
+	must(t, f.Rejoin(t.Context(), address(0), id)) // at once, while the serving master still pauses between its dials
 	q.restartToJoin(0)
 	q.awaitVoters(f, 0, 1)
 	q.wantNamespaceOf(f, 1)

@@ -10,6 +10,8 @@ import (
 
 	"goosefs/roles/master/internal/sleep"
 	"goosefs/wire/clusterpb"
+
+	"google.golang.org/grpc"
 )
 
 // Masters that list each other may have journals of different clusters, usually because each ran alone first.
@@ -210,9 +212,12 @@ func (s membershipService) Rejoin(ctx context.Context, req *clusterpb.RejoinRequ
 	if req.GetClusterId() != own {
 		return nil, Refusal(syscall.EINVAL, "%s belongs to cluster %s, not to %q: nothing has changed", q.cfg.Self.Address, own, req.GetClusterId())
 	}
-	if !slices.ContainsFunc(q.peerConns.exchangeAll(ctx, q.otherConfigured(), q.peer()), func(p *clusterpb.Peer) bool {
-		return p.GetClusterId() != 0 && p.GetClusterId() != q.identity.ClusterID
-	}) {
+	reachesAnother := func(wait bool) bool {
+		return slices.ContainsFunc(q.peerConns.exchangeAll(ctx, q.otherConfigured(), q.peer(), grpc.WaitForReady(wait)), func(p *clusterpb.Peer) bool {
+			return p.GetClusterId() != 0 && p.GetClusterId() != q.identity.ClusterID
+		})
+	}
+	if !reachesAnother(false) && !reachesAnother(true) { // a master that has just started is dialed only after a pause
 		return nil, Refusal(syscall.EINVAL, "%s reaches no listed master of another cluster, so it has none to join: nothing has changed", q.cfg.Self.Address)
 	}
 	q.log.Warn("an administrator has this master set its journal aside and join the listed masters", "cluster", own)

@@ -119,14 +119,14 @@ func newPeerConns(network wire.Network) *peerConns {
 const exchangeTimeout = 2 * time.Second
 
 // exchange tells the master at addr who this one is, and returns who that is.
-func (m *peerConns) exchange(ctx context.Context, addr string, me *clusterpb.Peer) (*clusterpb.Peer, error) {
+func (m *peerConns) exchange(ctx context.Context, addr string, me *clusterpb.Peer, opts ...grpc.CallOption) (*clusterpb.Peer, error) {
 	conn, err := m.conn(addr)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	return clusterpb.NewRaftClient(conn).Meet(ctx, me)
+	return clusterpb.NewRaftClient(conn).Meet(ctx, me, opts...)
 }
 
 func (m *peerConns) conn(addr string) (*grpc.ClientConn, error) {
@@ -155,12 +155,12 @@ func (m *peerConns) close() {
 }
 
 // exchangeAll meets the masters at the given addresses at the same time. Those that do not answer are left out.
-func (m *peerConns) exchangeAll(ctx context.Context, addrs []string, me *clusterpb.Peer) []*clusterpb.Peer {
+func (m *peerConns) exchangeAll(ctx context.Context, addrs []string, me *clusterpb.Peer, opts ...grpc.CallOption) []*clusterpb.Peer {
 	replies := make([]*clusterpb.Peer, len(addrs))
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
 		asking.Go(func() {
-			if p, err := m.exchange(ctx, addr, me); err == nil {
+			if p, err := m.exchange(ctx, addr, me, opts...); err == nil {
 				replies[i] = p
 			}
 		})

@@ -23,7 +23,7 @@ func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
 		return nil, nil
 	}
 	defer c.unpin(s.body, s.block)
-	if s.body.packed != nil || !s.trusted || s.body.dir.seeks.Slow() { // a hard disk needs the readahead of ReadAt
+	if s.body.packed != nil || !s.trusted {
 		return nil, nil
 	}
 	files, err := c.fds.get(s.body)
@@ -32,6 +32,7 @@ func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
 	}
 	defer c.fds.release(files)
 	n = int64(len(s.records)) * ChunkSize
+	s.body.dir.seeks.Before(files.data, f.entry.info.ID, off)
 	data, plain := files.data.(osFile)
 	if !plain || pagecache.NewReader(data.File, pagecache.Bypass).Lacks(off, int(n)) {
 		return nil, nil

@@ -117,11 +117,6 @@ func (n *notifier) askUntil(ctx context.Context, path string, ino uint64, good f
 	}
 }
 
-// mapsDirect says whether the kernel maps files that bypass its pages.
-func (n *notifier) mapsDirect() bool {
-	return n.KernelSettings().Flags64()&gofuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
-}
-
 // awaitsWriteback says whether a page is dropped only when the mount has answered its write-back. Before Linux 6.16 the kernel sends a copy,
 // and does not wait for one that is under way.
 func (n *notifier) awaitsWriteback() bool { return n.KernelSettings().Minor >= 44 }

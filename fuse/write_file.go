@@ -12,6 +12,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/fuse/internal/authors"
+	"goosefs/internal/kernel"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -108,7 +109,7 @@ func (s *fileSystem) openWriter(n node, f *draft.File, flags, thread uint32, out
 	s.m.stats.openNow.Add(1)
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE // see [node.show]
 	// Only the mount knows where appended bytes go. Older kernels map no file that bypasses their pages.
-	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.notifier.mapsDirect())
+	direct := s.m.opts.DirectIO || flags&syscall.O_DIRECT != 0 || flags&syscall.O_APPEND != 0 && (flags&syscall.O_ACCMODE == syscall.O_WRONLY || s.m.kept.offer().Has(kernel.DirectMmap))
 	// Of a program in a pod, only direct writes say who makes them.
 	if direct = direct || thread == 0 && flags&(syscall.O_ACCMODE|syscall.O_TRUNC) == syscall.O_WRONLY|syscall.O_TRUNC; direct {
 		out.OpenFlags |= gofuse.FOPEN_DIRECT_IO

@@ -27,8 +27,8 @@ const (
 var errOvertaken = errors.New("the worker was silent, and another one answered")
 
 // hedgedRead is a read from one worker that is also sent to another one if the first is silent for [Config.HedgeAfter]. A worker that waits
-// for its source is not silent: it sends an empty message every second. One that still answers a ping is busy, or waits for a disk: it becomes
-// no suspect, and its reads are hedged only within a budget. No hedge is cached.
+// for its source is not silent: it sends an empty message every second. One that still answers a ping or other reads is busy, or waits for a disk:
+// it becomes no suspect, and its reads are hedged only within a budget. No hedge is cached.
 //
 // The second worker is asked for the next frame only, into a buffer of its own. The first read goes on until that has come, so a
 // second worker that cannot help costs nothing. Only the goroutine of the first read touches the sink.
@@ -94,6 +94,7 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 		ping, stop := context.WithTimeout(ctx, f.cfg.HedgeAfter/4)
 		defer stop()
 		_, busy := f.workers.suspects.ping(ping, address, 0)
+		busy = busy || f.workers.suspects.servedWithin(address, f.cfg.HedgeAfter/2)
 		if h.left.Load() != left || busy && !f.workers.mayHedge() {
 			h.late.Reset(h.after)
 			return
@@ -111,7 +112,7 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.late.Stop(); err == nil {
-		f.workers.suspects.noteRead(address, time.Since(began))
+		f.workers.suspects.noteServed(address, began)
 	}
 	if err == nil || h.spare == nil {
 		return err

@@ -42,6 +42,7 @@ type suspects struct {
 	mu        sync.Mutex
 	lastAsked map[string]time.Time // of each suspect, by address
 	since     map[string]time.Time // the same
+	served    map[string]time.Time // when each worker last completed a read
 	speeds    map[string]*speed    // of workers whose last read was slow, by address
 	comparing bool
 }
@@ -110,6 +111,21 @@ func (s *suspects) wanted(address string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.lastAsked[address]) < suspectKept
+}
+
+// noteServed is [suspects.noteRead] for a read that the worker itself has completed.
+func (s *suspects) noteServed(address string, began time.Time) {
+	s.noteRead(address, time.Since(began))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	setKey(&s.served, address, time.Now())
+}
+
+// servedWithin reports whether a worker has lately completed a read.
+func (s *suspects) servedWithin(address string, d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.served[address]) < d
 }
 
 // noteRead takes the duration of a read that depended on a worker, and starts a comparison if one is due.

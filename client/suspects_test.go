@@ -183,6 +183,30 @@ func TestHedgesOfABusyWorker(t *testing.T) {
 	})
 }
 
+// Under load a ping may be late, too. A worker that completes other reads meanwhile is only busy.
+func TestHedgesOfAWorkerWithLatePings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		f := p.client()
+		data, x := p.file(f, playBlock)
+		workers[0].delay.Store(int64(time.Second))
+		workers[0].set(func(w *prompter) {
+			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
+				sleep(stream.Context(), time.Duration(req.GetOffset()/40_000)*100*time.Millisecond) // a queue
+				return say(stream, data[req.GetOffset():][:req.GetLength()])
+			}
+		})
+		var readers sync.WaitGroup
+		for i := range int64(96) {
+			readers.Go(func() { wantRead(t, x.fs.OpenInfo(x.info), data, 5000+i*40_000, 1000) })
+		}
+		readers.Wait()
+		if n := len(workers[1].did()); n == 0 || n > hedgeBudget {
+			t.Errorf("%d hedges", n)
+		}
+	})
+}
+
 // Another worker caches the blocks of one that is gone only when that is no restart.
 func TestRestartMakesNoSecondCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestResidentOnASlowDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	for !body.dir.seeks.Slow() {
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond) // slow reads that end together count once
 		body.dir.seeks.Took(0, time.Second)
 	}
 	for off := int64(0); off < inMemory; off += mib {

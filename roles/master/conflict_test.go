@@ -118,7 +118,12 @@ func TestUsedMastersConflict(t *testing.T) {
 }
 
 // The administrator prefers the namespace of the master that has yielded.
-func TestServingMasterRejoins(t *testing.T) {
+func TestServingMasterRejoins(t *testing.T) { testServingMasterRejoins(t, true) }
+
+// The serving master still pauses between its dials of the other one.
+func TestServingMasterRejoinsAtOnce(t *testing.T) { testServingMasterRejoins(t, false) }
+
+func testServingMasterRejoins(t *testing.T, advised bool) {
 	t.Parallel()
 	q := newQuorum(t)
 	id, _ := q.runAlone(0, true), q.runAlone(1, true)
@@ -126,7 +131,10 @@ func TestServingMasterRejoins(t *testing.T) {
 	q.start(0, nil, 0, 1, 2)
 	q.wantNamespaceOf(f, 0)
 	q.start(1, nil, 0, 1, 2)
-	must(t, f.Rejoin(t.Context(), address(0), id)) // at once, while the serving master still pauses between its dials
+	if advised {
+		q.awaitAdvice(f, 1, 1)
+	}
+	must(t, f.Rejoin(t.Context(), address(0), id))
 	q.restartToJoin(0)
 	q.awaitVoters(f, 0, 1)
 	q.wantNamespaceOf(f, 1)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"goosefs/client"
+	"goosefs/fuse"
 	"goosefs/internal/kernel"
 	"goosefs/roles/rolestest"
 	"goosefs/test/need"
@@ -45,6 +46,7 @@ func TestStreamsKeepTheOnlyCopy(t *testing.T) {
 	need.Root(t) // for passthrough
 	for name, change := range map[string]func(*client.Config){
 		"local":      func(*client.Config) {},
+		"writable":   func(*client.Config) {},
 		"remote":     func(o *client.Config) { o.NoShortCircuit = true },
 		"not cached": func(o *client.Config) { o.NoCache = true },
 	} {
@@ -53,7 +55,7 @@ func TestStreamsKeepTheOnlyCopy(t *testing.T) {
 			data := randomBytes(2, 16<<20)
 			write(t, c, "0", data)
 			write(t, c, "1", data)
-			dir, m := show(t, c.ClientOn(0, change))
+			dir, m := showAs(t, c.ClientOn(0, change), fuse.Options{Writable: name == "writable"})
 			runtime.LockOSThread() // a thread earns the bypass
 			defer runtime.UnlockOSThread()
 			got, bypassed := make([]byte, len(data)), false

@@ -34,7 +34,7 @@ func (c *Cache) bodyFor(e *entry, content []byte, near bool) (b *body, stored bo
 			form, cost = asSealed, nameSpace+allocated(e.info, 0)
 		}
 		cost += pageSize // perhaps for the shard
-		if !c.reserveFor(d, cost, near) {
+		if !c.reserve(d, cost, near) {
 			return nil, false
 		}
 		b, stored, err := c.create(e, d, form, cost, content, near)
@@ -68,18 +68,6 @@ const (
 	asSealed
 	asRecord
 )
-
-// reserveFor reserves the space of a new body, and evicts for it if need be. The caller holds no lock.
-func (c *Cache) reserveFor(d *dir, cost int64, near bool) bool {
-	ok, full := d.reserve(cost, near)
-	if full {
-		c.wake()
-	}
-	if !ok && c.makeRoom(d, cost, near) {
-		ok, _ = d.reserve(cost, near)
-	}
-	return ok
-}
 
 // create creates the body's files, whose cost is reserved, unless another call was faster. If it fails, nothing is left and
 // the cost is released.

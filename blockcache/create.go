@@ -75,7 +75,7 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, er
 
 // begin creates the temporary file in a directory.
 func (c *Cache) begin(d *dir, id int64, kept bool) (*Writer, error) {
-	if !c.reserve(d, pageSize) { // perhaps for the shard
+	if !c.reserve(d, pageSize, false) { // perhaps for the shard
 		return nil, FileInfo{ID: id}.failure("create", syscall.ENOSPC)
 	}
 	made, err := d.makeShard(id)
@@ -94,23 +94,6 @@ func (c *Cache) begin(d *dir, id int64, kept bool) (*Writer, error) {
 	return w, nil
 }
 
-// reserve reserves n bytes of a directory, and evicts blocks if needed.
-func (c *Cache) reserve(d *dir, n int64) bool {
-	for range maxTries {
-		ok, full := d.reserve(n, false)
-		if full {
-			c.wake()
-		}
-		if ok {
-			return true
-		}
-		if !c.makeRoom(d, n, false) {
-			return false
-		}
-	}
-	return false
-}
-
 // Write implements [io.Writer]. After ENOSPC the same bytes may be written again. After another error the writer can only be aborted.
 func (w *Writer) Write(p []byte) (int, error) {
 	c := w.cache
@@ -124,7 +107,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 		return 0, w.failure("write", syscall.EFBIG)
 	}
 	if need := (end+pageSize-1)/pageSize*pageSize - w.charge; need > 0 {
-		if !c.reserve(w.dir, need) {
+		if !c.reserve(w.dir, need, false) {
 			return 0, w.failure("write", syscall.ENOSPC)
 		}
 		w.charge += need
@@ -234,7 +217,7 @@ func (w *Writer) changesTier() bool { return w.replaces != nil && w.replaces.dir
 // moving the other way, and each would wait for the other's names.
 func (w *Writer) reserveIndex(n int64) bool {
 	if !w.changesTier() {
-		return w.cache.reserve(w.dir, n)
+		return w.cache.reserve(w.dir, n, false)
 	}
 	ok, _ := w.dir.reserve(n, false)
 	return ok

@@ -64,6 +64,7 @@ type dir struct {
 		sync.Mutex
 		used     int64 // reserved or on disk; above the quota only while that is being lowered
 		limit    int64 // the quota or, if less, what the disk has room for
+		earmark  int64 // bytes outside used that only the holder of evicting may reserve
 		failed   error
 		policy   policy
 		put      int64           // bytes that were ever put
@@ -101,19 +102,6 @@ func (d *dir) dataPath(id int64) string {
 }
 
 func (d *dir) indexPath(id int64) string { return d.dataPath(id) + ".idx" }
-
-// reserve takes n bytes out of the directory's room, all or none. full says that the evictor is wanted, which near copies
-// never cause.
-func (d *dir) reserve(n int64, near bool) (ok, full bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	full = float64(d.mu.used-d.mu.owed+n) > d.tier.high*float64(d.mu.limit)
-	if d.mu.failed != nil || d.mu.used+n > d.mu.limit || near && (full || d.noPunch.Load()) {
-		return false, !near
-	}
-	d.mu.used += n
-	return true, full
-}
 
 // release gives back reserved bytes.
 func (d *dir) release(n int64) {

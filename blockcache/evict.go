@@ -182,54 +182,6 @@ func statesOf(of []*tier) []tierState {
 	return tiers
 }
 
-// maxTries limits how often a writer evicts to get space: blocks of files that other processes have open free none.
-const maxTries = 8
-
-// makeRoom evicts just enough for n more bytes and reports whether there was space. Others may take it before the caller
-// does. Near copies are made room for by near copies only. The caller holds no lock.
-func (c *Cache) makeRoom(d *dir, n int64, near bool) bool {
-	d.evicting.Lock()
-	defer d.evicting.Unlock()
-	for range maxTries {
-		s := d.state()
-		if near {
-			s.limit, s.used = int64(d.tier.high*float64(s.limit)), s.used-s.owed
-		}
-		if s.used+n <= s.limit {
-			return true
-		}
-		s.cold = d.cold(n - (s.limit - s.used))
-		if near || !c.evicts && d != c.spool {
-			s.cold = slices.DeleteFunc(s.cold, func(k candidate) bool { return k.heat.class != nearClass })
-		}
-		victims := planRoom(s, n)
-		if victims == nil {
-			return false
-		}
-		if victims[len(victims)-1].spared && c.pollShared(s.cold) {
-			continue
-		}
-		for _, v := range victims {
-			c.evict(v)
-		}
-	}
-	return false
-}
-
-// pollShared reports whether other processes have closed the file of a candidate that is not spared, since the last poll.
-func (c *Cache) pollShared(cold []candidate) (closed bool) {
-	for _, k := range cold {
-		if k.block == nil {
-			continue
-		}
-		if b := k.block.body; !k.spared && b.shared.Load() {
-			c.shared.pollBody(b) // a change is found again when the evictor looks
-			closed = closed || !b.shared.Load()
-		}
-	}
-	return closed
-}
-
 // evict is evictBlock for a block that has to make room, which the policy remembers.
 func (c *Cache) evict(v candidate) int64 {
 	return c.withBlock(v, func(v candidate) (freed int64) {

@@ -74,7 +74,7 @@ func (c *Cache) movePacked(old *body, to *dir) error {
 	if n, _ := c.readSpan(e, content, 0, false); n < len(content) {
 		return ErrMiss
 	}
-	if !c.reserveFor(to, packedCost(e.info)+pageSize, false) {
+	if !c.reserve(to, packedCost(e.info)+pageSize, false) {
 		return syscall.ENOSPC
 	}
 	err := c.repack(old, to, content)

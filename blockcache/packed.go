@@ -123,7 +123,7 @@ func (c *Cache) unpack(e *entry) error {
 	for chunk := range e.info.chunks() {
 		s.records[chunk] = recordOf(e.info.ID, chunk, content[chunk*ChunkSize:][:e.info.chunkLen(chunk)], near)
 	}
-	if !c.reserveFor(d, whole(e.info)+pageSize, near) {
+	if !c.reserve(d, whole(e.info)+pageSize, near) {
 		return ErrTooMany
 	}
 	err := c.replacePacked(s, content)

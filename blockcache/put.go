@@ -105,24 +105,26 @@ func (c *Cache) claim(b *body, first, end int64, near bool) (cl claim, skip int6
 		return claim{}, at - first, result
 	}
 	k := b.pinLocked(e.info.blockOf(at))
-	for try := 0; n > 0 && !b.gone; try++ {
-		chunks, pages := b.costLocked(at, n)
-		ok, full := d.reserve(chunks+pages, near)
-		if full {
-			c.wake()
-		}
-		if ok {
-			k.mixLocked(near)
-			b.claimLocked(k, at, n, chunks, pages)
-			return claim{b, k, at, n}, 0, result
-		}
-		if try > 0 {
-			break
-		}
+	chunks, pages := b.costLocked(at, n)
+	ok := c.reserveFree(d, chunks+pages, near)
+	if !ok {
+		reserved := chunks + pages
 		e.mu.Unlock()
-		c.makeRoom(d, chunks+pages, near)
+		ok = c.reserve(d, reserved, near)
 		e.mu.Lock()
-		at, n, result = b.writableLocked(at, min(end, at+n))
+		at, n, result = b.writableLocked(at, at+n) // others may have put or evicted some of the run
+		chunks, pages = b.costLocked(at, n)
+		if ok {
+			if ok = n > 0 && !b.gone && chunks+pages <= reserved; ok {
+				reserved -= chunks + pages
+			}
+			d.release(reserved)
+		}
+	}
+	if ok {
+		k.mixLocked(near)
+		b.claimLocked(k, at, n, chunks, pages)
+		return claim{b, k, at, n}, 0, result
 	}
 	e.mu.Unlock()
 	c.unpin(b, k)

@@ -441,3 +441,26 @@ func TestAllTiersFillAndEvictAsOne(t *testing.T) {
 	}
 	audit(t, c)
 }
+
+// Writers that find a full cache evict for themselves. None loses the space that it has freed to another.
+func TestAFullCacheKeepsThePutsOfManyWriters(t *testing.T) {
+	const writers, piece = 16, 256 * kib
+	o := one(t.TempDir(), 16*mib)
+	o.Tiers[0].High, o.Tiers[0].Low = 1, 0.99 // the evictor leaves it to them
+	c := mustOpen(t, o)
+	defer watch(t, c, nil)()
+	var wg sync.WaitGroup
+	for id := range int64(writers) {
+		f := mustAcquire(t, c, FileInfo{ID: id + 1, Length: 8 * mib, BlockSize: piece})
+		wg.Go(func() {
+			for off := int64(0); off < 8*mib; off += piece {
+				put(t, f, off, piece)
+			}
+		})
+	}
+	wg.Wait()
+	if s := c.Stats(); s.NotKept != 0 || s.EvictedBlocks == 0 {
+		t.Errorf("%d puts were refused, and %d blocks evicted", s.NotKept, s.EvictedBlocks)
+	}
+	audit(t, c)
+}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"sync"
@@ -247,9 +246,12 @@ func (p accessPattern) run(t *testing.T, local bool) {
 	if !wait.For(wait.Limit, func() bool {
 		time.Sleep(200 * time.Millisecond) // the worker reports once a second
 		must(t, json.Unmarshal(command(t, program.Path(t, ""), "status", "--json", dir), &status))
-		return math.Abs(float64(status.Cache.ReadFromSourceBytes-hot)/float64(b.asked.Load())-1) <= 0.02
+		// The worker does not read the rest of an answer to readahead that the cache has refused.
+		reported, asked := status.Cache.ReadFromSourceBytes-hot, b.asked.Load()
+		return reported >= (asked-b.cut.Load())*98/100 && reported <= asked*102/100
 	}) {
-		t.Errorf("status reports %d bytes from the source, which has sent %d", status.Cache.ReadFromSourceBytes-hot, b.asked.Load())
+		t.Errorf("status reports %d bytes from the source, which was asked for %d, %d of them on connections that were closed",
+			status.Cache.ReadFromSourceBytes-hot, b.asked.Load(), b.cut.Load())
 	}
 	command(t, program.Path(t, ""), "umount", dir)
 	t.Logf("%.1f MiB of %d in %d requests of %d", float64(b.asked.Load())/miB, p.bytes/miB, b.gets.Load(), p.requests)

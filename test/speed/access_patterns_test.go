@@ -41,7 +41,8 @@ func accessPatterns() []accessPattern {
 		{"a whole file", true, 1, 1, 96 * miB, roomy, stream(miB, 0), 96 * miB, 60, 12},
 		{"whole files", false, 8, 16, 24 * miB, roomy, stream(128*kiB, 0), 384 * miB, 16 * 24, 32},
 		{"whole files that do not fit", false, 8, 8, 48 * miB, 128 * miB, stream(miB, 0), 384 * miB * 12 / 10, 500, 0},
-		{"whole files that do not fit", false, 96, 96, 4 * miB, 128 * miB, stream(miB, 0), 384 * miB * 12 / 10, 96 * 9, 0},
+		// Files of this size are also prefetched, up to a third of the cache, and those of the other readers may displace them.
+		{"whole files that do not fit", false, 96, 96, 4 * miB, 128 * miB, stream(miB, 0), 384*miB*12/10 + 128*miB/3, 96 * 9, 0},
 		{"slow streams that do not fit", false, 8, 8, 32 * miB, 128 * miB, stream(miB, 4*time.Second), 256 * miB * 12 / 10, 350, 0},
 		{"small files", true, 96, 480, 100 * kiB, roomy, stream(miB, 0), 480 * 100 * kiB, 480, 0},
 		{"headers", false, 8, 64, 32 * miB, roomy, ranges(4*kiB, 0), 64 * 128 * kiB, 2 * 64, 0},

@@ -94,13 +94,13 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 		ping, stop := context.WithTimeout(ctx, f.cfg.HedgeAfter/4)
 		defer stop()
 		_, busy := f.workers.suspects.ping(ping, address, 0)
-		busy = busy || f.workers.suspects.servedWithin(address, f.cfg.HedgeAfter/2)
+		busy = busy || f.workers.suspects.answeredWithin(address, f.cfg.HedgeAfter/2)
 		if h.left.Load() != left || busy && !f.workers.mayHedge() {
 			h.late.Reset(h.after)
 			return
 		}
 		if spare := x.fetchSpare(ctx, address, block, end-left, min(left, wire.MaxFrame)); spare != nil && h.left.Load() == left {
-			if h.spare, h.from = spare, left; !busy {
+			if h.spare, h.from = spare, left; !busy && !f.workers.suspects.answeredWithin(address, f.cfg.HedgeAfter/2) {
 				f.workers.suspects.add(address)
 			}
 			cancel()
@@ -112,7 +112,8 @@ func (x *File) fetchHedged(ctx context.Context, conn *grpc.ClientConn, block Blo
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.late.Stop(); err == nil {
-		f.workers.suspects.noteServed(address, began)
+		f.workers.suspects.noteRead(address, time.Since(began))
+		f.workers.suspects.noteAnswer(address)
 	}
 	if err == nil || h.spare == nil {
 		return err

@@ -42,7 +42,7 @@ type suspects struct {
 	mu        sync.Mutex
 	lastAsked map[string]time.Time // of each suspect, by address
 	since     map[string]time.Time // the same
-	served    map[string]time.Time // when each worker last completed a read
+	answered  map[string]time.Time // when each worker last completed a read or a ping
 	speeds    map[string]*speed    // of workers whose last read was slow, by address
 	comparing bool
 }
@@ -113,19 +113,17 @@ func (s *suspects) wanted(address string) bool {
 	return time.Since(s.lastAsked[address]) < suspectKept
 }
 
-// noteServed is [suspects.noteRead] for a read that the worker itself has completed.
-func (s *suspects) noteServed(address string, began time.Time) {
-	s.noteRead(address, time.Since(began))
+func (s *suspects) noteAnswer(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	setKey(&s.served, address, time.Now())
+	setKey(&s.answered, address, time.Now())
 }
 
-// servedWithin reports whether a worker has lately completed a read.
-func (s *suspects) servedWithin(address string, d time.Duration) bool {
+// answeredWithin reports whether a worker has lately completed a read or a ping.
+func (s *suspects) answeredWithin(address string, d time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.served[address]) < d
+	return time.Since(s.answered[address]) < d
 }
 
 // noteRead takes the duration of a read that depended on a worker, and starts a comparison if one is due.
@@ -213,6 +211,7 @@ func (s *suspects) ping(ctx context.Context, address string, bytes int32) (took 
 	_, err = clusterpb.NewProbeClient(conn).Ping(ctx, &clusterpb.PingRequest{Bytes: bytes})
 	switch {
 	case err == nil:
+		s.noteAnswer(address)
 		return time.Since(began), true
 	case wire.Unreached(err) || status.Code(err) == codes.DeadlineExceeded || ctx.Err() != nil:
 		return pingWithin, false

@@ -35,6 +35,16 @@ func (l *laggard) ReadBlock(stream readStream) error {
 	return l.prompter.ReadBlock(stream)
 }
 
+// answerAfter has each read wait for a time that depends on its offset.
+func (l *laggard) answerAfter(data []byte, queue func(off int64) time.Duration) {
+	l.set(func(w *prompter) {
+		w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
+			sleep(stream.Context(), queue(req.GetOffset()))
+			return say(stream, data[req.GetOffset():][:req.GetLength()])
+		}
+	})
+}
+
 // laggards is a leader and three workers that take a millisecond for a call.
 func laggards(t *testing.T) (p *play, all []*laggard) {
 	p = newPlay(t, 1, 0)
@@ -164,12 +174,7 @@ func TestHedgesOfABusyWorker(t *testing.T) {
 		p, workers := laggards(t)
 		f := p.client()
 		data, x := p.file(f, playBlock)
-		workers[0].set(func(w *prompter) {
-			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
-				sleep(stream.Context(), 5*time.Second)
-				return say(stream, data[req.GetOffset():][:req.GetLength()])
-			}
-		})
+		workers[0].answerAfter(data, func(int64) time.Duration { return 5 * time.Second })
 		var readers sync.WaitGroup
 		for range 3 { // for 15 s
 			for i := range int64(96) {
@@ -190,12 +195,7 @@ func TestHedgesOfAWorkerWithLatePings(t *testing.T) {
 		f := p.client()
 		data, x := p.file(f, playBlock)
 		workers[0].delay.Store(int64(time.Second))
-		workers[0].set(func(w *prompter) {
-			w.mu.do = func(req *pb.ReadRequest, stream readStream) error {
-				sleep(stream.Context(), time.Duration(req.GetOffset()/40_000)*100*time.Millisecond) // a queue
-				return say(stream, data[req.GetOffset():][:req.GetLength()])
-			}
-		})
+		workers[0].answerAfter(data, func(off int64) time.Duration { return time.Duration(off/40_000) * 100 * time.Millisecond })
 		var readers sync.WaitGroup
 		for i := range int64(96) {
 			readers.Go(func() { wantRead(t, x.fs.OpenInfo(x.info), data, 5000+i*40_000, 1000) })
@@ -203,6 +203,49 @@ func TestHedgesOfAWorkerWithLatePings(t *testing.T) {
 		readers.Wait()
 		if n := len(workers[1].did()); n == 0 || n > hedgeBudget {
 			t.Errorf("%d hedges", n)
+		}
+	})
+}
+
+// A worker whose ping is late is only busy if it has just answered another one.
+func TestHedgesOfAWorkerThatAnswersSomePings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		f := p.client()
+		data, x := p.file(f, playBlock)
+		workers[0].answerAfter(data, func(int64) time.Duration { return 2500 * time.Millisecond })
+		var readers sync.WaitGroup
+		for i := range int64(48) {
+			readers.Go(func() { wantRead(t, x.fs.OpenInfo(x.info), data, 5000+i*40_000, 1000) })
+			if i == 0 { // only its ping is in time
+				time.Sleep(300 * time.Millisecond)
+			}
+		}
+		time.Sleep(1300 * time.Millisecond)
+		workers[0].delay.Store(int64(time.Second))
+		readers.Wait()
+		if n := len(workers[1].did()); n != hedgeBudget || f.workers.suspects.has("w0:9203") {
+			t.Errorf("%d hedges", n)
+		}
+	})
+}
+
+func TestAnswerDuringAHedgeMakesNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, workers := laggards(t)
+		f := p.client()
+		data, x := p.file(f, playBlock)
+		workers[0].delay.Store(int64(2100 * time.Millisecond))
+		workers[1].delay.Store(int64(300 * time.Millisecond))
+		workers[0].answerAfter(data, func(off int64) time.Duration { return time.Duration(off/1_000_000) * time.Minute })
+		began := time.Now()
+		var readers sync.WaitGroup
+		for _, off := range []int64{5000, 2_000_000} {
+			readers.Go(func() { wantRead(t, x.fs.OpenInfo(x.info), data, off, 1000) })
+		}
+		readers.Wait()
+		if took, suspect := time.Since(began), f.workers.suspects.has("w0:9203"); took > 3*time.Second || suspect {
+			t.Errorf("the reads took %v; the worker is a suspect: %v", took, suspect)
 		}
 	})
 }

@@ -162,8 +162,22 @@ func (s *story) heal() error {
 	return errors.Join(append(errs, s.cluster.await(healLimit, "the masters lead and follow again", united))...)
 }
 
-// compare ends the masters and compares what each of them has on its disk.
+// errStoppedApart says that masters have ended after different numbers of commands.
+var errStoppedApart = errors.New("the masters stopped at different commands")
+
+// compare ends the masters and compares what each of them has on its disk. A leader also proposes by its timers, which a follower that has
+// just stopped misses. Then all start again and catch up. A master that counts otherwise differs at every try.
 func (s *story) compare() error {
+	err := s.stopAndCompare()
+	for try := 0; try < 2 && errors.Is(err, errStoppedApart); try++ {
+		if err = s.heal(); err == nil {
+			err = s.stopAndCompare()
+		}
+	}
+	return err
+}
+
+func (s *story) stopAndCompare() error {
 	if err := s.cluster.await(healLimit, "all masters have applied the same", level); err != nil {
 		return err
 	}
@@ -178,20 +192,23 @@ func (s *story) compare() error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	var first metastore.StateHash
-	for i, m := range s.cluster.masters {
+	sums := make(map[uint64]metastore.StateHash) // by the number of commands
+	var states []string
+	for _, m := range s.cluster.masters {
 		hash, err := hashOf(filepath.Join(m.disk.dir, "metastore"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.host.name, err)
 		}
-		if i == 0 {
-			first = hash
+		states = append(states, fmt.Sprintf("%s is in state %x after %d commands", m.host.name, hash.Sum, hash.Commands))
+		if other, known := sums[hash.Commands]; known && other != hash {
+			return fmt.Errorf("the masters have diverged: %q", states)
 		}
-		if hash != first {
-			errs = append(errs, fmt.Errorf("%s is in state %x after %d commands, m0 in %x after %d", m.host.name, hash.Sum, hash.Commands, first.Sum, first.Commands))
-		}
+		sums[hash.Commands] = hash
 	}
-	return errors.Join(errs...)
+	if len(sums) > 1 {
+		return fmt.Errorf("%w: %q", errStoppedApart, states)
+	}
+	return nil
 }
 
 // hashOf verifies a database, and gives the hash of the state in it.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"sync"
@@ -41,8 +42,7 @@ func accessPatterns() []accessPattern {
 		{"a whole file", true, 1, 1, 96 * miB, roomy, stream(miB, 0), 96 * miB, 60, 12},
 		{"whole files", false, 8, 16, 24 * miB, roomy, stream(128*kiB, 0), 384 * miB, 16 * 24, 32},
 		{"whole files that do not fit", false, 8, 8, 48 * miB, 128 * miB, stream(miB, 0), 384 * miB * 12 / 10, 500, 0},
-		// Files of this size are also prefetched, up to a third of the cache, and those of the other readers may displace them.
-		{"whole files that do not fit", false, 96, 96, 4 * miB, 128 * miB, stream(miB, 0), 384*miB*12/10 + 128*miB/3, 96 * 9, 0},
+		{"whole files that do not fit", false, 96, 96, 4 * miB, 128 * miB, stream(miB, 0), 384 * miB * 12 / 10, 96 * 9, 0},
 		{"slow streams that do not fit", false, 8, 8, 32 * miB, 128 * miB, stream(miB, 4*time.Second), 256 * miB * 12 / 10, 350, 0},
 		{"small files", true, 96, 480, 100 * kiB, roomy, stream(miB, 0), 480 * 100 * kiB, 480, 0},
 		{"headers", false, 8, 64, 32 * miB, roomy, ranges(4*kiB, 0), 64 * 128 * kiB, 2 * 64, 0},
@@ -247,12 +247,9 @@ func (p accessPattern) run(t *testing.T, local bool) {
 	if !wait.For(wait.Limit, func() bool {
 		time.Sleep(200 * time.Millisecond) // the worker reports once a second
 		must(t, json.Unmarshal(command(t, program.Path(t, ""), "status", "--json", dir), &status))
-		// The worker does not read the rest of an answer to readahead that the cache has refused.
-		reported, asked := status.Cache.ReadFromSourceBytes-hot, b.asked.Load()
-		return reported >= (asked-b.cut.Load())*98/100 && reported <= asked*102/100
+		return math.Abs(float64(status.Cache.ReadFromSourceBytes-hot)/float64(b.asked.Load())-1) <= 0.02
 	}) {
-		t.Errorf("status reports %d bytes from the source, which was asked for %d, %d of them on connections that were closed",
-			status.Cache.ReadFromSourceBytes-hot, b.asked.Load(), b.cut.Load())
+		t.Errorf("status reports %d bytes from the source, which has sent %d", status.Cache.ReadFromSourceBytes-hot, b.asked.Load())
 	}
 	command(t, program.Path(t, ""), "umount", dir)
 	t.Logf("%.1f MiB of %d in %d requests of %d", float64(b.asked.Load())/miB, p.bytes/miB, b.gets.Load(), p.requests)

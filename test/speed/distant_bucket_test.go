@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -39,8 +38,6 @@ type distantBucket struct {
 	slower      atomic.Bool // it is slowerBy times as far away, and as slow
 
 	gets, asked atomic.Int64 // requests for bytes, and their lengths
-	latest      sync.Map     // the length of each connection's last answer, by the client's address
-	cut         atomic.Int64 // those lengths, of closed connections: the client may not have read them
 	gate        sync.RWMutex // while it is locked, requests for bytes behind gateOffset wait
 	gated       atomic.Int64 // those that have come to it
 }
@@ -60,16 +57,7 @@ func startDistantBucket(t *testing.T, p pattern, files map[string]span) *distant
 		listed = append(listed, s3test.Object{Key: key, ETag: files[key].etag(), Size: files[key].size})
 	}
 	b.full, b.empty = s3test.List(t, listed), s3test.List(t, s3test.Sorted{})
-	server := httptest.NewUnstartedServer(b)
-	server.Config.ConnState = func(c net.Conn, state http.ConnState) {
-		if state != http.StateClosed {
-			return
-		}
-		if n, ok := b.latest.LoadAndDelete(c.RemoteAddr().String()); ok {
-			b.cut.Add(n.(int64))
-		}
-	}
-	server.Start()
+	server := httptest.NewServer(b)
 	t.Cleanup(server.Close)
 	b.url = server.URL
 	return b
@@ -165,7 +153,6 @@ func (b *distantBucket) get(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.gets.Add(1)
-	b.latest.Store(r.RemoteAddr, last+1-first)
 	if b.asked.Add(last + 1 - first); first >= gateOffset {
 		b.gated.Add(1)
 		b.gate.RLock()

@@ -145,6 +145,27 @@ func TestSpeculationNeedsRoom(t *testing.T) {
 	})
 }
 
+func TestConcurrentHintsShareTheRoom(t *testing.T) {
+	for _, whole := range []bool{false, true} {
+		simulate(t, 1024, func(t *testing.T, b *bench) {
+			var hints sync.WaitGroup
+			for id := range int64(96) {
+				x := b.open(id+1, 4*mib)
+				origin := x.Origin
+				x.Origin = func(ctx context.Context, off int64) (Origin, error) {
+					time.Sleep(time.Millisecond) // all hints have begun before one is granted
+					return origin(ctx, off)
+				}
+				hints.Go(func() { b.speculate(x, whole) })
+			}
+			hints.Wait()
+			if b.settle(); b.bytes < b.cache.UnreadRoom() || b.bytes > 2*b.cache.UnreadRoom() {
+				t.Errorf("whole %v: %d bytes were fetched ahead, with room for %d", whole, b.bytes, b.cache.UnreadRoom())
+			}
+		})
+	}
+}
+
 func TestReadaheadOutlastsAScan(t *testing.T) {
 	simulate(t, 1024, func(t *testing.T, b *bench) {
 		slow, left := b.open(1, 8*mib), b.open(2, 4*mib)

@@ -75,7 +75,7 @@ type File struct {
 
 // Scheduler owns all flights of a worker. A flight stays listed until its bytes are cached, so no byte is fetched twice at a time.
 //
-// Locks, in order: mu, Flight.mu. Neither is held during I/O, and a hit takes neither.
+// Locks, in order: mu, then Flight.mu or reservations.mu. None is held during I/O, and a hit takes only the last.
 type Scheduler struct {
 	cache   *blockcache.Cache
 	options Options
@@ -174,7 +174,7 @@ type want struct {
 	position int64 // of the reader: nearer ranges are fetched first
 	priority Priority
 	interest interest
-	admit    func(blockcache.Range, Origin) bool // decides about each new flight; nil: all are wanted
+	admit    func(blockcache.Range, Origin) bool // decides about each new flight, under the lock; nil: all are wanted
 }
 
 var errNotAdmitted = errors.New("the caller wants no further flight")

@@ -33,25 +33,25 @@ func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int
 	for _, gap := range x.Cached.Missing(h.Position-behind, behind) {
 		behind -= gap.Len
 	}
-	allowed := allowance(s.unread.usage(x.Info.ID), s.cache.UnreadRoom(), behind, x.Info.Length, h.Whole)
+	room := s.cache.UnreadRoom()
 	if s.Refusing() {
-		allowed = 0
+		room = 0
 	}
+	allowed := func() int64 { return allowance(s.unread.usage(x.Info.ID), room, behind, x.Info.Length, h.Whole) }
 	w := want{position: h.Position, size: sizeFor(reached-h.Position, s.options.Range), priority: Readahead, interest: speculating}
 	if h.Whole {
 		w.priority = Prefetch
 	}
-	w.size = sizeFor(rangesPerWindow*allowed, w.size)
+	w.size = sizeFor(rangesPerWindow*allowed(), w.size)
 	if reached < x.Info.Length && reached-h.Position > 2*w.size {
 		reached -= reached % w.size
 	}
-	var admitted []blockcache.Range
 	w.admit = func(r blockcache.Range, origin Origin) bool {
-		if r.Len > allowed || origin.Rangeless && r.Off-h.Position >= r.Len { // each further request would send all before it again
+		if r.Len > allowed() || origin.Rangeless && r.Off-h.Position >= r.Len { // each further request would send all before it again
 			reached = r.Off
 			return false
 		}
-		allowed, admitted = allowed-r.Len, append(admitted, r)
+		s.unread.add(s, x.Info, r)
 		return true
 	}
 	for _, r := range h.Ranges {
@@ -60,7 +60,7 @@ func (s *Scheduler) Speculate(ctx context.Context, x *File, h Hint) (reached int
 			break
 		}
 	}
-	return reached, s.unread.add(s, x.Info, admitted), err
+	return reached, s.unread.usage(x.Info.ID).own > 0, err
 }
 
 // usage is what the reservations take, as seen by one file.
@@ -123,17 +123,15 @@ func (r *reservations) usage(file int64) usage {
 	return usage{0, r.total, int64(len(r.files))}
 }
 
-// add reserves ranges of a file, and reports whether it has a reservation.
-func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, ranges []blockcache.Range) bool {
+// add reserves a range of a file. The caller has checked the allowance under the scheduler's lock and still holds it, so concurrent hints
+// are not granted the same room.
+func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, added blockcache.Range) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(ranges) == 0 {
-		return r.files[file.ID] != nil
-	}
 	if r.files[file.ID] == nil {
 		cached, err := s.cache.Acquire(file)
 		if err != nil {
-			return false // its flights fail to store for the same reason
+			return // its flights fail to store for the same reason
 		}
 		if r.files == nil {
 			r.files = make(map[int64]*reservation)
@@ -141,11 +139,8 @@ func (r *reservations) add(s *Scheduler, file blockcache.FileInfo, ranges []bloc
 		r.files[file.ID] = &reservation{cached: cached, idle: time.AfterFunc(reservationIdle, func() { s.Release(file.ID) })}
 	}
 	one := r.files[file.ID]
-	for _, added := range ranges {
-		one.unread = one.unread.Add(added.Off, added.Off+added.Len)
-	}
+	one.unread = one.unread.Add(added.Off, added.Off+added.Len)
 	r.recountLocked(file.ID)
-	return true
 }
 
 // take ends the reservation of a range, and returns how many of its bytes had one.

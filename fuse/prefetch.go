@@ -116,7 +116,7 @@ func (p *prefetcher) run(m *view) {
 		p.batches <- struct{}{}
 		usage := m.capacity.usage(m.serving)
 		p.mu.Lock()
-		files, listings := p.mu.plan.Next(prefetchBatch, usage.total-usage.used)
+		files, listings := p.mu.plan.Next(prefetchBatch, usage.total-usage.used-m.readers.inUse.Load())
 		p.mu.Unlock()
 		for _, l := range listings {
 			p.wg.Go(func() { p.list(m, l) })

@@ -99,6 +99,42 @@ func TestPrefetch(t *testing.T) {
 	}
 }
 
+func TestPrefetchLeavesRoomForOpenFiles(t *testing.T) {
+	const size = 64 << 10
+	tree := coldFiles()
+	tree.workers[0].Tiers[0].Quota = 48 * size
+	for i := range 100 {
+		name := fmt.Sprintf("f%02d", i)
+		tree.names[tree.put("/top/d/"+name, make([]byte, size))] = name
+		tree.update("/top/d/"+name, func(i *client.Info) { i.Blocks[0].Locations[0].Tier = "" })
+	}
+	dir, m := mounted(t, tree, Options{Root: "/top", Prefetch: true})
+	var files []*os.File
+	openUpTo := func(end int) (prefetched int) {
+		for len(files) < end {
+			f, err := os.Open(fmt.Sprintf("%s/d/f%02d", dir, len(files)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { f.Close() })
+			files = append(files, f)
+		}
+		asked, _ := tree.readSome(t, dir, m, 0, 0)
+		return len(asked)
+	}
+	before := openUpTo(48)
+	if after := openUpTo(80); after != before {
+		t.Errorf("%d files were prefetched while open files fill the cache", after-before)
+	}
+	for _, f := range files {
+		f.Close()
+	}
+	wait.Until(t, "the mount knows that the files are closed", func() bool { return m.readers.inUse.Load() == 0 })
+	if asked, _ := tree.readSome(t, dir, m, 80, 90); asked["f99"] != 1 {
+		t.Errorf("the rest of the tree fits, and only %v were prefetched", asked)
+	}
+}
+
 func TestPrefetchIsOff(t *testing.T) {
 	tree := coldFiles()
 	dir, m := mounted(t, tree, Options{Root: "/top"})

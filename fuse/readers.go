@@ -3,10 +3,13 @@ package fuse
 import (
 	"container/list"
 	"context"
-	"goosefs/client"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"goosefs/client"
+	"goosefs/fuse/internal/prefetch"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -23,8 +26,9 @@ const (
 // request at all. Its reads have no handle, nor have those of files that an earlier process opened. Their reader stays for a while after
 // the last one.
 type readers struct {
-	any openNode // stands for each file without a handle when the kernel drops pages
-	mu  struct {
+	any   openNode     // stands for each file without a handle when the kernel drops pages
+	inUse atomic.Int64 // room in the cache for the files that have readers. Of a large one, only a part is needed at a time
+	mu    struct {
 		sync.Mutex
 		nodes  map[uint64]*nodeReader
 		idle   list.List // of *nodeReader, the one read last in front
@@ -114,7 +118,9 @@ func (s *readers) acquire(n node, version readVersion, unopened bool, open func(
 		s.mu.idle.Remove(k.place)
 		k.place = nil
 	}
-	k.readers++
+	if k.readers++; k.readers == 1 {
+		s.inUse.Add(min(version.length, prefetch.Largest))
+	}
 	return k
 }
 
@@ -123,6 +129,7 @@ func (s *readers) release(k *nodeReader, done bool) {
 	s.mu.Lock()
 	var off []File
 	if k.readers--; k.readers == 0 {
+		s.inUse.Add(-min(k.version.length, prefetch.Largest))
 		k.place, k.since = s.mu.idle.PushFront(k), time.Now()
 		switch {
 		case done || k.retired || s.mu.closed:

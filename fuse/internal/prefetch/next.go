@@ -3,7 +3,7 @@ package prefetch
 import "slices"
 
 // Next decides what to do now: which files to fetch, at most so many, and which directories to list. room is how many bytes the
-// cache can hold.
+// cache can hold beside the files that are being read: for the plan, a file is read once it is opened.
 func (p *Plan) Next(most int, room int64) (fetch []File, list []Listing) {
 	s := step{Plan: p, files: most, room: room}
 	for len(p.grants) > 0 && s.spend(&p.grants[0]) != later {

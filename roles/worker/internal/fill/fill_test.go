@@ -17,6 +17,7 @@ const mib = 1 << 20
 type bench struct {
 	*Scheduler
 	t     *testing.T
+	dir   string // of the cache
 	link  Link
 	delay time.Duration // of each request
 
@@ -28,11 +29,12 @@ type bench struct {
 
 func simulate(t *testing.T, requests int, test func(*testing.T, *bench)) {
 	synctest.Test(t, func(t *testing.T) {
-		cache, err := blockcache.Open(blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: t.TempDir(), Quota: 64 * mib}}}}})
+		dir := t.TempDir()
+		cache, err := blockcache.Open(blockcache.Options{Tiers: []blockcache.Tier{{Alias: "SSD", Dirs: []blockcache.Dir{{Path: dir, Quota: 64 * mib}}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &bench{t: t, delay: 100 * time.Millisecond}
+		b := &bench{t: t, dir: dir, delay: 100 * time.Millisecond}
 		b.Scheduler = New(t.Context(), cache, Options{Range: 2 * mib, Requests: requests, Memory: 256 * mib, Patience: 10 * time.Second})
 		defer cache.Close()
 		defer b.Stop()
@@ -208,6 +210,27 @@ func TestDisksBehind(t *testing.T) {
 			t.Errorf("%d bytes were loaded, %v", b.cache.CachedBytes(1), err)
 		}
 	})
+}
+
+// A cache that refuses a piece only for a moment keeps it, and speculation goes on.
+func TestRefusedPieceIsOfferedAgain(t *testing.T) {
+	for _, brief := range []bool{true, false} {
+		simulate(t, 1024, func(t *testing.T, b *bench) {
+			setQuota := func(quota int64) {
+				if err := b.cache.SetQuota(b.dir, quota); err != nil {
+					t.Fatal(err)
+				}
+			}
+			setQuota(1)
+			b.read(b.open(1, mib), 0, mib)
+			if synctest.Wait(); brief {
+				setQuota(64 * mib)
+			}
+			if time.Sleep(2 * storePause); b.Refusing() == brief || (b.cache.CachedBytes(1) == mib) != brief {
+				t.Errorf("brief %v: %d bytes are cached, refusing %v", brief, b.cache.CachedBytes(1), b.Refusing())
+			}
+		})
+	}
 }
 
 // A flight of readahead goes no faster than the disk, until a reader waits for it.

@@ -8,7 +8,7 @@ import (
 	"goosefs/blockcache"
 )
 
-// A piece that a loader waits for is offered to the cache several times, with growing pauses.
+// A refused piece is offered to the cache once more or, if a loader waits for it, several times with growing pauses.
 const (
 	storeTries = 5
 	storePause = 25 * time.Millisecond
@@ -94,7 +94,7 @@ func (fl *Flight) put(ctx context.Context, cached *blockcache.File, at int64, p 
 		}
 		fl.putting.Unlock()
 		fl.mu.Lock()
-		insists := fl.loaders > 0 || fl.speculative && try == 0 // its block may just be under eviction
+		insists := fl.loaders > 0 || try == 0 // its block may just be under eviction
 		fl.mu.Unlock()
 		if kept || forgotten {
 			return kept

@@ -44,12 +44,14 @@ func (t *prefetchingTree) Prefetch(_ context.Context, worker int64, files []int6
 }
 
 // coldFiles is a tree with 100 files in /top/d that no worker has.
-func coldFiles() *prefetchingTree {
+func coldFiles() *prefetchingTree { return coldFilesOf([]byte("small")) }
+
+func coldFilesOf(content []byte) *prefetchingTree {
 	tree := &prefetchingTree{memTree: newMemTree(), names: map[int64]string{}, asked: map[string]int{}, sick: -1}
 	tree.workers = []client.Worker{{Live: true, Tiers: []client.Tier{{Quota: 1 << 30}}}}
 	for i := range 100 {
 		name := fmt.Sprintf("f%02d", i)
-		tree.names[tree.put("/top/d/"+name, []byte("small"))] = name
+		tree.names[tree.put("/top/d/"+name, content)] = name
 		tree.update("/top/d/"+name, func(i *client.Info) { i.Blocks[0].Locations[0].Tier = "" })
 	}
 	return tree
@@ -101,13 +103,8 @@ func TestPrefetch(t *testing.T) {
 
 func TestPrefetchLeavesRoomForOpenFiles(t *testing.T) {
 	const size = 64 << 10
-	tree := coldFiles()
+	tree := coldFilesOf(make([]byte, size))
 	tree.workers[0].Tiers[0].Quota = 48 * size
-	for i := range 100 {
-		name := fmt.Sprintf("f%02d", i)
-		tree.names[tree.put("/top/d/"+name, make([]byte, size))] = name
-		tree.update("/top/d/"+name, func(i *client.Info) { i.Blocks[0].Locations[0].Tier = "" })
-	}
 	dir, m := mounted(t, tree, Options{Root: "/top", Prefetch: true})
 	var files []*os.File
 	openUpTo := func(end int) (prefetched int) {

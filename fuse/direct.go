@@ -165,9 +165,6 @@ func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 			n.m.inodes.giveUp(n.id)
 			n.m.log.Warn("reopening a file: another process changed it on the worker's disk", "path", n.path())
 			return err
-		case errors.Is(err, syscall.EAGAIN):
-			h.stream = n.newStream(in.Pid, info)
-			fallthrough
 		case err != nil:
 			n.m.stats.streams.Add(1)
 			n.m.log.Debug("cannot read the file directly", "path", n.path(), "reason", err)

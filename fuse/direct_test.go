@@ -19,8 +19,7 @@ import (
 // diskTree is a memTree some of whose files are on a disk of this host as well.
 type diskTree struct {
 	*memTree
-	fills bool // a worker on this host is going to hold what is read
-	disk  struct {
+	disk struct {
 		sync.Mutex
 		paths map[int64]string // by id
 		asked int
@@ -48,9 +47,6 @@ func (f *diskFile) Direct(context.Context) (*os.File, error) {
 	f.t.disk.asked++
 	if p := f.t.disk.paths[f.info.ID]; p != "" {
 		return os.Open(p)
-	}
-	if f.t.fills {
-		return nil, syscall.EAGAIN
 	}
 	return nil, errors.New("no worker has it")
 }

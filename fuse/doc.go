@@ -11,7 +11,7 @@
 //     and tell_kernel.go tells the kernel before the change is answered. trust.go decides how long an answer may be used.
 //   - Reads. open.go opens the file. If a worker on this host holds all of it, direct.go gives the kernel a descriptor of
 //     the worker's file, and the kernel reads it without the mount. All other reads go through read.go to [File] ReadAt,
-//     which is client/read.go. streams.go decides which keep no pages. With the option no_open there is no open request: readers.go.
+//     which is client/read.go. With the option no_open there is no open request: readers.go.
 //   - The death of the process. connection.go has one process after the other serve a mount. What they share is in kept.go,
 //     open_files.go and node_table.go.
 //   - Requests of the kernel. router.go passes each to a view, whose fileSystem answers it in a file of its own, such as getattr.go.

@@ -37,7 +37,6 @@ type Mounted struct {
 	took        latency.ByName // answers to the kernel, by operation
 	activity    activity.Hub
 	passthrough passthrough
-	streamers   lockedMap[streamer, bypassRight]
 	buffers     pagecache.Buffers
 	openEnded   bool // see [kept].noOpen
 	views       views

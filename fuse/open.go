@@ -16,13 +16,9 @@ type handle struct {
 	inode  *openNode
 	direct *descriptor // of the inode; nil: it has none
 	opened *client.Info
-	stream *stream // nil: the kernel keeps its pages as usual
 
 	reader atomic.Pointer[nodeReader] // nil until bytes are needed, which is never while the kernel has the pages
 }
-
-// bypasses reports whether the kernel keeps no pages of what is read.
-func (h *handle) bypasses() bool { return h.n.m.opts.DirectIO || h.stream != nil && h.stream.bypasses }
 
 // use returns the inode's reader of a version, which the caller releases. The handle keeps it open, too.
 func (h *handle) use(version *client.Info) *nodeReader {
@@ -40,10 +36,10 @@ func (h *handle) keep(k *nodeReader) {
 	}
 }
 
-// openVersion opens a file to read it for the kernel, which does not keep the pages of nodes that it is asked to forget. h may be nil.
-func (m *view) openVersion(info client.Info, h *handle) File {
+// openVersion opens a file to read it for the kernel, which does not keep the pages of nodes that it is asked to forget.
+func (m *view) openVersion(info client.Info) File {
 	file := m.tree.OpenInfo(info)
-	kept := (h == nil || !h.bypasses()) && (info.Length > smallFile || !m.crowded.Load())
+	kept := !m.opts.DirectIO && (info.Length > smallFile || !m.crowded.Load())
 	if once, able := file.(interface{ ReadOnce() }); able && kept {
 		once.ReadOnce()
 	}
@@ -70,7 +66,7 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 	s.m.retries.end(in.Pid)
 	// Nothing is ever written, so close needs no FLUSH request.
 	out.OpenFlags = gofuse.FOPEN_KEEP_CACHE | gofuse.FOPEN_NOFLUSH
-	if h.bypasses() {
+	if s.m.opts.DirectIO {
 		out.OpenFlags = gofuse.FOPEN_DIRECT_IO | gofuse.FOPEN_NOFLUSH
 	}
 	if out.BackingID = s.m.pass(h, in.Unique); out.BackingID != 0 {

@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/kernel"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -41,11 +40,6 @@ func (m *view) pass(h *handle, request uint64) (backing int32) {
 // mayPass says whether the kernel may read a file by itself. It would go on with the old bytes when the file is changed, also under a
 // lock. So a writable mount allows it only for what nobody can write.
 func (m *view) mayPass(info client.Info) bool { return m.changes == nil || info.ReadOnly }
-
-// expectsPassthrough reports whether the kernel is likely to take descriptors. A mount that needed a helper lacks the right.
-func (m *view) expectsPassthrough() bool {
-	return m.kept.offer().Has(kernel.Passthrough) && !m.passthrough.unable.Load() && m.at.helper == ""
-}
 
 // wantedByWriter says that an inode is written, or may be the one that a writer was sent to: the kernel repeats an open only once.
 func (n node) wantedByWriter() bool {

@@ -24,12 +24,8 @@ func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte)
 	h, intoPages := s.m.handles.files.of(in.Fh), in.ReadFlags&gofuse.READ_LOCKOWNER == 0 // any other read names its owner
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, h, in.Fh&handleWritten == 0, buf, off)
-		view, viewed := result.(viewResult)
-		if viewed && h != nil && h.stream != nil {
-			h.stream.note(n, off, view, intoPages)
-		}
 		if f := n.draft(); f != nil && errno == 0 && intoPages {
-			if viewed { // the draft has just begun, and needs the bytes in buf
+			if _, viewed := result.(viewResult); viewed { // the draft has just begun, and needs the bytes in buf
 				result.Done()
 				continue
 			}
@@ -144,7 +140,6 @@ type viewer interface {
 type viewResult struct {
 	data    []byte
 	release func()
-	mapped  bool
 }
 
 func (r viewResult) Slices() ([][]byte, gofuse.Status)      { return [][]byte{r.data}, gofuse.OK }
@@ -159,7 +154,7 @@ func (n node) answerRead(ctx context.Context, from File, want []byte, off int64)
 	}
 	var r viewResult
 	if file, able := from.(viewer); able {
-		r.data, r.release, r.mapped = file.View(ctx, off, len(want))
+		r.data, r.release, _ = file.View(ctx, off, len(want))
 	}
 	done := len(r.data)
 	if r.data == nil {

@@ -67,7 +67,7 @@ func (n node) reader(info *client.Info, h *handle) *nodeReader {
 	fresh := false
 	k := n.m.readers.acquire(n, readVersionOf(info), h == nil, func() File {
 		fresh = true
-		return n.m.openVersion(*info, h)
+		return n.m.openVersion(*info)
 	})
 	if fresh {
 		n.m.nodes.use(n.id)

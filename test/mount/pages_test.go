@@ -11,9 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse"
-	"goosefs/internal/kernel"
 	"goosefs/roles/rolestest"
-	"goosefs/test/need"
 
 	"golang.org/x/sys/unix"
 )
@@ -41,38 +39,27 @@ func TestAppendKeepsPages(t *testing.T) {
 	}
 }
 
-// A stream bypasses the kernel's pages only if the next pass reads those of a worker on this host. Any other file stays warm in the mount.
-func TestStreamsKeepTheOnlyCopy(t *testing.T) {
-	need.Root(t) // for passthrough
-	for name, change := range map[string]func(*client.Config){
-		"local":      func(*client.Config) {},
-		"writable":   func(*client.Config) {},
-		"remote":     func(o *client.Config) { o.NoShortCircuit = true },
-		"not cached": func(o *client.Config) { o.NoCache = true },
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
-			data := randomBytes(2, 16<<20)
-			write(t, c, "0", data)
-			write(t, c, "1", data)
-			dir, m := showAs(t, c.ClientOn(0, change), fuse.Options{Writable: name == "writable"})
-			runtime.LockOSThread() // a thread earns the bypass
-			defer runtime.UnlockOSThread()
-			got, bypassed := make([]byte, len(data)), false
-			for _, file := range []string{"/0", "/1"} {
-				f := open(t, dir+file)
-				if _, err := io.ReadFull(f, got); err != nil || !bytes.Equal(got, data) {
-					t.Fatalf("%s has %s; %v", file, difference(got, data), err)
-				}
-				before := m.Stats().Reads
-				_, err := f.ReadAt(got[:1], int64(len(data)-1))
-				check(t, err)
-				bypassed = m.Stats().Reads > before
-			}
-			if want := name == "local" && kernel.Probe()[kernel.Passthrough]; bypassed != want {
-				t.Errorf("the second file has bypassed the pages: %v, want %v", bypassed, want)
-			}
-		})
+// Large files keep their pages, although a worker on this host is going to hold them: it may evict them before the next pass.
+func TestFirstPassKeepsPages(t *testing.T) {
+	c := rolestest.Start(t, rolestest.Options{Masters: 1, Workers: 1, Quota: 256 << 20})
+	data := randomBytes(2, 32<<20)
+	write(t, c, "0", data)
+	write(t, c, "1", data)
+	dir, m := showAs(t, c.ClientOn(0, func(*client.Config) {}), fuse.Options{})
+	runtime.LockOSThread() // like a loader that reads one shard after the other
+	defer runtime.UnlockOSThread()
+	got := make([]byte, len(data))
+	for _, file := range []string{"/0", "/1"} {
+		f := open(t, dir+file)
+		if _, err := io.ReadFull(f, got); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("%s has %s; %v", file, difference(got, data), err)
+		}
+		before := m.Stats().Bytes
+		_, err := f.ReadAt(got, 0)
+		check(t, err)
+		if again := m.Stats().Bytes - before; again >= int64(len(data)/4) { // the kernel may reclaim some
+			t.Errorf("%d bytes of %s were read again", again, file)
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"io"
-	"net/http"
 	"path"
 	"slices"
 	"syscall"
@@ -11,8 +10,8 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -94,15 +93,15 @@ func (u *UFS) listMarks(ctx context.Context, dir string) (marking, error) {
 }
 
 // firstPage returns the first entries of a directory, and learns its marks. That takes a second request if they come later.
-func (u *UFS) firstPage(ctx context.Context, dir string, most int) (keys []minio.ObjectInfo, more bool, err error) {
+func (u *UFS) firstPage(ctx context.Context, dir string, most int) (keys []store.Object, more bool, err error) {
 	const op = "stat"
 	folder, scan := u.folder(dir), &markScan{u: u, began: time.Now()}
 	if keys, _, more, err = u.page(ctx, op, dir, query{prefix: folder, most: most}); err != nil {
 		return nil, false, err
 	}
 	u.broken.Or(uint32(new(sequence).add(keys)))
-	var marks []minio.ObjectInfo
-	passed := slices.ContainsFunc(keys, func(o minio.ObjectInfo) bool { return o.Key > folder+markPrefix+"~" })
+	var marks []store.Object
+	passed := slices.ContainsFunc(keys, func(o store.Object) bool { return o.Key > folder+markPrefix+"~" })
 	if more && (!passed || u.keeps(byKey|byTree) == 0) {
 		if marks, _, _, err = u.page(ctx, op, dir, query{prefix: folder + markPrefix}); err != nil {
 			return nil, false, err
@@ -117,14 +116,14 @@ func (u *UFS) firstPage(ctx context.Context, dir string, most int) (keys []minio
 }
 
 // readMarker looks up the marker of a directory, and notes whether that is goosefs's own. Its Key is empty if there is none to read.
-func (u *UFS) readMarker(ctx context.Context, dir string) (minio.ObjectInfo, marking, error) {
+func (u *UFS) readMarker(ctx context.Context, dir string) (store.Object, marking, error) {
 	name, asked := dir+"/", time.Now()
 	if dir == "" {
 		name = ""
 	}
 	o, err := u.head(ctx, "stat", name)
 	if unreadable(err) {
-		o, err = minio.ObjectInfo{}, nil
+		o, err = store.Object{}, nil
 	}
 	if err != nil {
 		return o, marking{mark: never}, err
@@ -133,8 +132,8 @@ func (u *UFS) readMarker(ctx context.Context, dir string) (minio.ObjectInfo, mar
 		if o.Key == "" && m.confirmed.After(asked) { // it has been written meanwhile
 			return
 		}
-		m.s3fs = s3fs.MadeDirectory(o.UserMetadata)
-		if m.own, m.read = o.UserMetadata[madeKey] != "", max(m.marker, o.LastModified.Unix()); m.own {
+		m.s3fs = s3fs.MadeDirectory(o.Metadata)
+		if m.own, m.read = o.Metadata[madeKey] != "", max(m.marker, o.LastModified.Unix()); m.own {
 			m.confirmed = asked
 		}
 	})
@@ -148,13 +147,9 @@ func unreadable(err error) bool {
 
 // describedAt returns the time up to which a HEAD has shown the attributes of an object. The store's times are whole seconds, so an object
 // that is new could change again without getting a later one.
-func describedAt(o minio.ObjectInfo) time.Time {
+func describedAt(o store.Object) time.Time {
 	modified := o.LastModified.Truncate(time.Second)
-	date, err := http.ParseTime(o.Headers.Get("Date"))
-	if err != nil {
-		date = time.Now().Truncate(time.Second)
-	}
-	if !date.After(modified) {
+	if !o.Date.Truncate(time.Second).After(modified) {
 		return modified.Add(-time.Millisecond)
 	}
 	return modified
@@ -166,7 +161,7 @@ func (u *UFS) describeDir(ctx context.Context, name string, e *ufs.Info) error {
 	}
 	o, _, err := u.readMarker(ctx, name)
 	if e.Described = time.Unix(u.clock.now()-1, 0); o.Key != "" {
-		e.ModTime, e.Attributes, e.Described = o.LastModified, s3fs.Decode(o.UserMetadata), describedAt(o)
+		e.ModTime, e.Attributes, e.Described = o.LastModified, s3fs.Decode(o.Metadata), describedAt(o)
 	}
 	return err
 }
@@ -185,8 +180,8 @@ func (u *UFS) describeFile(ctx context.Context, name string, e *ufs.Info) error 
 		if u.pinOf(o).etag == "" || found.Version == e.Version { // what a HEAD lacks stays as it was listed
 			found = *e
 		}
-		found.Attributes, found.Described = s3fs.Decode(o.UserMetadata), describedAt(o)
-		if s3fs.IsLink(o.UserMetadata) {
+		found.Attributes, found.Described = s3fs.Decode(o.Metadata), describedAt(o)
+		if s3fs.IsLink(o.Metadata) {
 			found.Attributes, err = u.readLink(ctx, name, found)
 		}
 		switch errno := ufs.Errno(err); {

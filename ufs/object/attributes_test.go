@@ -282,7 +282,7 @@ func TestTreesOfS3FS(t *testing.T) {
 		_, err := u.ReplaceAttributes(t.Context(), file, ufs.Attributes{Mode: 0o755, HasMode: true, ModTime: time.Unix(5, 0)})
 		noError(t, err)
 		o, err := u.head(t.Context(), "stat", file.Name)
-		if m := o.UserMetadata; err != nil || m["Mode"] != "35309" || m["Xattr"] != acl || m["Mtime"] != "5.000000000" {
+		if m := o.Metadata; err != nil || m["Mode"] != "35309" || m["Xattr"] != acl || m["Mtime"] != "5.000000000" {
 			t.Errorf("after a touch the metadata is %v: %v", m, err)
 		}
 	})

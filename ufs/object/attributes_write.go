@@ -10,9 +10,8 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
+	"goosefs/ufs/internal/store"
 	"goosefs/ufs/options"
-
-	"github.com/minio/minio-go/v7"
 )
 
 var _ ufs.AttributeKeeper = (*UFS)(nil)
@@ -123,9 +122,9 @@ func (u *UFS) putMarkerWith(ctx context.Context, name string, metadata map[strin
 	}
 	made, err := u.putMarker(ctx, name, metadata)
 	if err == nil && !u.markerMetadata.seen.Load() {
-		var o minio.ObjectInfo
+		var o store.Object
 		if o, _, err = u.readMarker(ctx, name); o.Key != "" {
-			u.markerMetadata.learn(len(o.UserMetadata) > 0)
+			u.markerMetadata.learn(len(o.Metadata) > 0)
 		}
 	}
 	if err != nil || u.markerMetadata.lacked.Load() { // so the directory will get a mark, like one of another program
@@ -137,7 +136,7 @@ func (u *UFS) putMarkerWith(ctx context.Context, name string, metadata map[strin
 
 // copyMarker gives a directory the marker of another one. taken says that it has a marker already.
 func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error {
-	var source minio.ObjectInfo
+	var source store.Object
 	if !isMark(from + "/") {
 		var err error
 		if source, _, err = u.readMarker(ctx, from); err != nil {
@@ -145,10 +144,10 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 		}
 	}
 	var err error
-	if s3fs.Decode(source.UserMetadata) != nil {
-		_, err = u.putMarkerWith(ctx, to, source.UserMetadata)
+	if s3fs.Decode(source.Metadata) != nil {
+		_, err = u.putMarkerWith(ctx, to, source.Metadata)
 	} else if !taken {
-		_, err = u.putMarker(ctx, to, source.UserMetadata)
+		_, err = u.putMarker(ctx, to, source.Metadata)
 	}
 	return err
 }
@@ -156,8 +155,8 @@ func (u *UFS) copyMarker(ctx context.Context, from, to string, taken bool) error
 // dropAttributes takes the attributes from the marker of a directory.
 func (u *UFS) dropAttributes(ctx context.Context, dir string) error {
 	marker, _, err := u.readMarker(ctx, dir)
-	if err == nil && s3fs.Decode(marker.UserMetadata) != nil {
-		_, err = u.putMarker(ctx, dir, s3fs.Update(marker.UserMetadata, ufs.Attributes{}, true))
+	if err == nil && s3fs.Decode(marker.Metadata) != nil {
+		_, err = u.putMarker(ctx, dir, s3fs.Update(marker.Metadata, ufs.Attributes{}, true))
 	}
 	return err
 }
@@ -191,14 +190,14 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 		return info, err
 	}
 	a := update(storedAttributes(old))
-	if !u.is(old, file.Version) || s3fs.IsLink(old.UserMetadata) != (a.Link != "") {
+	if !u.is(old, file.Version) || s3fs.IsLink(old.Metadata) != (a.Link != "") {
 		return info, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
 	wanted, now := old, old
-	if wanted.UserMetadata = s3fs.Update(old.UserMetadata, a, false); sizeOf(wanted.UserMetadata)-len(old.UserMetadata[wasKey]) > mostMetadata-roomForWas {
+	if wanted.Metadata = s3fs.Update(old.Metadata, a, false); sizeOf(wanted.Metadata)-len(old.Metadata[wasKey]) > mostMetadata-roomForWas {
 		return info, u.failed(op, file.Name, syscall.EINVAL, "the object's metadata has no room for the attributes")
 	}
-	if !sameAttributes(old.UserMetadata, wanted.UserMetadata) {
+	if !sameAttributes(old.Metadata, wanted.Metadata) {
 		if now, err = u.copyInPlace(ctx, op, file, wanted); err != nil {
 			return info, err
 		}
@@ -208,13 +207,13 @@ func (u *UFS) UpdateAttributes(ctx context.Context, file ufs.Object, update func
 	return info, nil
 }
 
-func storedAttributes(o minio.ObjectInfo) ufs.Info {
-	return ufs.Info{ModTime: o.LastModified, Attributes: s3fs.Decode(o.UserMetadata)}
+func storedAttributes(o store.Object) ufs.Info {
+	return ufs.Info{ModTime: o.LastModified, Attributes: s3fs.Decode(o.Metadata)}
 }
 
 // copyInPlace gives an object other metadata. Other hosts notice that by its new time, so it is copied in parts where a plain copy
 // keeps the old one.
-func (u *UFS) copyInPlace(ctx context.Context, op string, file ufs.Object, wanted minio.ObjectInfo) (minio.ObjectInfo, error) {
+func (u *UFS) copyInPlace(ctx context.Context, op string, file ufs.Object, wanted store.Object) (store.Object, error) {
 	tested := u.copyRenewsTime.seen.Load()
 	if err := u.markParent(ctx, file.Name, u.clock.now(), false); err != nil {
 		return wanted, err
@@ -242,15 +241,15 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 	if err == nil && !there {
 		there, err = u.holdsKeys(ctx, op, name, u.folder(name))
 	}
-	metadata := s3fs.Update(old.UserMetadata, update(storedAttributes(old)), true)
+	metadata := s3fs.Update(old.Metadata, update(storedAttributes(old)), true)
 	switch {
 	case err != nil:
 		return ufs.Info{}, err
 	case !there:
 		return ufs.Info{}, u.failed(op, name, syscall.ENOENT, "")
-	case old.Size > 0 && old.ContentType != directoryType:
+	case old.Size > 0 && old.Content.Type != directoryType:
 		return ufs.Info{}, u.failed(op, name, syscall.EINVAL, "the marker of the directory has content")
-	case old.Key != "" && sameAttributes(old.UserMetadata, metadata):
+	case old.Key != "" && sameAttributes(old.Metadata, metadata):
 		return ufs.Info{Name: ufs.Base(name), Dir: true, Described: old.LastModified}, nil
 	}
 	info, err := u.putMarkerWith(ctx, name, metadata)
@@ -261,9 +260,9 @@ func (u *UFS) replaceMarker(ctx context.Context, op, name string, update func(uf
 }
 
 // written describes the object that the write of a draft has made or found. Another program's object with the same bytes has not got its attributes.
-func (u *UFS) written(name string, o minio.ObjectInfo, d ufs.Draft) ufs.Info {
+func (u *UFS) written(name string, o store.Object, d ufs.Draft) ufs.Info {
 	info := u.info(name, o)
-	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && s3fs.Decode(o.UserMetadata) != nil) {
+	if answered := o.Key == ""; d.Attributes != nil && (answered || hasToken(o, d.Token) && s3fs.Decode(o.Metadata) != nil) {
 		info.Described = info.ModTime
 	}
 	return info

@@ -1,47 +1,42 @@
 package object
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/binary"
 	"hash/crc32"
-	"maps"
 	"net/http"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // The store checks each part of an upload against a checksum. Every store knows MD5, which takes more processor time than all the rest of
 // an upload, on both sides. CRC32C takes almost none, so it is used where the store confirms that it knows it.
 
-const algorithmHeader = "X-Amz-Checksum-Algorithm"
-
 // beginUpload begins an upload in parts. crc says that they are checked by CRC32C.
-func (u *UFS) beginUpload(ctx context.Context, name string, options minio.PutObjectOptions) (id string, crc bool, err error) {
-	var last *call
-	begin := func(options minio.PutObjectOptions) error {
-		return u.do(ctx, "write", name, func(ctx context.Context, c *call) (err error) {
-			last = c
-			id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), options)
+func (u *UFS) beginUpload(ctx context.Context, name string, options store.Properties) (id string, crc bool, err error) {
+	status := 0 // of the last refusal
+	begin := func(wantCRC bool) error {
+		return u.do(ctx, "write", name, func(ctx context.Context) (err error) {
+			id, crc, err = u.store.Begin(ctx, u.key(name), options, wantCRC)
+			status = store.Details(err).Status
 			return err
 		})
 	}
 	if u.opt.CRC32C && !u.onlyMD5.Load() {
-		summed := options
-		summed.UserMetadata = maps.Clone(options.UserMetadata)
-		summed.UserMetadata[algorithmHeader] = minio.ChecksumCRC32C.String()
-		switch err := begin(summed); {
-		case err == nil && last.algorithm == minio.ChecksumCRC32C.String():
+		switch err := begin(true); {
+		case err == nil && crc:
 			return id, true, nil
 		case err == nil: // the store may ignore the checksums, or insist on them
 			_ = u.forget(ctx, name, id) // or Sweep does
-		case last == nil || last.status != http.StatusBadRequest && last.status != http.StatusNotImplemented:
+		case status != http.StatusBadRequest && status != http.StatusNotImplemented:
 			return "", false, err
 		}
 	}
-	if err = begin(options); err == nil {
+	if err = begin(false); err == nil {
 		u.onlyMD5.Store(true)
 	}
 	return id, false, err
@@ -50,7 +45,7 @@ func (u *UFS) beginUpload(ctx context.Context, name string, options minio.PutObj
 // beginOver is beginUpload for an upload that replaces a version, and so may copy ranges of it. An upload with CRC32C cannot be completed
 // without the checksum of each part, and some stores give a copied part none, or that of the whole source (versitygw 1.8). The copy of one
 // byte shows that, and MD5 is used then. The upload's first part takes the place of that byte.
-func (u *UFS) beginOver(ctx context.Context, name string, options minio.PutObjectOptions, over ufs.Version) (id string, crc bool, err error) {
+func (u *UFS) beginOver(ctx context.Context, name string, options store.Properties, over ufs.Version) (id string, crc bool, err error) {
 	old, ok := parsePin(over)
 	if !ok || old.size < leastPart {
 		return u.beginUpload(ctx, name, options)
@@ -59,19 +54,19 @@ func (u *UFS) beginOver(ctx context.Context, name string, options minio.PutObjec
 		if id, crc, err = u.beginUpload(ctx, name, options); !crc {
 			return id, false, err
 		}
-		var part minio.CompletePart
-		err = u.do(ctx, "write", name, func(ctx context.Context, _ *call) (err error) {
+		var part store.Part
+		err = u.do(ctx, "write", name, func(ctx context.Context) (err error) {
 			part, err = u.copySpan(ctx, span{from: &source{name: name}, n: 1}, name, id, 1)
 			return err
 		})
-		if err != nil || isCRC32C(part.ChecksumCRC32C) { // a range that cannot be copied is read
+		if err != nil || isCRC32C(part.CRC32C) { // a range that cannot be copied is read
 			return id, true, nil
 		}
 		u.unsummed.Store(true)
 		_ = u.forget(ctx, name, id) // or Sweep does
 	}
-	err = u.do(ctx, "write", name, func(ctx context.Context, _ *call) (err error) {
-		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(name), options)
+	err = u.do(ctx, "write", name, func(ctx context.Context) (err error) {
+		id, _, err = u.store.Begin(ctx, u.key(name), options, false)
 		return err
 	})
 	return id, false, err
@@ -83,20 +78,16 @@ func isCRC32C(text string) bool {
 	return err == nil && len(sum) == crc32.Size
 }
 
-// partOptions has the checksum of a part. sum is what the store wants to hear again when the upload is completed; empty for MD5.
-func (w *upload) partOptions(data []byte) (options minio.PutObjectPartOptions, sum string) {
-	options = minio.PutObjectPartOptions{SSE: w.u.ownKey(), DisableContentSha256: true}
+// partPayload returns the bytes of a part with the upload's kind of checksum.
+func (w *upload) partPayload(data []byte) store.Payload {
 	if !w.crc {
-		options.Md5Base64 = contentMD5(data)
-		return options, ""
+		return withMD5(data)
 	}
-	sum = minio.ChecksumCRC32C.EncodeToString(data)
-	options.CustomHeader = http.Header{}
-	options.CustomHeader.Set(minio.ChecksumCRC32C.Key(), sum)
-	return options, sum
+	sum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
+	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), CRC32C: base64.StdEncoding.EncodeToString(sum)}
 }
 
-func contentMD5(data []byte) string {
+func withMD5(data []byte) store.Payload {
 	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
+	return store.Payload{Data: bytes.NewReader(data), Size: int64(len(data)), MD5: base64.StdEncoding.EncodeToString(sum[:])}
 }

@@ -1,7 +1,6 @@
 package object
 
 import (
-	"net/http"
 	"sync/atomic"
 	"time"
 )
@@ -9,8 +8,8 @@ import (
 // storeClock follows the store's clock by the Date of its answers. It runs up to a second late. The zero value is this host's clock.
 type storeClock struct{ ahead atomic.Int64 }
 
-func (c *storeClock) set(answer http.Header) {
-	if date, err := http.ParseTime(answer.Get("Date")); err == nil {
+func (c *storeClock) set(date time.Time) {
+	if !date.IsZero() {
 		c.ahead.Store(int64(time.Until(date)))
 	}
 }

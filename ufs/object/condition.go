@@ -3,14 +3,12 @@ package object
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strings"
 	"syscall"
 	"time"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // A request that makes an object carries a condition: that the name is free, or that it has a certain ETag. Some stores refuse
@@ -30,9 +28,9 @@ type change struct {
 	inherits bool // send needs to know the object that it replaces
 
 	// send makes the request once, and describes the object as far as the answer does. old is what it replaces, if that was looked at.
-	send func(ctx context.Context, c *call, old *minio.ObjectInfo) (minio.ObjectInfo, error)
+	send func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error)
 	// ours says whether an object under the name is the result of an earlier try.
-	ours func(context.Context, minio.ObjectInfo) (bool, error)
+	ours func(context.Context, store.Object) (bool, error)
 	// possible, if not nil, says whether a request that failed its conditions could still succeed. The request has more of them.
 	possible func(context.Context) error
 }
@@ -50,53 +48,51 @@ func (u *UFS) trustIn(r request, c condition) *trust {
 	return &u.trust[r][0]
 }
 
-// headerOf says a condition to the store; nil if it cannot be said.
-func (u *UFS) headerOf(r request, c condition) http.Header {
+// sendable returns a condition as the store gets it: zero if the store does not take it.
+func (u *UFS) sendable(r request, c condition) store.Condition {
 	switch {
 	case u.trustIn(r, c).verdict() == refused:
-	case !c.taken && u.opt.Forbids:
-		return http.Header{"X-Cos-Forbid-Overwrite": {"true"}}
-	case !c.taken && u.opt.Conditional:
-		return http.Header{"If-None-Match": {"*"}}
-	case c.etag != "" && u.opt.Conditional:
-		return http.Header{"If-Match": {`"` + c.etag + `"`}}
+	case !c.taken:
+		return store.Condition{Absent: u.opt.Forbids || u.opt.Conditional}
+	case u.opt.Conditional:
+		return store.Condition{ETag: c.etag}
 	}
-	return nil
+	return store.Condition{}
 }
 
 // attempts is what the tries of a change have found.
 type attempts struct {
 	want   condition
-	doubt  bool              // the name must be looked at before the next request
-	header http.Header       // the condition of the request that succeeded; nil: none, or there was no such request
-	old    *minio.ObjectInfo // under the name, when it was last looked at; nil: nothing
-	waived *condition        // that the store fails for this key although it holds; nil: none
-	made   minio.ObjectInfo  // the result
+	doubt  bool            // the name must be looked at before the next request
+	sent   store.Condition // of the request that succeeded; zero: none, or there was no such request
+	old    *store.Object   // under the name, when it was last looked at; nil: nothing
+	waived *condition      // that the store fails for this key although it holds; nil: none
+	made   store.Object    // the result
 }
 
-// headerFor is [UFS.headerOf] for the next try of a change.
-func (u *UFS) headerFor(ch change, a *attempts) http.Header {
+// nextCondition is [UFS.sendable] for the next try of a change.
+func (u *UFS) nextCondition(ch change, a *attempts) store.Condition {
 	if a.waived != nil && *a.waived == a.want {
-		return nil
+		return store.Condition{}
 	}
-	return u.headerOf(ch.request, a.want)
+	return u.sendable(ch.request, a.want)
 }
 
 // apply makes a change. EEXIST says that something else has the name.
-func (u *UFS) apply(ctx context.Context, ch change) (minio.ObjectInfo, error) {
+func (u *UFS) apply(ctx context.Context, ch change) (store.Object, error) {
 	over, known := parsePin(ch.over)
 	first := condition{taken: known, etag: over.etag}
 	var end func()
-	if ch.testable && !(u.opt.Forbids && u.opt.ForbidLapses) && u.headerOf(ch.request, first) != nil {
+	if ch.testable && !(u.opt.Forbids && u.opt.ForbidLapses) && !u.sendable(ch.request, first).IsZero() {
 		if end = u.trustIn(ch.request, first).volunteer(ctx); end != nil {
 			defer end()
 		}
 	}
 	a := &attempts{want: first, doubt: known && ch.inherits}
 	if err := u.retry(ctx, func() error { return u.attempt(ctx, ch, a) }); err != nil {
-		return minio.ObjectInfo{}, err
+		return store.Object{}, err
 	}
-	if end != nil && a.header != nil && a.want.taken == first.taken {
+	if end != nil && !a.sent.IsZero() && a.want.taken == first.taken {
 		u.test(ctx, ch, a)
 	}
 	if a.made.ETag != "" {
@@ -114,7 +110,7 @@ func (u *UFS) apply(ctx context.Context, ch change) (minio.ObjectInfo, error) {
 }
 
 func (u *UFS) unsettled(ch change) error {
-	return u.explain(context.Background(), ch.op, ch.name, nil, &ufs.Reason{Errno: syscall.EAGAIN, Text: "another program keeps changing the object", Temporary: true})
+	return u.explain(context.Background(), ch.op, ch.name, &ufs.Reason{Errno: syscall.EAGAIN, Text: "another program keeps changing the object", Temporary: true})
 }
 
 // attempt sends the request of a change until it has succeeded, or an error comes that is not about its condition.
@@ -123,7 +119,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 	unjust := 0       // how often a condition failed that seems to hold
 	for range 6 {
 		u.writes.wait(ctx, ch.name) // before the comparison, which must be fresh
-		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.headerFor(ch, a) == nil {
+		if a.doubt || u.trustIn(ch.request, a.want).verdict() != honored || u.nextCondition(ch, a).IsZero() {
 			sent := a.want
 			if done, err := u.compare(ctx, ch, a); done || err != nil {
 				return err
@@ -134,7 +130,7 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 						return err
 					}
 				}
-				if u.headerFor(ch, a) == nil || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
+				if u.nextCondition(ch, a).IsZero() || ufs.Errno(failure) == syscall.ENOENT && (!sent.taken || ch.request == completing) {
 					return failure
 				}
 				unjust++
@@ -143,19 +139,18 @@ func (u *UFS) attempt(ctx context.Context, ch change, a *attempts) error {
 				}
 			}
 		}
-		header := u.headerFor(ch, a)
+		cond := u.nextCondition(ch, a)
 		a.doubt = true
-		failure = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
-			c.conditions = header
-			a.made, err = ch.send(ctx, c, a.old)
+		failure = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+			a.made, err = ch.send(ctx, cond, a.old)
 			return err
 		})
 		u.noteWrite(ch.name, a.made.ETag, failure)
 		switch errno := ufs.Errno(failure); {
 		case failure == nil:
-			a.header = header
+			a.sent = cond
 			return nil
-		case errno == syscall.EOPNOTSUPP && header != nil:
+		case errno == syscall.EOPNOTSUPP && !cond.IsZero():
 			u.distrust(ch.request, a.want, failure)
 			failure = nil
 		case errno != syscall.ESTALE && errno != syscall.ENOENT:
@@ -180,9 +175,9 @@ func (u *UFS) distrust(r request, c condition, why error) {
 
 // compare looks at the name of a change, and finds the condition that holds now. done says that an earlier try has made the object.
 func (u *UFS) compare(ctx context.Context, ch change, a *attempts) (done bool, err error) {
-	var o minio.ObjectInfo
-	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
-		o, err = u.headOnce(ctx, c, ch.name)
+	var o store.Object
+	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+		o, err = u.store.Head(ctx, u.key(ch.name), "")
 		return err
 	})
 	if ufs.Errno(err) == syscall.ENOENT {
@@ -222,7 +217,7 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 			t.learn(honored)
 		}
 	case ufs.Retryable(err) || ctx.Err() != nil:
-		a.made = minio.ObjectInfo{} // it may have been written again
+		a.made = store.Object{} // it may have been written again
 	case ufs.Errno(err) != syscall.ENOENT:
 		t.learn(ignored)
 	}
@@ -231,27 +226,18 @@ func (u *UFS) test(ctx context.Context, ch change, a *attempts) {
 var errNotTested = errors.New("the request was not repeated")
 
 // sendUnmet is the request of a test. After a pause, it is sent only if no other program has written the name meanwhile.
-func (u *UFS) sendUnmet(ctx context.Context, ch change, a *attempts, pause time.Duration) (again minio.ObjectInfo, err error) {
+func (u *UFS) sendUnmet(ctx context.Context, ch change, a *attempts, pause time.Duration) (again store.Object, err error) {
 	if pause > 0 {
 		ufs.Sleep(ctx, pause)
 		if ours, err := u.compare(ctx, ch, &attempts{}); !ours || err != nil {
 			return again, errNotTested
 		}
 	}
-	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context, c *call) (err error) {
-		c.conditions = u.headerOf(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
-		again, err = ch.send(ctx, c, a.old)
+	err = u.once(ctx, ch.op, ch.name, func(ctx context.Context) (err error) {
+		cond := u.sendable(ch.request, condition{taken: a.want.taken, etag: strings.Repeat("0", 32)})
+		again, err = ch.send(ctx, cond, a.old)
 		return err
 	})
 	u.noteWrite(ch.name, again.ETag, err)
 	return again, err
-}
-
-// made describes the object that a request has made, by its answer.
-func (c *call) made(etag string, size int64) minio.ObjectInfo {
-	at, err := http.ParseTime(c.header.Get("Date"))
-	if err != nil {
-		at = time.Now()
-	}
-	return minio.ObjectInfo{ETag: strings.Trim(etag, `"`), Size: size, VersionID: c.header.Get("X-Amz-Version-Id"), LastModified: at}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -19,10 +19,10 @@ import (
 const copyPart = 1 << 30
 
 // copyParts copies an object, which a HEAD has described, into an upload, which complete ends.
-func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.ObjectInfo, complete func(id string, parts []minio.CompletePart) error) error {
+func (u *UFS) copyParts(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
 	var id string
-	err := u.do(ctx, op, from, func(ctx context.Context, _ *call) (err error) {
-		id, err = u.store.NewMultipartUpload(ctx, u.opt.Bucket, u.key(to), u.copyOf(o, to))
+	err := u.do(ctx, op, from, func(ctx context.Context) (err error) {
+		id, _, err = u.store.Begin(ctx, u.key(to), u.copyOf(o, to), false)
 		return err
 	})
 	if err != nil {
@@ -46,24 +46,21 @@ func (u *UFS) copyParts(ctx context.Context, op, from, to string, o minio.Object
 }
 
 // copyEachPart copies an object into equal parts. pinned says that each request has the object's ETag as its condition.
-func (u *UFS) copyEachPart(ctx context.Context, op, from, to, id string, o minio.ObjectInfo, pinned bool) ([]minio.CompletePart, error) {
+func (u *UFS) copyEachPart(ctx context.Context, op, from, to, id string, o store.Object, pinned bool) ([]store.Part, error) {
 	if !pinned {
 		o.ETag = ""
 		ufs.Sleep(ctx, time.Second) // times are in seconds: whatever is written from now on has another one
 	}
-	header := flatten(u.sourceHeader(o))
+	source := store.Ref{Key: u.key(from), ETag: o.ETag}
 	length := min(u.opt.MostCopy, max(copyPart, o.Size/mostParts+1))
-	parts := make([]minio.CompletePart, (o.Size+length-1)/length)
+	parts := make([]store.Part, (o.Size+length-1)/length)
 	group, inner := errgroup.WithContext(ctx)
 	group.SetLimit(u.opt.Parallel)
 	for i := range parts {
 		group.Go(func() error {
 			off := int64(i) * length
-			return u.doLong(inner, op, from, func(ctx context.Context, _ *call) (err error) {
-				parts[i], err = u.store.CopyObjectPart(ctx, u.opt.Bucket, u.key(from), u.opt.Bucket, u.key(to), id, i+1, off, min(length, o.Size-off), header)
-				if err == nil && parts[i].ETag == "" {
-					err = errHalfCopied()
-				}
+			return u.doLong(inner, op, from, func(ctx context.Context) (err error) {
+				parts[i], err = u.store.CopyPart(ctx, u.uploadOf(to, id), i+1, source, store.Range{Offset: off, Length: min(length, o.Size-off)})
 				return err
 			})
 		})
@@ -72,7 +69,7 @@ func (u *UFS) copyEachPart(ctx context.Context, op, from, to, id string, o minio
 }
 
 // wantUnchanged is nil if an object has not been written since a HEAD described it.
-func (u *UFS) wantUnchanged(ctx context.Context, op, name string, before minio.ObjectInfo) error {
+func (u *UFS) wantUnchanged(ctx context.Context, op, name string, before store.Object) error {
 	now, err := u.head(ctx, op, name)
 	switch {
 	case err != nil:

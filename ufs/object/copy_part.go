@@ -3,14 +3,11 @@ package object
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"strings"
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"goosefs/ufs/internal/store"
 )
 
 // The answer to a copy does not say what was copied. A look at the source afterwards is not enough either: it may have been replaced and
@@ -53,9 +50,10 @@ func (w *upload) testCopies(from *source) {
 
 // statusOfCopy is how the store answers a copy into the next part; 0 if it does not.
 func (w *upload) statusOfCopy(s span) (status int) {
-	_ = w.u.do(w.ctx, "splice", s.from.name, func(ctx context.Context, c *call) error {
+	_ = w.u.do(w.ctx, "splice", s.from.name, func(ctx context.Context) error {
 		_, err := w.u.copySpan(ctx, s, w.name, w.id, w.count+1)
-		if status = c.status; status == http.StatusOK {
+		if status = store.Details(err).Status; err == nil || status == http.StatusOK {
+			status = http.StatusOK
 			return nil
 		}
 		return err
@@ -71,7 +69,7 @@ func (u *UFS) warnOfReading(key string, value any) {
 func (w *upload) sendCopy(s span) error {
 	w.size += s.n
 	s.from.copied = true
-	return w.start(s.n, func(number int) (minio.CompletePart, error) {
+	return w.start(s.n, func(number int) (store.Part, error) {
 		part, err := w.copyPart(number, s)
 		if err == nil || w.ctx.Err() != nil {
 			return part, err
@@ -89,27 +87,19 @@ func (w *upload) sendCopy(s span) error {
 }
 
 // copyPart has the store copy a range as a part with which the upload can be completed.
-func (w *upload) copyPart(number int, s span) (part minio.CompletePart, err error) {
-	err = w.u.doLong(w.ctx, "splice", s.from.name, func(ctx context.Context, _ *call) (err error) {
+func (w *upload) copyPart(number int, s span) (part store.Part, err error) {
+	err = w.u.doLong(w.ctx, "splice", s.from.name, func(ctx context.Context) (err error) {
 		part, err = w.u.copySpan(ctx, s, w.name, w.id, number)
 		return err
 	})
-	if err == nil && w.crc && !isCRC32C(part.ChecksumCRC32C) {
+	if err == nil && w.crc && !isCRC32C(part.CRC32C) {
 		err = w.u.failed("splice", s.from.name, syscall.EOPNOTSUPP, "the store gave the copy no checksum")
 	}
 	return part, err
 }
 
 // copySpan is the one request that copies a range into a part of an upload.
-func (u *UFS) copySpan(ctx context.Context, s span, to, id string, number int) (minio.CompletePart, error) {
-	key, header := u.key(s.from.name), u.sourceHeader(minio.ObjectInfo{ETag: s.from.pin.etag})
-	if version := s.from.pin.id; version != "" { // the library has no option for it
-		header.Set("X-Amz-Copy-Source", s3utils.EncodePath(u.opt.Bucket+"/"+key)+"?versionId="+url.QueryEscape(version))
-	}
-	part, err := u.store.CopyObjectPart(ctx, u.opt.Bucket, key, u.opt.Bucket, u.key(to), id, number, s.off, s.n, flatten(header))
-	if err == nil && part.ETag == "" {
-		err = errHalfCopied()
-	}
-	part.ETag = strings.Trim(part.ETag, `"`)
-	return part, err
+func (u *UFS) copySpan(ctx context.Context, s span, to, id string, number int) (store.Part, error) {
+	from := store.Ref{Key: u.key(s.from.name), VersionID: s.from.pin.id, ETag: s.from.pin.etag}
+	return u.store.CopyPart(ctx, u.uploadOf(to, id), number, from, store.Range{Offset: s.off, Length: s.n})
 }

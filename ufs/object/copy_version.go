@@ -4,13 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"syscall"
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // CopyVersion implements [ufs.Versioner]. The copy has the metadata of that version, unless it is too large for one request.
@@ -29,10 +27,10 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 	if want.size > u.opt.MostCopy {
 		return u.spliceVersion(ctx, from, to, want.size)
 	}
-	var source minio.ObjectInfo
+	var source store.Object
 	look := func(ctx context.Context) error {
-		return u.do(ctx, op, from.Name, func(ctx context.Context, _ *call) (err error) {
-			source, err = u.store.StatObject(ctx, u.opt.Bucket, u.key(from.Name), minio.StatObjectOptions{VersionID: want.id, ServerSideEncryption: u.ownKey()})
+		return u.do(ctx, op, from.Name, func(ctx context.Context) (err error) {
+			source, err = u.store.Head(ctx, u.key(from.Name), want.id)
 			if err == nil && !want.sameBytes(u.pinOf(source)) {
 				return &ufs.Reason{Errno: syscall.ESTALE, Text: "the store has another object under the version's id"}
 			}
@@ -42,25 +40,17 @@ func (u *UFS) CopyVersion(ctx context.Context, from, to ufs.Object) (info ufs.In
 	if err := look(ctx); err != nil {
 		return info, err
 	}
-	if u.KeepsAttributes() && s3fs.Decode(source.UserMetadata) != nil {
+	if u.KeepsAttributes() && s3fs.Decode(source.Metadata) != nil {
 		if err := u.markParent(ctx, to.Name, u.clock.now(), false); err != nil {
 			return info, err
 		}
 	}
 	o, err := u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: copying, possible: look,
-		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
-			header := u.sourceHeader(source)
-			header.Set("X-Amz-Metadata-Directive", "REPLACE")
-			maps.Copy(header, u.copyOf(source, to.Name).Header())
-			made, err := u.store.CopyObject(ctx, u.opt.Bucket, u.key(from.Name), u.opt.Bucket, u.key(to.Name), flatten(header),
-				minio.CopySrcOptions{VersionID: want.id}, minio.PutObjectOptions{})
-			if err == nil && made.ETag == "" {
-				err = errHalfCopied()
-			}
-			return c.made(made.ETag, source.Size), err
+		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
+			return u.copyWhole(ctx, from.Name, want.id, to.Name, source, cond)
 		},
-		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return u.twins(source, o), nil },
+		ours: func(_ context.Context, o store.Object) (bool, error) { return u.twins(source, o), nil },
 	})
 	if err != nil {
 		return info, err

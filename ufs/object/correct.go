@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // correction is how far one listing has been compared with the recent keys. See late.go.
@@ -21,7 +21,7 @@ type suspect struct {
 	witness string // of a common prefix that is not listed: a key below it that should be there
 	listed  bool
 
-	found minio.ObjectInfo // no Key: it is not there
+	found store.Object // no Key: it is not there
 }
 
 // entryOf returns the entry under which a query shows a key, and whether that is a common prefix.
@@ -34,7 +34,7 @@ func (q query) entryOf(key string) (entry string, common bool) {
 }
 
 // contradicts reports whether a note speaks against an entry of a listing.
-func (k recentKey) contradicts(listed minio.ObjectInfo, common bool) bool {
+func (k recentKey) contradicts(listed store.Object, common bool) bool {
 	switch k.presence {
 	case present:
 		return !common && k.etag != "" && listed.ETag != "" && k.etag != listed.ETag
@@ -45,7 +45,7 @@ func (k recentKey) contradicts(listed minio.ObjectInfo, common bool) bool {
 }
 
 // correct returns a page of a listing as it should be. more says that it is not the last.
-func (u *UFS) correct(ctx context.Context, op, name string, q query, page []minio.ObjectInfo, more bool) ([]minio.ObjectInfo, error) {
+func (u *UFS) correct(ctx context.Context, op, name string, q query, page []store.Object, more bool) ([]store.Object, error) {
 	c := q.correction
 	if c.revision == 0 && !q.confirm {
 		return page, nil
@@ -53,7 +53,7 @@ func (u *UFS) correct(ctx context.Context, op, name string, q query, page []mini
 	sorted := u.keeps(byKey) != 0 && (&sequence{flat: q.flat}).add(page)&byKey == 0
 	listed, highest := make(map[string]bool, len(page)), c.passed
 	var suspects []*suspect
-	page = slices.DeleteFunc(page, func(o minio.ObjectInfo) bool {
+	page = slices.DeleteFunc(page, func(o store.Object) bool {
 		listed[o.Key], highest = true, max(highest, o.Key)
 		return c.added[o.Key]
 	})
@@ -113,25 +113,25 @@ func (u *UFS) unlisted(q query, listed map[string]bool, highest string, more boo
 }
 
 // lookUp finds out what the store has for an entry.
-func (u *UFS) lookUp(ctx context.Context, op, name string, q query, s *suspect) (minio.ObjectInfo, error) {
+func (u *UFS) lookUp(ctx context.Context, op, name string, q query, s *suspect) (store.Object, error) {
 	if _, common := q.entryOf(s.entry); !common {
 		return u.observe(ctx, op, s.entry)
 	}
 	if s.witness != "" {
 		if o, err := u.observe(ctx, op, s.witness); o.Key != "" || err != nil {
-			return minio.ObjectInfo{Key: s.entry}, err
+			return store.Object{Key: s.entry}, err
 		}
 	}
 	below, _, _, err := u.page(ctx, op, name, query{prefix: s.entry, flat: true, most: 1, confirm: q.confirm})
 	if len(below) == 0 {
-		return minio.ObjectInfo{}, err
+		return store.Object{}, err
 	}
-	return minio.ObjectInfo{Key: s.entry}, nil
+	return store.Object{Key: s.entry}, nil
 }
 
 // merge puts what was found in the place of the suspects. sorted says that the store lists by key.
-func (c *correction) merge(page []minio.ObjectInfo, suspects []*suspect, sorted bool) []minio.ObjectInfo {
-	replaced, grown := map[string]minio.ObjectInfo{}, false
+func (c *correction) merge(page []store.Object, suspects []*suspect, sorted bool) []store.Object {
+	replaced, grown := map[string]store.Object{}, false
 	for _, s := range suspects {
 		if s.listed {
 			replaced[s.entry] = s.found
@@ -145,13 +145,13 @@ func (c *correction) merge(page []minio.ObjectInfo, suspects []*suspect, sorted 
 			page[i] = found
 		}
 	}
-	page = slices.DeleteFunc(page, func(o minio.ObjectInfo) bool { return o.Key == "" })
+	page = slices.DeleteFunc(page, func(o store.Object) bool { return o.Key == "" })
 	compare := compareByTree
 	if sorted {
 		compare = strings.Compare
 	}
 	if grown {
-		slices.SortFunc(page, func(a, b minio.ObjectInfo) int { return compare(a.Key, b.Key) })
+		slices.SortFunc(page, func(a, b store.Object) int { return compare(a.Key, b.Key) })
 	}
 	return page
 }

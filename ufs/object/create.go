@@ -7,8 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Create starts an object.
@@ -39,7 +38,7 @@ func (u *UFS) Create(ctx context.Context, name string, _ fs.FileMode) (ufs.Write
 }
 
 // replaced describes the object that a write will replace; nil if the name has not that version.
-func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*minio.ObjectInfo, error) {
+func (u *UFS) replaced(ctx context.Context, op, name string, v ufs.Version) (*store.Object, error) {
 	if v == "" {
 		return nil, nil
 	}

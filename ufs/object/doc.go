@@ -1,6 +1,8 @@
 // Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
 // their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
 //
+// All requests go through the interface of ufs/internal/store, one attempt for each call. ufs/internal/s3store implements it.
+//
 // # Keys and names
 //
 // An object's key is the mount's prefix and its name. A directory is a key that ends in a slash (a marker), or the common

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -28,7 +28,7 @@ func (u *UFS) ExistedAround(ctx context.Context, names []string, at time.Time) (
 	if ufs.Retryable(err) {
 		return nil, err
 	}
-	hasHistory := err == nil && versioning.Enabled() && !u.redates.Load() && !u.opt.Generations
+	hasHistory := err == nil && versioning.Enabled && !u.redates.Load() && !u.opt.Generations
 	from, to := u.clock.convert(at).Add(-clockError), u.clock.convert(at).Add(clockError)
 	return u.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) {
 		if hasHistory {
@@ -64,7 +64,7 @@ func (u *UFS) testEach(ctx context.Context, names []string, test func(context.Co
 // existedDuring reports whether a file existed at from, and was not deleted until to.
 func (u *UFS) existedDuring(ctx context.Context, name string, from, to time.Time) (bool, error) {
 	key, then, deleted := u.key(name), newPast(from), false
-	err := u.eachVersionOf(ctx, name, func(o minio.ObjectInfo) {
+	err := u.eachVersionOf(ctx, name, func(o store.Object) {
 		then.add(o)
 		deleted = deleted || o.IsDeleteMarker && o.LastModified.After(from) && !o.LastModified.After(to)
 	})

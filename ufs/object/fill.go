@@ -7,8 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // handle is what any process needs to know of an upload in parts. Its receipt is a [note].
@@ -150,8 +149,8 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 	case h.Name != name || h.Upload != n.Upload:
 		info, err = u.Landed(ctx, d, receipt)
 	default:
-		var o minio.ObjectInfo
-		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o minio.ObjectInfo) bool { return made(o, d, n) })
+		var o store.Object
+		o, err = u.completeOver(ctx, op, ufs.Object{Name: name, Version: d.Over}, n.Upload, n.parts(), n.Length, func(o store.Object) bool { return made(o, d, n) })
 		info = u.written(name, o, d)
 		if n.Uneven && errors.Is(err, errPartsRefused) {
 			u.equalParts.Store(true)
@@ -168,19 +167,19 @@ func (u *UFS) Complete(ctx context.Context, d ufs.Draft, upload, receipt string)
 }
 
 // completeOver makes an object of the parts of an upload, in place of a version.
-func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []minio.CompletePart, size int64, ours func(minio.ObjectInfo) bool) (o minio.ObjectInfo, err error) {
+func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id string, parts []store.Part, size int64, ours func(store.Object) bool) (o store.Object, err error) {
 	used, spoiled := false, false
 	o, err = u.apply(ctx, change{
 		op: op, name: to.Name, over: to.Version, request: completing,
-		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
-			made, err := u.store.CompleteMultipartUpload(ctx, u.opt.Bucket, u.key(to.Name), id, parts, minio.PutObjectOptions{ServerSideEncryption: u.ownKey()})
-			used = err == nil
+		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
+			made, err := u.store.Commit(ctx, u.uploadOf(to.Name, id), parts, cond)
+			made.Size, used = size, err == nil
 			if reason := uselessUpload(err); reason != nil {
 				err, spoiled = reason, true
 			}
-			return c.made(made.ETag, size), err
+			return made, err
 		},
-		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
+		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
 	})
 	if err == nil && !used || spoiled && ufs.Errno(err) == syscall.ENOENT { // another upload of the same write may have made the object
 		_ = u.forget(ctx, to.Name, id)
@@ -192,17 +191,17 @@ var errPartsRefused = errors.New("the store does not take the parts")
 
 // uselessUpload returns the reason of a refusal to complete after which only a new upload can succeed; nil for any other error.
 func uselessUpload(err error) *ufs.Reason {
-	switch code := minio.ToErrorResponse(err).Code; code {
-	case "ConditionalRequestConflict":
-		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store has given up the upload, since its key changed meanwhile (" + code + ")"}
-	case "InvalidPart", "InvalidPartOrder", "EntityTooSmall":
-		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store does not take the parts of the upload (" + code + ")", Cause: errPartsRefused}
+	switch refusal := store.Details(err); refusal.Kind {
+	case store.Overtaken:
+		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store has given up the upload, since its key changed meanwhile (" + refusal.Code + ")"}
+	case store.PartsRefused:
+		return &ufs.Reason{Errno: syscall.ENOENT, Text: "the store does not take the parts of the upload (" + refusal.Code + ")", Cause: errPartsRefused}
 	}
 	return nil
 }
 
 // made says whether an object is the file of a draft. The note's length is negative if it is not known.
-func made(o minio.ObjectInfo, d ufs.Draft, n note) bool {
+func made(o store.Object, d ufs.Draft, n note) bool {
 	return (hasToken(o, d.Token) || hasToken(o, n.Token)) && (n.Length < 0 || o.Size == n.Length)
 }
 
@@ -260,8 +259,8 @@ func (u *UFS) Adopt(ctx context.Context, staged string) (upload, receipt string,
 	if err != nil {
 		return "", "", 0, err
 	}
-	if o.UserMetadata[lengthKey] == "" {
-		return encode(handle{Staged: staged, Version: u.pinOf(o).version()}), encode(note{Token: o.UserMetadata[tokenKey], Length: o.Size}), o.Size, nil
+	if o.Metadata[lengthKey] == "" {
+		return encode(handle{Staged: staged, Version: u.pinOf(o).version()}), encode(note{Token: o.Metadata[tokenKey], Length: o.Size}), o.Size, nil
 	}
 	n, err := u.readNote(ctx, op, staged)
 	if err == nil && n == nil {

@@ -7,14 +7,11 @@ import (
 	"encoding/base64"
 	"hash"
 	"hash/crc32"
-	"io"
-	"net/http"
 	"os"
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 const (
@@ -91,23 +88,19 @@ func (f *partFiller) Finish(ctx context.Context) (string, error) {
 	defer f.Abort()
 	u, h := f.u, f.upload
 	n := note{Name: h.Name, Upload: h.Upload, Token: h.Token, Length: f.size, Numbers: []int{f.number}}
-	options := minio.PutObjectPartOptions{SSE: u.ownKey(), DisableContentSha256: true}
-	if sum := base64.StdEncoding.EncodeToString(f.sum.Sum(nil)); h.CRC {
-		options.CustomHeader, n.Sums = http.Header{}, []string{sum}
-		options.CustomHeader.Set(minio.ChecksumCRC32C.Key(), sum)
-	} else {
-		options.Md5Base64 = sum
-	}
-	var data io.ReaderAt = bytes.NewReader(f.memory)
+	payload := store.Payload{Data: bytes.NewReader(f.memory), Size: f.size}
 	if f.file != nil {
-		data = f.file
+		payload.Data = f.file
 	}
-	err := u.retry(ctx, func() error {
-		return u.once(ctx, "write", h.Name, func(ctx context.Context, _ *call) error {
-			done, err := u.store.PutObjectPart(ctx, u.opt.Bucket, u.key(h.Name), h.Upload, f.number, io.NewSectionReader(data, 0, f.size), f.size, options)
-			n.Parts = []string{done.ETag}
-			return err
-		})
+	if sum := base64.StdEncoding.EncodeToString(f.sum.Sum(nil)); h.CRC {
+		payload.CRC32C, n.Sums = sum, []string{sum}
+	} else {
+		payload.MD5 = sum
+	}
+	err := u.doLong(ctx, "write", h.Name, func(ctx context.Context) error {
+		part, err := u.store.PutPart(ctx, u.uploadOf(h.Name, h.Upload), f.number, payload)
+		n.Parts = []string{part.ETag}
+		return err
 	})
 	if err != nil {
 		return "", err

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -39,14 +39,14 @@ func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, c
 	switch {
 	case ufs.Retryable(err) || ctx.Err() != nil:
 		return "", err
-	case err == nil && versioning.Status == "":
+	case err == nil && !versioning.Configured:
 		return "the bucket has no versioning", u.findCurrent(ctx, dir, files, current)
 	case err != nil: // the keys may still be allowed to list versions
 		unversioned = "the store does not say whether the bucket has versioning: " + err.Error()
-	case !versioning.Enabled():
+	case !versioning.Enabled:
 		unversioned = "the bucket's versioning is suspended"
 	}
-	if err = u.findAmongVersions(ctx, dir, files, versioning.Enabled(), current); err == nil {
+	if err = u.findAmongVersions(ctx, dir, files, versioning.Enabled, current); err == nil {
 		err = u.tryReadByID(ctx, files)
 	}
 	if err == nil || ufs.Retryable(err) || ctx.Err() != nil {
@@ -55,13 +55,10 @@ func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, c
 	return "old versions cannot be listed or read: " + err.Error(), u.findCurrent(ctx, dir, files, current)
 }
 
-func (u *UFS) versioning(ctx context.Context, dir string) (state minio.BucketVersioningConfiguration, err error) {
-	err = u.do(ctx, "list", dir, func(ctx context.Context, c *call) (err error) {
-		state, err = u.store.GetBucketVersioning(ctx, u.opt.Bucket)
-		u.clock.set(c.header)
-		if strings.EqualFold(c.header.Get("Server"), "versitygw") {
-			u.redates.Store(true)
-		}
+func (u *UFS) versioning(ctx context.Context, dir string) (state store.Versioning, err error) {
+	err = u.do(ctx, "list", dir, func(ctx context.Context) (err error) {
+		state, err = u.store.Versioning(ctx)
+		u.noteServer(state.Server)
 		return err
 	})
 	return state, err
@@ -90,7 +87,7 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 	group.SetLimit(rangesAtOnce)
 	for from := 0; from < max(1, len(files)); from += size {
 		to := min(from+size, len(files))
-		list, last := minio.ListObjectsOptions{Prefix: u.folder(dir), Recursive: true, MaxKeys: mostKeys, WithVersions: true}, ""
+		list, last := store.Query{Prefix: u.folder(dir), Flat: true}, ""
 		if from > 0 {
 			list.StartAfter = u.key(files[from-1].Name)
 		}
@@ -99,23 +96,17 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 		}
 		group.Go(func() error {
 			m := u.newMatcher(files[from:to], nullLasts, current)
-			err := u.doLong(ctx, "list", dir, func(ctx context.Context, _ *call) error {
-				for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, list) {
-					if o.Err != nil {
-						return o.Err
-					}
-					if o.IsDeleteMarker { // some stores list those first
-						continue
-					}
-					if last != "" && o.Key > last {
-						break
-					}
-					m.add(o)
+			for o, err := range u.versions(ctx, "list", dir, list) {
+				if err != nil {
+					return err
 				}
-				return ctx.Err()
-			})
-			if err != nil {
-				return err
+				if o.IsDeleteMarker { // some stores list those first
+					continue
+				}
+				if last != "" && o.Key > last {
+					break
+				}
+				m.add(o)
 			}
 			return m.findMoved(ctx)
 		})
@@ -145,7 +136,7 @@ func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
 	case err == nil:
 		defer r.Close()
 		_, err = io.Copy(io.Discard, r)
-	case strings.Contains(err.Error(), isArchived): // so the id was understood
+	case strings.Contains(err.Error(), store.Archived): // so the id was understood
 		return nil
 	}
 	return u.explainVersionDenied(o.Name, err)
@@ -154,7 +145,7 @@ func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
 // explainVersionDenied names the right that a read by id needs, if the store has denied it. Usual read-only policies lack that right.
 func (u *UFS) explainVersionDenied(name string, err error) error {
 	reason, ok := errors.AsType[*ufs.Reason](err)
-	if !ok || reason.Errno != syscall.EACCES || reason.Source || reason.Text == isArchived {
+	if !ok || reason.Errno != syscall.EACCES || reason.Source || reason.Text == store.Archived {
 		return err
 	}
 	return u.failed("open", name, syscall.EACCES, reason.Text+"; reading a version needs the right s3:GetObjectVersion")
@@ -177,7 +168,7 @@ func (u *UFS) newMatcher(files []ufs.Sought, nullLasts bool, current func(ufs.In
 }
 
 // add takes one version of an object. Of several with a file's bytes, the one with its id counts, or else the current one.
-func (m *matcher) add(o minio.ObjectInfo) {
+func (m *matcher) add(o store.Object) {
 	name, inside := strings.CutPrefix(o.Key, m.u.prefix)
 	if m.current != nil && inside && o.IsLatest && listable(name) {
 		info := m.u.info(name, o)

@@ -5,8 +5,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Hadoop's older clients and Amazon's EMR mark a directory "d" by an empty object "d_$folder$" beside it. Such a folder marker is shown
@@ -15,7 +14,7 @@ import (
 const folderSuffix = "_$folder$"
 
 // folderOf is the key of the directory that an object marks, without a slash; ok says whether it is a folder marker.
-func folderOf(o minio.ObjectInfo) (key string, ok bool) {
+func folderOf(o store.Object) (key string, ok bool) {
 	key, ok = strings.CutSuffix(o.Key, folderSuffix)
 	return key, ok && o.Size == 0 && ufs.ValidElement(ufs.Base(key))
 }
@@ -24,14 +23,14 @@ func folderOf(o minio.ObjectInfo) (key string, ok bool) {
 func (u *UFS) folderKey(name string) string { return u.key(name) + folderSuffix }
 
 // folderMarker looks for the folder marker of a directory. It has no Key if there is none.
-func (u *UFS) folderMarker(ctx context.Context, op, name string) (minio.ObjectInfo, error) {
+func (u *UFS) folderMarker(ctx context.Context, op, name string) (store.Object, error) {
 	keys, _, _, err := u.page(ctx, op, name, query{prefix: u.folderKey(name), most: 16})
 	for _, o := range keys {
 		if key, ok := folderOf(o); ok && key == u.key(name) {
 			return o, nil
 		}
 	}
-	return minio.ObjectInfo{}, err
+	return store.Object{}, err
 }
 
 // removeFolderMarker removes the folder marker of a directory, if it has one.
@@ -40,5 +39,5 @@ func (u *UFS) removeFolderMarker(ctx context.Context, op, name string) error {
 	if o.Key == "" {
 		return err
 	}
-	return u.removeKeys(ctx, op, []minio.ObjectInfo{o})
+	return u.removeKeys(ctx, op, []store.Object{o})
 }

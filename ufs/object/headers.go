@@ -2,18 +2,13 @@ package object
 
 import (
 	"context"
-	"encoding/xml"
-	"errors"
-	"io"
 	"net/http"
 	"strings"
 	"syscall"
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
-
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/tags"
+	"goosefs/ufs/internal/store"
 )
 
 var _ ufs.HeaderKeeper = (*UFS)(nil)
@@ -21,25 +16,36 @@ var _ ufs.HeaderKeeper = (*UFS)(nil)
 // keptKey is in the metadata of a marker that only keeps a directory from going with its last key.
 const keptKey = "Goosefs-Kept"
 
+// metaPrefix begins the names of metadata in [ufs.Headers].
+const metaPrefix = "x-amz-meta-"
+
+// contentFields returns the fields of c by their names in [ufs.Headers].
+func contentFields(c *store.Content) map[string]*string {
+	return map[string]*string{
+		"content-type": &c.Type, "content-encoding": &c.Encoding, "content-language": &c.Language,
+		"content-disposition": &c.Disposition, "cache-control": &c.CacheControl, "expires": &c.Expires,
+	}
+}
+
 // isOwnKey reports whether a key of metadata is goosefs's. Clients neither see nor set those.
 func isOwnKey(key string) bool { return strings.HasPrefix(strings.ToLower(key), "goosefs-") }
 
 // withHeaders describes an object as a client has put it. The token is left out if the client's metadata takes its room.
-func withHeaders(options minio.PutObjectOptions, h ufs.Headers) minio.PutObjectOptions {
-	f := h.Fields
-	options.ContentType, options.ContentEncoding, options.ContentLanguage = f["content-type"], f["content-encoding"], f["content-language"]
-	options.ContentDisposition, options.CacheControl, options.WebsiteRedirectLocation = f["content-disposition"], f["cache-control"], ""
-	options.Expires, _ = http.ParseTime(f["expires"]) // what is no time is left out
-	options.UserTags = h.Tags
-	size := sizeOf(options.UserMetadata)
-	for name, value := range f {
-		key, is := strings.CutPrefix(name, strings.ToLower(metaPrefix))
-		if _, taken := options.UserMetadata[http.CanonicalHeaderKey(key)]; is && !taken && !isOwnKey(key) {
-			options.UserMetadata[metaPrefix+key], size = value, size+len(key)+len(value)
+func withHeaders(options store.Properties, h ufs.Headers) store.Properties {
+	options.Content, options.Tags = store.Content{}, h.Tags
+	for name, field := range contentFields(&options.Content) {
+		*field = h.Fields[name]
+	}
+	size := sizeOf(options.Metadata)
+	for name, value := range h.Fields {
+		key, is := strings.CutPrefix(name, metaPrefix)
+		key = http.CanonicalHeaderKey(key)
+		if _, taken := options.Metadata[key]; is && !taken && !isOwnKey(key) {
+			options.Metadata[key], size = value, size+len(key)+len(value)
 		}
 	}
 	if size > mostMetadata {
-		delete(options.UserMetadata, tokenKey)
+		delete(options.Metadata, tokenKey)
 	}
 	return options
 }
@@ -51,17 +57,17 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 		return h, err
 	}
 	h.Fields = map[string]string{}
-	for _, name := range []string{"content-type", "content-encoding", "content-language", "content-disposition", "cache-control", "expires"} {
-		if value := o.Headers.Get(name); value != "" {
-			h.Fields[name] = value
+	for name, field := range contentFields(&o.Content) {
+		if *field != "" {
+			h.Fields[name] = *field
 		}
 	}
-	for key, value := range o.UserMetadata {
+	for key, value := range o.Metadata {
 		if !isOwnKey(key) {
 			h.Fields[strings.ToLower(metaPrefix+key)] = value
 		}
 	}
-	if o.UserTagCount == 0 {
+	if !o.Tagged {
 		return h, nil
 	}
 	if h.Tags, err = u.Tags(ctx, file.Name); ufs.Refused(err) {
@@ -71,7 +77,7 @@ func (u *UFS) Headers(ctx context.Context, file ufs.Object) (h ufs.Headers, err 
 }
 
 // headOf is head of one version.
-func (u *UFS) headOf(ctx context.Context, op string, file ufs.Object) (o minio.ObjectInfo, err error) {
+func (u *UFS) headOf(ctx context.Context, op string, file ufs.Object) (o store.Object, err error) {
 	if file.Name, err = u.enter(ctx, op, file.Name); err != nil {
 		return o, err
 	}
@@ -87,23 +93,15 @@ func (u *UFS) Tags(ctx context.Context, name string) (found map[string]string, e
 	if name, err = u.enter(ctx, op, name); err != nil {
 		return nil, err
 	}
-	err = u.do(ctx, op, name, func(ctx context.Context, c *call) error {
-		set, err := u.store.GetObjectTagging(ctx, u.opt.Bucket, u.key(name), minio.GetObjectTaggingOptions{})
-		switch {
-		case err == nil:
-			found = set.ToMap()
-		case minio.ToErrorResponse(err).Code == "NoSuchTagSet":
-			return nil
-		case c.status == http.StatusOK && isOtherThanXML(err): // it has ignored the query, and sent the object
-			return &ufs.Reason{Errno: syscall.EOPNOTSUPP, Text: "the store has no tags"}
-		}
+	tagger, ok := u.store.(store.Tagger)
+	if !ok {
+		return nil, u.failed(op, name, syscall.EOPNOTSUPP, "the store has no tags")
+	}
+	err = u.do(ctx, op, name, func(ctx context.Context) (err error) {
+		found, err = tagger.Tags(ctx, u.key(name))
 		return err
 	})
 	return found, err
-}
-
-func isOtherThanXML(err error) bool {
-	return err == io.EOF || errors.As(err, new(*xml.SyntaxError)) || errors.As(err, new(xml.UnmarshalError))
 }
 
 // SetTags implements [ufs.HeaderKeeper]. A store that does not know the request could take it for that of the object itself, so it must
@@ -113,8 +111,11 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	if file.Name, err = u.enterTarget(ctx, op, file.Name); err != nil {
 		return err
 	}
-	set, err := tags.NewTags(wanted, true)
-	if err != nil {
+	tagger, ok := u.store.(store.Tagger)
+	if !ok {
+		return u.failed(op, file.Name, syscall.EOPNOTSUPP, "the store has no tags")
+	}
+	if err := tagger.CheckTags(wanted); err != nil {
 		return u.failed(op, file.Name, syscall.EINVAL, err.Error())
 	}
 	if _, err := u.headOf(ctx, op, file); err != nil {
@@ -123,11 +124,8 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	if _, err := u.Tags(ctx, file.Name); err != nil {
 		return err
 	}
-	return u.do(ctx, op, file.Name, func(ctx context.Context, _ *call) error {
-		if len(wanted) == 0 {
-			return u.store.RemoveObjectTagging(ctx, u.opt.Bucket, u.key(file.Name), minio.RemoveObjectTaggingOptions{})
-		}
-		return u.store.PutObjectTagging(ctx, u.opt.Bucket, u.key(file.Name), set, minio.PutObjectTaggingOptions{})
+	return u.do(ctx, op, file.Name, func(ctx context.Context) error {
+		return tagger.SetTags(ctx, u.key(file.Name), wanted)
 	})
 }
 
@@ -149,9 +147,9 @@ func (u *UFS) MarkerOf(ctx context.Context, dir string) (ufs.MarkerKind, error) 
 		o, err = u.folderMarker(ctx, op, dir)
 	}
 	switch {
-	case err != nil || o.Key == "" || o.UserMetadata[keptKey] != "":
+	case err != nil || o.Key == "" || o.Metadata[keptKey] != "":
 		return ufs.NoMarker, err
-	case s3fs.Decode(o.UserMetadata) != nil:
+	case s3fs.Decode(o.Metadata) != nil:
 		return ufs.AttributeMarker, nil
 	}
 	return ufs.PlainMarker, nil
@@ -165,7 +163,7 @@ func (u *UFS) Unmark(ctx context.Context, dir string) error {
 		return err
 	}
 	o, _, err := u.readMarker(ctx, dir)
-	if err != nil || o.Key == "" || s3fs.Decode(o.UserMetadata) != nil {
+	if err != nil || o.Key == "" || s3fs.Decode(o.Metadata) != nil {
 		return err
 	}
 	return u.remove(ctx, op, dir+"/")

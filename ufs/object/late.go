@@ -7,8 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Some stores answer a HEAD with the present state of a key, but list it as it was a while ago. A mount of such a store notes each
@@ -121,7 +120,7 @@ func (u *UFS) noteOutcome(intended recentKey, err error) {
 }
 
 // noteVacated records that a directory loses keys, and so may vanish, with the directories in it that lead to these keys.
-func (u *UFS) noteVacated(dir string, keys ...minio.ObjectInfo) {
+func (u *UFS) noteVacated(dir string, keys ...store.Object) {
 	top := u.folder(dir)
 	seen := map[string]bool{top: true}
 	for _, o := range keys {
@@ -139,17 +138,17 @@ func (u *UFS) noteVacated(dir string, keys ...minio.ObjectInfo) {
 
 // observe looks a key up by a HEAD, and notes what it finds. It describes the object as a listing would; the Key is empty if there
 // is none.
-func (u *UFS) observe(ctx context.Context, op, key string) (minio.ObjectInfo, error) {
+func (u *UFS) observe(ctx context.Context, op, key string) (store.Object, error) {
 	before := u.recent.revision()
 	o, err := u.head(ctx, op, strings.TrimPrefix(key, u.prefix))
 	found := recentKey{key: key, presence: present, etag: o.ETag}
 	switch {
 	case err == nil:
-		o.Key, o.StorageClass = key, storageClass(o)
+		o.Key = key
 	case ufs.Errno(err) == syscall.ENOENT:
-		o, found = minio.ObjectInfo{}, recentKey{key: key, presence: absent}
+		o, found = store.Object{}, recentKey{key: key, presence: absent}
 	default:
-		return minio.ObjectInfo{}, err
+		return store.Object{}, err
 	}
 	u.noteKey(found, func(old recentKey) bool { return old.last <= before }) // else a request has changed it meanwhile
 	return o, nil

@@ -5,8 +5,7 @@ import (
 	"strings"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // removeLeftover removes a directory that the store still lists although it has no key. SeaweedFS keeps such a one for a while, unless its
@@ -49,5 +48,5 @@ func (u *UFS) removeEmptyPrefixes(ctx context.Context, op, name string) error {
 			return err
 		}
 	}
-	return u.removeKeys(ctx, op, []minio.ObjectInfo{{Key: u.folder(name)}})
+	return u.removeKeys(ctx, op, []store.Object{{Key: u.folder(name)}})
 }

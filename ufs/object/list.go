@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Stat describes an object or a directory by listing what begins with its name: that tells both apart, and the same as
@@ -47,11 +46,11 @@ func (u *UFS) findWithMarks(ctx context.Context, op, name string) (ufs.Info, boo
 	if err != nil && !ufs.Refused(err) { // a policy may allow only longer prefixes
 		return ufs.Info{}, false, err
 	}
-	passed := slices.ContainsFunc(keys, func(o minio.ObjectInfo) bool { return o.Key > key && !strings.HasPrefix(o.Key, key) })
+	passed := slices.ContainsFunc(keys, func(o store.Object) bool { return o.Key > key && !strings.HasPrefix(o.Key, key) })
 	if err != nil || more && (!passed || u.keeps(byKey) == 0) {
 		return u.find(ctx, op, name)
 	}
-	return u.findAmong(ctx, op, name, slices.DeleteFunc(keys, func(o minio.ObjectInfo) bool { return !strings.HasPrefix(o.Key, key) }), false)
+	return u.findAmong(ctx, op, name, slices.DeleteFunc(keys, func(o store.Object) bool { return !strings.HasPrefix(o.Key, key) }), false)
 }
 
 // find is Stat for a clean name that may be free.
@@ -64,7 +63,7 @@ func (u *UFS) find(ctx context.Context, op, name string) (info ufs.Info, ok bool
 }
 
 // findAmong is find with the first entries that begin with the name. more says that there are others.
-func (u *UFS) findAmong(ctx context.Context, op, name string, keys []minio.ObjectInfo, more bool) (info ufs.Info, ok bool, err error) {
+func (u *UFS) findAmong(ctx context.Context, op, name string, keys []store.Object, more bool) (info ufs.Info, ok bool, err error) {
 	key, dir := u.key(name), ufs.Info{Name: ufs.Base(name), Dir: true}
 	u.broken.Or(uint32(new(sequence).add(keys)))
 	passed, marked := false, false // the place of the directory; a folder marker
@@ -182,7 +181,7 @@ type collation struct {
 }
 
 // add takes the next key. It is false when nobody wants more.
-func (c *collation) add(o minio.ObjectInfo) bool {
+func (c *collation) add(o store.Object) bool {
 	rel := o.Key[len(c.prefix):]
 	if rel == "" {
 		return true // the marker of the directory itself

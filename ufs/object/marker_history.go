@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // markerHistory makes up for MinIO, which keeps no versions of keys that end in a slash: the past would lack empty directories, and the
@@ -43,14 +42,14 @@ func (u *UFS) needsTombstones(ctx context.Context) bool {
 	defer h.mu.Unlock()
 	if time.Since(h.asked) > time.Minute {
 		if state, err := u.versioning(ctx, ""); err == nil || ufs.Refused(err) {
-			h.versioned, h.asked = state.Enabled(), time.Now()
+			h.versioned, h.asked = state.Enabled, time.Now()
 		}
 	}
 	return h.versioned
 }
 
 // leaveTombstones is called before keys are removed. A failure does not hold up the removal.
-func (u *UFS) leaveTombstones(ctx context.Context, keys ...minio.ObjectInfo) {
+func (u *UFS) leaveTombstones(ctx context.Context, keys ...store.Object) {
 	var markers []string
 	for _, o := range keys {
 		if strings.HasSuffix(o.Key, "/") && !isMark(o.Key) {
@@ -74,12 +73,12 @@ func (u *UFS) leaveTombstone(ctx context.Context, marker string) error {
 		return err
 	}
 	name, options := fmt.Sprintf("%s%x.staged", tombstonePrefix, sha256.Sum256([]byte(marker))), u.put("")
-	for key, value := range o.UserMetadata {
-		options.UserMetadata[metaPrefix+key] = value
+	for key, value := range o.Metadata {
+		options.Metadata[key] = value
 	}
-	options.UserMetadata[markerKeyKey], options.UserMetadata[markerTimeKey] = url.QueryEscape(marker), strconv.FormatInt(o.LastModified.Unix(), 10)
-	err = u.do(ctx, op, name, func(ctx context.Context, _ *call) error {
-		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), strings.NewReader(""), 0, "", "", options)
+	options.Metadata[markerKeyKey], options.Metadata[markerTimeKey] = url.QueryEscape(marker), strconv.FormatInt(o.LastModified.Unix(), 10)
+	err = u.do(ctx, op, name, func(ctx context.Context) error {
+		_, err := u.store.Put(ctx, u.key(name), withMD5(nil), options, store.Condition{})
 		return err
 	})
 	if err != nil {
@@ -110,9 +109,9 @@ func (u *UFS) addTombstones(ctx context.Context, dir string, then past) error {
 		if err != nil && !unreadable(err) {
 			return err
 		}
-		marker, _ := url.QueryUnescape(o.UserMetadata[markerKeyKey])
+		marker, _ := url.QueryUnescape(o.Metadata[markerKeyKey])
 		key := strings.TrimSuffix(tombstone.key, ufs.Base(tombstone.key)) + marker
-		written, err := strconv.ParseInt(o.UserMetadata[markerTimeKey], 10, 64)
+		written, err := strconv.ParseInt(o.Metadata[markerTimeKey], 10, 64)
 		if err != nil || !strings.HasPrefix(key, prefix) || !strings.HasSuffix(key, "/") {
 			return nil
 		}

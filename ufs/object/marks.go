@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Attributes are metadata of objects, which no listing shows. So they are read only where a listing says that there may be some:
@@ -171,7 +171,7 @@ func (s *markScan) enter(folder string) {
 }
 
 // add notes a key of the directory that was entered last.
-func (s *markScan) add(o minio.ObjectInfo) {
+func (s *markScan) add(o store.Object) {
 	if len(s.open) == 0 {
 		return
 	}

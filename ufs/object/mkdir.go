@@ -1,12 +1,12 @@
 package object
 
 import (
-	"bytes"
 	"context"
 	"io/fs"
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 )
 
 // Mkdir puts the marker of a directory.
@@ -41,18 +41,18 @@ func (u *UFS) putMarker(ctx context.Context, name string, metadata map[string]st
 	}
 	options := u.put("")
 	for key, value := range metadata {
-		options.UserMetadata[metaPrefix+key], options.ContentType = value, directoryType
+		options.Metadata[key], options.Content.Type = value, directoryType
 	}
 	u.writes.wait(ctx, name+"/")
 	tries := 0
-	err = u.do(ctx, "mkdir", name, func(ctx context.Context, c *call) error {
+	err = u.do(ctx, "mkdir", name, func(ctx context.Context) error {
 		tries++
-		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name)+"/", bytes.NewReader(nil), 0, contentMD5(nil), "", options)
-		made = c.made("", 0).LastModified.Truncate(time.Second)
+		o, err := u.store.Put(ctx, u.key(name)+"/", withMD5(nil), options, store.Condition{})
+		made = o.LastModified.Truncate(time.Second)
 		return err
 	})
 	if tries > 1 && ufs.Refused(err) { // an earlier try may have made it
-		if o, failed := u.head(ctx, "mkdir", name+"/"); failed == nil && sameAttributes(o.UserMetadata, metadata) {
+		if o, failed := u.head(ctx, "mkdir", name+"/"); failed == nil && sameAttributes(o.Metadata, metadata) {
 			made, err = o.LastModified, nil
 		}
 	}

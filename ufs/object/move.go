@@ -7,8 +7,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // mostTested is the length of the longest object that is copied twice to test a condition.
@@ -38,10 +37,10 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 	if err == nil && !u.is(source, from.Version) {
 		err = u.failed(op, from.Name, syscall.ESTALE, "the object changed")
 	}
-	var o minio.ObjectInfo
-	described := u.KeepsAttributes() && s3fs.Decode(source.UserMetadata) != nil
+	var o store.Object
+	described := u.KeepsAttributes() && s3fs.Decode(source.Metadata) != nil
 	if err == nil && described {
-		err = u.markParent(ctx, to.Name, u.clock.now(), s3fs.IsLink(source.UserMetadata))
+		err = u.markParent(ctx, to.Name, u.clock.now(), s3fs.IsLink(source.Metadata))
 	}
 	if err == nil {
 		o, err = u.copyOver(ctx, op, from.Name, to, source)
@@ -64,22 +63,22 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 }
 
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
-func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source minio.ObjectInfo) (o minio.ObjectInfo, err error) {
+func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (o store.Object, err error) {
 	inPlace := from == to.Name // which changes the attributes
 	inParts := inPlace && u.copyRenewsTime.lacked.Load()
-	ours := func(o minio.ObjectInfo) bool {
+	ours := func(o store.Object) bool {
 		if inParts && o.ETag == source.ETag && !o.LastModified.After(source.LastModified) {
 			return false
 		}
-		link := s3fs.IsLink(source.UserMetadata)
-		return u.twins(source, o) && s3fs.IsLink(o.UserMetadata) == link && (!inPlace || sameAttributes(source.UserMetadata, o.UserMetadata))
+		link := s3fs.IsLink(source.Metadata)
+		return u.twins(source, o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata))
 	}
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,
-		send: func(ctx context.Context, c *call, _ *minio.ObjectInfo) (minio.ObjectInfo, error) {
-			return u.copyWhole(ctx, c, from, to.Name, source)
+		send: func(ctx context.Context, cond store.Condition, _ *store.Object) (store.Object, error) {
+			return u.copyWhole(ctx, from, "", to.Name, source, cond)
 		},
-		ours: func(_ context.Context, o minio.ObjectInfo) (bool, error) { return ours(o), nil },
+		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
 		possible: func(ctx context.Context) error {
 			now, err := u.head(ctx, op, from)
 			if err == nil && now.ETag != source.ETag {
@@ -95,7 +94,7 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 			return a.made, err
 		}
 	}
-	complete := func(id string, parts []minio.CompletePart) (err error) {
+	complete := func(id string, parts []store.Part) (err error) {
 		if o, err = u.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
 			err = u.unsettled(ch) // the upload is gone, not the source
 		}
@@ -115,7 +114,7 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 }
 
 // twins says whether two objects have the same bytes, as far as what is known of them proves it.
-func (u *UFS) twins(a, b minio.ObjectInfo) bool {
+func (u *UFS) twins(a, b store.Object) bool {
 	if a.ETag == "" && b.ETag == "" { // a length and a time prove nothing of two objects
 		return a.Size == b.Size && (was(a, u.pinOf(b).version()) || was(b, u.pinOf(a).version()))
 	}

@@ -11,15 +11,15 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
 // pair is a key of a directory that is moved, and what is under the same key in the other one.
 type pair struct {
 	rest           string // the key below the directories
-	source, target minio.ObjectInfo
+	source, target store.Object
 	taken          bool // there is a target
 }
 
@@ -116,7 +116,7 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	}
 	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
 	count, err := u.eachPair(ctx, op, from, to, targetSide, check, func(int) error { return step.Report(0) })
-	var marker minio.ObjectInfo
+	var marker store.Object
 	if err == nil && count == 0 {
 		marker, err = u.folderMarker(ctx, op, from)
 	}
@@ -172,9 +172,9 @@ func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error 
 		}
 	case archived(p.source) || tiered(p.source):
 		o, err := u.head(ctx, op, from+"/"+p.rest)
-		o.StorageClass = cmp.Or(storageClass(o), p.source.StorageClass)
+		o.StorageClass = cmp.Or(o.StorageClass, p.source.StorageClass)
 		if err == nil && (archived(o) || tiered(o)) && needsRestore(o) {
-			return u.failed(op, from+"/"+p.rest, syscall.EACCES, "the object is archived: restore it first")
+			return u.failed(op, from+"/"+p.rest, syscall.EACCES, store.Archived)
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
@@ -222,7 +222,7 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 	}
 	defer u.markings.forget(func(folder string) bool { return strings.HasPrefix(folder, u.folder(from)) })
 	var mu sync.Mutex
-	var proved []minio.ObjectInfo
+	var proved []store.Object
 	shared, leave := u.removing.enter(ufs.Parent(from))
 	defer leave()
 	keepParent := sync.OnceValue(func() error {
@@ -258,13 +258,13 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 		proved = proved[:0]
 		return step.Report(done)
 	})
-	var marker minio.ObjectInfo
+	var marker store.Object
 	if err == nil {
 		marker, err = u.folderMarker(ctx, op, from)
 	}
 	if marker.Key != "" {
 		if err = keepParent(); err == nil {
-			err = u.removeKeys(ctx, op, []minio.ObjectInfo{marker})
+			err = u.removeKeys(ctx, op, []store.Object{marker})
 		}
 	}
 	if err != nil || count == 0 {

@@ -11,9 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/encrypt"
+	"goosefs/ufs/internal/store"
 )
 
 // Open reads n bytes from off of version v. An answer that breaks off is taken up where it broke, by a range pinned to
@@ -98,15 +96,15 @@ type reader struct {
 
 // open asks for what is left.
 func (r *reader) open() error {
-	return r.u.retry(r.ctx, func() error {
-		return r.u.once(r.ctx, "open", r.name, func(ctx context.Context, c *call) error {
-			c.hurried = r.resumes < maxSlow
-			part, err := r.u.transfer(ctx, c, r.name, r.pin, r.off, r.left)
-			if err == nil {
-				r.part = part
-			}
-			return err
-		})
+	return r.u.doLong(r.ctx, "open", r.name, func(ctx context.Context) error {
+		if r.resumes < maxSlow {
+			ctx = hurried(ctx)
+		}
+		part, err := r.u.transfer(ctx, r.name, r.pin, r.off, r.left)
+		if err == nil {
+			r.part = part
+		}
+		return err
 	})
 }
 
@@ -149,37 +147,26 @@ func (r *reader) Close() error {
 }
 
 // transfer makes one attempt to read [off, off+n) of a pinned version, n > 0.
-func (u *UFS) transfer(ctx context.Context, c *call, name string, want pin, off, n int64) (*ufs.Exact, error) {
-	get := minio.GetObjectOptions{VersionID: want.id, ServerSideEncryption: u.ownKey()}
-	if want.etag != "" {
-		if err := get.SetMatchETag(want.etag); err != nil {
-			return nil, err
-		}
+func (u *UFS) transfer(ctx context.Context, name string, want pin, off, n int64) (*ufs.Exact, error) {
+	var part store.Range
+	if off != 0 || n != want.size {
+		part = store.Range{Offset: off, Length: n}
 	}
-	whole := off == 0 && n == want.size
-	if !whole {
-		get.Set("Range", fmt.Sprintf("bytes=%d-%d", off, off+n-1))
-	}
-	body, _, header, err := u.store.GetObject(ctx, u.opt.Bucket, u.key(name), get)
+	body, err := u.store.Get(ctx, store.Ref{Key: u.key(name), VersionID: want.id, ETag: want.etag}, part)
 	if err != nil {
 		return nil, err
 	}
-	if reason := judge(c.status, header, want, off, n); reason != nil {
+	if reason := judge(body, want, off, n); reason != nil {
 		body.Close()
 		return nil, &fs.PathError{Op: "open", Path: u.path(name), Err: reason}
 	}
-	return &ufs.Exact{Op: "read", Path: u.path(name), Body: &reading{body, u, ctx, name}, Length: n, Whole: true}, nil
+	return &ufs.Exact{Op: "read", Path: u.path(name), Body: &reading{body.ReadCloser, u, ctx, name}, Length: n, Whole: true}, nil
 }
 
 // judge decides from the head of an answer whether its body is [off, off+n) of the pinned version; nil if it is.
-func judge(status int, h http.Header, want pin, off, n int64) *ufs.Reason {
-	if saysUnpacked(h) || isWeak(h) && h.Get("Content-Encoding") == "" && status == http.StatusOK && h.Get("Content-Length") == "" {
-		return &ufs.Reason{Errno: syscall.EIO, Text: "the store unpacks the object, and does not send its stored bytes: remove its Content-Encoding"}
-	}
-	if isWeak(h) && h.Get("Content-Encoding") != "" {
-		return &ufs.Reason{Errno: syscall.EIO, Text: "something between here and the store compressed the answer", Temporary: true}
-	}
-	if text, missing := want.differs(h); missing {
+func judge(body store.Body, want pin, off, n int64) *ufs.Reason {
+	status, h := body.Status, body.Header
+	if text, missing := want.differs(h, body.Object.VersionID); missing {
 		return &ufs.Reason{Errno: syscall.EIO, Text: text}
 	} else if text != "" {
 		return &ufs.Reason{Errno: syscall.ESTALE, Text: text}
@@ -218,15 +205,7 @@ type reading struct {
 func (r *reading) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	if err != nil && err != io.EOF && !errors.Is(err, io.ErrUnexpectedEOF) {
-		err = r.u.explain(r.ctx, "read", r.name, &call{}, err)
+		err = r.u.explain(r.ctx, "read", r.name, err)
 	}
 	return n, err
-}
-
-// ownKey is the customer's own key of encryption, which goes with every read; nil if the store keeps the key.
-func (u *UFS) ownKey() encrypt.ServerSide {
-	if u.opt.Encryption != nil && u.opt.Encryption.Type() == encrypt.SSEC {
-		return u.opt.Encryption
-	}
-	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // orders is a set of orders in which keys may come. Amazon and COS list by key, SeaweedFS by tree, rclone by neither.
@@ -39,7 +39,7 @@ type sequence struct {
 
 // add takes the next page, and returns the orders that it breaks. Objects and common prefixes come as two lists, each with its own order.
 // A key may come twice in a row.
-func (s *sequence) add(page []minio.ObjectInfo) (broken orders) {
+func (s *sequence) add(page []store.Object) (broken orders) {
 	for i, compare := range []func(a, b string) int{strings.Compare, compareByTree} {
 		object, common := s.last[i], s.last[i]
 		for _, o := range page {

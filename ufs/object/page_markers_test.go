@@ -2,6 +2,7 @@ package object
 
 import (
 	"fmt"
+	"html"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -10,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // pagedStore lists its entries, three to a page, as objects, versions or uploads. It records the uploads that are aborted.
@@ -81,13 +82,13 @@ func listPaged(t *testing.T, kind string, marker func(position) position, stuck 
 	u := mountStandIn(t, s, Profiles()[0].Name, func(o *Options) { o.ListV1, o.CleanAge = kind == "V1", time.Hour })
 	switch kind {
 	case "versions":
-		err = u.eachVersion(t.Context(), "", "", func(o minio.ObjectInfo) { got = append(got, position{o.Key, o.VersionID}) })
+		err = u.eachVersion(t.Context(), "", "", func(o store.Object) { got = append(got, position{o.Key, o.VersionID}) })
 	case "uploads":
 		_, err = u.Sweep(t.Context(), 0)
 		got = s.aborted
 	default:
 		for q, more := (query{flat: true}), true; more; {
-			var page []minio.ObjectInfo
+			var page []store.Object
 			page, q, more, err = u.page(t.Context(), "list", "", q)
 			for _, o := range page {
 				got = append(got, position{key: o.Key})
@@ -131,19 +132,6 @@ func TestListingWithoutProgressFails(t *testing.T) {
 	}
 }
 
-func TestAmbiguousMarkers(t *testing.T) {
-	for _, c := range []struct {
-		marker, want string
-		listed       []string
-	}{
-		{"a+b", "a+b", []string{"a b", "a+b"}},
-		{"a%3A", "a:", []string{"a%3A", "a:"}},
-		{"a%3A2", "a%3A2", []string{"a%3A1"}},
-		{"dG9rZW4%3D", "dG9rZW4=", []string{"a"}},
-		{"a%3A", "a:", nil},
-	} {
-		if got := decodeMarker(c.marker, true, c.listed); got != c.want {
-			t.Errorf("%q after %q is %q, want %q", c.marker, c.listed, got, c.want)
-		}
-	}
+func xmlElement(name, text string) []byte {
+	return fmt.Appendf(nil, "<%s>%s</%[1]s>", name, html.EscapeString(text))
 }

@@ -11,8 +11,8 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -41,7 +41,7 @@ type pastKey struct {
 
 func (k pastKey) exists() bool { return k.key != "" && !k.deleted }
 
-func (p past) add(o minio.ObjectInfo) {
+func (p past) add(o store.Object) {
 	k := p.keys[o.Key]
 	later := o.LastModified.After(p.at)
 	if later && !o.IsDeleteMarker && (isTombstone(o.Key) || strings.HasSuffix(o.Key, "/") && o.VersionID == nullID) {
@@ -57,32 +57,30 @@ func (p past) add(o minio.ObjectInfo) {
 	p.keys[o.Key] = k
 }
 
-// eachVersion lists the versions and delete markers with a prefix. After a failure it may begin again.
-func (u *UFS) eachVersion(ctx context.Context, name, prefix string, do func(minio.ObjectInfo)) error {
+// eachVersion lists the versions and delete markers with a prefix.
+func (u *UFS) eachVersion(ctx context.Context, name, prefix string, do func(store.Object)) error {
 	return u.listVersions(ctx, name, prefix, true, do)
 }
 
 // eachVersionOf is eachVersion for the key of one file.
-func (u *UFS) eachVersionOf(ctx context.Context, name string, do func(minio.ObjectInfo)) error {
-	return u.listVersions(ctx, name, u.key(name), false, func(o minio.ObjectInfo) {
+func (u *UFS) eachVersionOf(ctx context.Context, name string, do func(store.Object)) error {
+	return u.listVersions(ctx, name, u.key(name), false, func(o store.Object) {
 		if o.Key == u.key(name) {
 			do(o)
 		}
 	})
 }
 
-func (u *UFS) listVersions(ctx context.Context, name, prefix string, recursive bool, do func(minio.ObjectInfo)) error {
-	return u.doLong(ctx, "list", name, func(ctx context.Context, _ *call) error {
-		for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: recursive, MaxKeys: mostKeys, WithVersions: true}) {
-			if o.Err != nil {
-				return o.Err
-			}
-			if strings.HasPrefix(o.Key, prefix) {
-				do(o)
-			}
+func (u *UFS) listVersions(ctx context.Context, name, prefix string, recursive bool, do func(store.Object)) error {
+	for o, err := range u.versions(ctx, "list", name, store.Query{Prefix: prefix, Flat: recursive}) {
+		if err != nil {
+			return err
 		}
-		return ctx.Err()
-	})
+		if strings.HasPrefix(o.Key, prefix) {
+			do(o)
+		}
+	}
+	return nil
 }
 
 // versionWithID names a version by its id, whether or not the mount reads by ids.
@@ -99,7 +97,7 @@ func (u *UFS) StatDeleted(ctx context.Context, name string) (ufs.Info, error) {
 		return ufs.Info{}, err
 	}
 	var newest listed
-	err = u.eachVersionOf(ctx, name, func(o minio.ObjectInfo) {
+	err = u.eachVersionOf(ctx, name, func(o store.Object) {
 		if !o.IsDeleteMarker && (newest.key == "" || o.LastModified.After(newest.modified)) {
 			newest = listedOf(o)
 		}
@@ -120,11 +118,11 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 	switch versioning, err := u.versioning(ctx, dir); {
 	case err != nil:
 		return nil, nil, err
-	case versioning.Status == "":
+	case !versioning.Configured:
 		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket has no versioning, so it keeps no past")
 	case u.redates.Load():
 		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "versitygw gives a version a new time when it is replaced, so its past cannot be told")
-	case !versioning.Enabled():
+	case !versioning.Enabled:
 		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "the bucket's versioning is suspended, so the next write may destroy a version: enable it")
 	}
 	then, prefix := newPast(at), u.folder(dir)
@@ -215,15 +213,15 @@ func (u *UFS) describeVersion(ctx context.Context, name string, version listed, 
 	if err != nil {
 		return false, u.explainVersionDenied(name, err)
 	}
-	if e.Attributes = s3fs.Decode(o.UserMetadata); !e.Dir && s3fs.IsLink(o.UserMetadata) {
+	if e.Attributes = s3fs.Decode(o.Metadata); !e.Dir && s3fs.IsLink(o.Metadata) {
 		e.Attributes, err = u.readLink(ctx, name, *e)
 	}
-	return o.UserMetadata[madeKey] != "" || s3fs.MadeDirectory(o.UserMetadata), err
+	return o.Metadata[madeKey] != "" || s3fs.MadeDirectory(o.Metadata), err
 }
 
-func (u *UFS) headVersion(ctx context.Context, name string, version listed) (o minio.ObjectInfo, err error) {
-	err = u.do(ctx, "stat", name, func(ctx context.Context, _ *call) (err error) {
-		o, err = u.store.StatObject(ctx, u.opt.Bucket, version.key, minio.StatObjectOptions{VersionID: version.id, ServerSideEncryption: u.ownKey()})
+func (u *UFS) headVersion(ctx context.Context, name string, version listed) (o store.Object, err error) {
+	err = u.do(ctx, "stat", name, func(ctx context.Context) (err error) {
+		o, err = u.store.Head(ctx, version.key, version.id)
 		return err
 	})
 	return o, err

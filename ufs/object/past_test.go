@@ -2,11 +2,12 @@ package object
 
 import (
 	"net/http"
-	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 )
 
 func TestPastOfAKey(t *testing.T) {
@@ -28,7 +29,7 @@ func TestPastOfAKey(t *testing.T) {
 	} {
 		p := newPast(time.Unix(5, 0))
 		for _, v := range c.listed {
-			p.add(minio.ObjectInfo{Key: "k", VersionID: v.id, IsDeleteMarker: v.id == "", LastModified: time.Unix(v.second, 0), IsLatest: v.latest})
+			p.add(store.Object{Key: "k", VersionID: v.id, IsDeleteMarker: v.id == "", LastModified: time.Unix(v.second, 0), IsLatest: v.latest})
 		}
 		if k := p.keys["k"]; k.id != c.want || k.exists() != (c.want != "") || k.dated != c.dated {
 			t.Errorf("%s: %+v", name, k)
@@ -37,19 +38,17 @@ func TestPastOfAKey(t *testing.T) {
 }
 
 func TestVersionNamesOfVendors(t *testing.T) {
-	namesOf := func(vendor string) versionNames { return newTransport(ProfileNamed(vendor).Apply(Options{})).versions }
 	for vendor, name := range map[string]string{"google": "X-Goog-Generation", "cos": "X-Cos-Version-Id", "oss": "X-Oss-Version-Id"} {
-		h := http.Header{name: {"7"}, "Etag": {"e"}}
-		namesOf(vendor).translateAnswer(h)
-		if text, _ := (pin{id: "7", etag: "e"}).differs(h); text != "" {
-			t.Errorf("%s: %s", vendor, text)
+		u := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Has("generation") != (vendor == "google") {
+				t.Errorf("%s gets %s", vendor, r.URL)
+			}
+			w.Header().Set(name, "7")
+			w.Header().Set("ETag", `"e"`)
+			http.ServeContent(w, r, "", time.Unix(5, 0), strings.NewReader("x"))
+		}, ProfileNamed(vendor).Apply(Options{}))
+		if err := u.CheckReadByID(t.Context(), ufs.Object{Name: "f", Version: pin{size: 1, id: "7", etag: "e"}.version()}); err != nil {
+			t.Errorf("%s: %v", vendor, err)
 		}
-	}
-	r := httptest.NewRequest(http.MethodGet, "/?versions&versionId=7", nil)
-	r.Header.Set("X-Amz-Copy-Source", "b/k?versionId=8")
-	namesOf("google").translateRequest(r)
-	if h := r.Header; r.URL.RawQuery != "generation=7&versions=" || h.Get("X-Amz-Interop-List-Objects-Format") != "enabled" ||
-		h.Get("X-Amz-Copy-Source") != "b/k" || h.Get("X-Amz-Copy-Source-Generation") != "8" {
-		t.Errorf("Google gets %s with %v", r.URL, h)
 	}
 }

@@ -11,8 +11,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 var _ ufs.Changer = (*UFS)(nil)
@@ -30,16 +29,16 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 			return ufs.Info{}, err
 		}
 	}
-	size, sum := int64(len(content)), contentMD5(content)
+	size, payload := int64(len(content)), withMD5(content)
 	o, err := u.apply(ctx, change{
 		op: op, name: name, over: d.Over, request: putting, testable: true, inherits: true,
-		send: func(ctx context.Context, c *call, old *minio.ObjectInfo) (minio.ObjectInfo, error) {
-			options := u.nextVersion(old, name, d, content)
-			made, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(content), size, sum, "", options)
-			return c.made(made.ETag, size), err
+		send: func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error) {
+			made, err := u.store.Put(ctx, u.key(name), payload, u.nextVersion(old, name, d, content), cond)
+			made.Size = size
+			return made, err
 		},
-		ours: func(ctx context.Context, o minio.ObjectInfo) (bool, error) {
-			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.UserMetadata) != link {
+		ours: func(ctx context.Context, o store.Object) (bool, error) {
+			if own := hasToken(o, d.Token); own || o.Size != size || u.is(o, d.Over) || s3fs.IsLink(o.Metadata) != link {
 				return own && o.Size == size, nil
 			}
 			return u.holds(ctx, name, o, content)
@@ -51,12 +50,12 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 	return u.written(name, o, d), nil
 }
 
-func hasToken(o minio.ObjectInfo, token string) bool {
-	return token != "" && o.UserMetadata[tokenKey] == token
+func hasToken(o store.Object, token string) bool {
+	return token != "" && o.Metadata[tokenKey] == token
 }
 
 // holds says whether an object of the right length has exactly these bytes.
-func (u *UFS) holds(ctx context.Context, name string, o minio.ObjectInfo, content []byte) (bool, error) {
+func (u *UFS) holds(ctx context.Context, name string, o store.Object, content []byte) (bool, error) {
 	if sum := md5.Sum(content); o.Size == 0 || o.ETag == hex.EncodeToString(sum[:]) {
 		return true, nil
 	}

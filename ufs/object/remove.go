@@ -6,8 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Remove removes an object or an empty directory. What waits in it for a name keeps no directory from being empty.
@@ -41,9 +40,9 @@ func (u *UFS) Remove(ctx context.Context, name string) error {
 func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 	folder := u.folder(name)
 	var staged []string
-	var marks []minio.ObjectInfo
+	var marks []store.Object
 	for next, more := (query{prefix: folder}), true; more; {
-		var keys []minio.ObjectInfo
+		var keys []store.Object
 		var err error
 		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
 			return err
@@ -52,7 +51,7 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 			switch rest := strings.TrimPrefix(o.Key, folder); {
 			case rest == "":
 			case isMark(o.Key):
-				marks = append(marks, minio.ObjectInfo{Key: o.Key})
+				marks = append(marks, store.Object{Key: o.Key})
 			case ufs.IsStaged(rest):
 				staged = append(staged, name+"/"+rest)
 			default:
@@ -77,9 +76,9 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 
 // remove removes one key; that it is not there is fine.
 func (u *UFS) remove(ctx context.Context, op, name string) error {
-	u.leaveTombstones(ctx, minio.ObjectInfo{Key: u.key(name)})
-	err := u.do(ctx, op, name, func(ctx context.Context, _ *call) error {
-		return u.store.RemoveObject(ctx, u.opt.Bucket, u.key(name), minio.RemoveObjectOptions{})
+	u.leaveTombstones(ctx, store.Object{Key: u.key(name)})
+	err := u.do(ctx, op, name, func(ctx context.Context) error {
+		return u.store.Remove(ctx, u.key(name))
 	})
 	u.noteRemoval(u.key(name), err)
 	return err

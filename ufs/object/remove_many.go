@@ -10,8 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // worthListing is for how many names a page of a listing is cheaper than a HEAD for each.
@@ -44,15 +43,15 @@ func (r *removing) enter(dir string) (shared bool, leave func()) {
 
 // survey is what listings have shown of a directory from which some keys are to go.
 type survey struct {
-	found  map[string]minio.ObjectInfo // those of the keys that were seen
-	whole  bool                        // all were seen that are there
-	marked bool                        // the directory has a marker
-	others bool                        // it has other keys, too
+	found  map[string]store.Object // those of the keys that were seen
+	whole  bool                    // all were seen that are there
+	marked bool                    // the directory has a marker
+	others bool                    // it has other keys, too
 }
 
 // survey lists a directory for as long as that is the cheapest way to learn about some of its keys, which are in order.
 func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s survey, err error) {
-	s.found = map[string]minio.ObjectInfo{}
+	s.found = map[string]store.Object{}
 	q := query{prefix: u.folder(dir)}
 	if len(keys) < worthListing {
 		q.most = 4 * worthListing
@@ -111,10 +110,10 @@ func (u *UFS) keepDir(ctx context.Context, op, dir string, keys []string, shared
 // removal is one name of a call that removes many.
 type removal struct {
 	name string
-	key  minio.ObjectInfo // that is to go; no Key: none
+	key  store.Object // that is to go; no Key: none
 	err  error
 
-	before []minio.ObjectInfo // the marks and the folder marker of a directory, which go first
+	before []store.Object // the marks and the folder marker of a directory, which go first
 }
 
 // byDirectory calls f for the removals in each directory that have no error yet, for several directories at a time. Its error is that
@@ -150,7 +149,7 @@ func (u *UFS) byDirectory(ctx context.Context, all []removal, f func(dir string,
 // removeAll removes the keys of the removals without an error, in their order, and returns the errors of all.
 func (u *UFS) removeAll(ctx context.Context, op string, all []removal) []error {
 	errs := make([]error, len(all))
-	var keys []minio.ObjectInfo
+	var keys []store.Object
 	var at []int
 	for i, r := range all {
 		if errs[i] = r.err; r.err == nil && r.key.Key != "" {
@@ -197,7 +196,7 @@ func (u *UFS) RemoveFiles(ctx context.Context, files []ufs.Object) []error {
 }
 
 // doomed is the key of a file, if that is there and has its version.
-func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key minio.ObjectInfo, err error) {
+func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) (key store.Object, err error) {
 	o, listed := s.found[u.key(file.Name)]
 	switch {
 	case u.ListsLate():
@@ -217,7 +216,7 @@ func (u *UFS) doomed(ctx context.Context, op string, file ufs.Object, s survey) 
 	if !u.is(o, file.Version) {
 		return key, u.failed(op, file.Name, syscall.ESTALE, "the object changed")
 	}
-	return minio.ObjectInfo{Key: u.key(file.Name), ETag: o.ETag}, nil
+	return store.Object{Key: u.key(file.Name), ETag: o.ETag}, nil
 }
 
 // RemoveDirs implements [ufs.Changer].
@@ -305,7 +304,7 @@ func (u *UFS) emptied(ctx context.Context, op string, r *removal, named map[stri
 		u.Recheck(name + "/")
 	}
 	for next, more := (query{prefix: folder, most: min(len(named)+2, mostKeys), confirm: u.ListsLate()}), true; more; {
-		var keys []minio.ObjectInfo
+		var keys []store.Object
 		if keys, next, more, err = u.page(ctx, op, name, next); err != nil {
 			return nil, err
 		}
@@ -317,7 +316,7 @@ func (u *UFS) emptied(ctx context.Context, op string, r *removal, named map[stri
 			case o.Key == folder:
 				r.key.Key = folder
 			case isMark(o.Key):
-				r.before = append(r.before, minio.ObjectInfo{Key: o.Key})
+				r.before = append(r.before, store.Object{Key: o.Key})
 			case goes:
 				inside = append(inside, j)
 			default:

@@ -8,8 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Rename copies an object, or all in a directory, within the store, and then deletes it under the old name. A failure leaves
@@ -82,7 +81,7 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 	next, stop := iter.Pull2(u.keys(ctx, op, to, fresh))
 	defer stop()
 	copied, err, more := next()
-	var gone []minio.ObjectInfo
+	var gone []store.Object
 	for o, listErr := range u.keys(ctx, op, from, old) {
 		if listErr != nil {
 			return listErr
@@ -95,7 +94,7 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 			return err
 		}
 		if more && copied.Key == fresh+rest && copied.Size == o.Size {
-			gone = append(gone, minio.ObjectInfo{Key: o.Key})
+			gone = append(gone, store.Object{Key: o.Key})
 			u.noteVacated(from, o)
 		}
 		if len(gone) == mostKeys {
@@ -112,7 +111,7 @@ func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
 }
 
 // removeKeys removes up to mostKeys keys in one request.
-func (u *UFS) removeKeys(ctx context.Context, op string, keys []minio.ObjectInfo) error {
+func (u *UFS) removeKeys(ctx context.Context, op string, keys []store.Object) error {
 	return cmp.Or(u.removeBatch(ctx, op, keys)...)
 }
 
@@ -174,7 +173,7 @@ func (u *UFS) Moved(ctx context.Context, to string, v ufs.Version) (ufs.Info, er
 		if err != nil {
 			return ufs.Info{}, err
 		}
-		if u.is(o, v) || stagedVersion(o.Size, o.UserMetadata[tokenKey]) == v {
+		if u.is(o, v) || stagedVersion(o.Size, o.Metadata[tokenKey]) == v {
 			return u.info(to, o), nil
 		}
 	}

@@ -7,8 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // SeaweedFS 4.18 refuses to copy an object that was uploaded in parts on the condition of its own ETag. Without the condition the copy could
@@ -16,7 +15,7 @@ import (
 
 // copyOrResend calls copy, which has the store copy an object that a HEAD has described. If the store refuses although the object is
 // unchanged, or cannot copy an object of that size, the object is sent again as an upload, which complete ends.
-func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o minio.ObjectInfo, copy func() error, complete func(id string, parts []minio.CompletePart) error) error {
+func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o store.Object, copy func() error, complete func(id string, parts []store.Part) error) error {
 	if u.unmatched.Load() && strings.Contains(o.ETag, "-") {
 		return u.resend(ctx, op, from, to, o, complete)
 	}
@@ -42,7 +41,7 @@ func (u *UFS) copyOrResend(ctx context.Context, op, from, to string, o minio.Obj
 }
 
 // resend reads an object and sends it as an upload, which complete ends.
-func (u *UFS) resend(ctx context.Context, op, from, to string, o minio.ObjectInfo, complete func(id string, parts []minio.CompletePart) error) error {
+func (u *UFS) resend(ctx context.Context, op, from, to string, o store.Object, complete func(id string, parts []store.Part) error) error {
 	w := u.newUpload(ctx, to)
 	w.options, w.plan = u.copyOf(o, to), u.planParts(o.Size)
 	err := w.readFrom(ctx, op, from, o)
@@ -57,7 +56,7 @@ func (u *UFS) resend(ctx context.Context, op, from, to string, o minio.ObjectInf
 }
 
 // readFrom sends all bytes of an object as the parts of the upload.
-func (w *upload) readFrom(ctx context.Context, op, from string, o minio.ObjectInfo) error {
+func (w *upload) readFrom(ctx context.Context, op, from string, o store.Object) error {
 	defer w.endWith(ctx, op)()
 	body, err := w.u.Open(ctx, from, w.u.pinOf(o).version(), 0, o.Size)
 	if err != nil {

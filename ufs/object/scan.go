@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // No store says in which order it lists. A listing is passed on page by page while the store has kept an order that the caller can use.
@@ -21,19 +20,19 @@ import (
 // complete when the keys leave it, so a break that comes later fails the listing.
 const trialKeys = 50 * mostKeys
 
-// listed is what a listing says of a key, in a sixth of the library's bytes.
+// listed is what a listing says of a key, in a third of the bytes of a [store.Object].
 type listed struct {
 	key, etag, id, class string
 	size                 int64
 	modified             time.Time
 }
 
-func listedOf(o minio.ObjectInfo) listed {
+func listedOf(o store.Object) listed {
 	return listed{key: o.Key, etag: o.ETag, id: o.VersionID, class: o.StorageClass, size: o.Size, modified: o.LastModified}
 }
 
-func (l listed) object() minio.ObjectInfo {
-	return minio.ObjectInfo{Key: l.key, ETag: l.etag, VersionID: l.id, StorageClass: l.class, Size: l.size, LastModified: l.modified}
+func (l listed) object() store.Object {
+	return store.Object{Key: l.key, ETag: l.etag, VersionID: l.id, StorageClass: l.class, Size: l.size, LastModified: l.modified}
 }
 
 // keeps is those of some orders that the store has never broken.
@@ -91,16 +90,16 @@ func (u *UFS) scan(ctx context.Context, op, name string, q query, usable orders)
 }
 
 // keys yields all keys with a prefix, in their order.
-func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[minio.ObjectInfo, error] {
+func (u *UFS) keys(ctx context.Context, op, name, prefix string) iter.Seq2[store.Object, error] {
 	return u.confirmedKeys(ctx, op, name, prefix, false)
 }
 
 // confirmedKeys is keys. With confirm, a HEAD confirms each key if the store lists late.
-func (u *UFS) confirmedKeys(ctx context.Context, op, name, prefix string, confirm bool) iter.Seq2[minio.ObjectInfo, error] {
-	return func(yield func(minio.ObjectInfo, error) bool) {
+func (u *UFS) confirmedKeys(ctx context.Context, op, name, prefix string, confirm bool) iter.Seq2[store.Object, error] {
+	return func(yield func(store.Object, error) bool) {
 		for batch, err := range u.scan(ctx, op, name, query{prefix: prefix, flat: true, confirm: confirm && u.ListsLate()}, byKey) {
 			if err != nil {
-				yield(minio.ObjectInfo{}, err)
+				yield(store.Object{}, err)
 				return
 			}
 			for _, l := range batch {
@@ -125,32 +124,26 @@ func (u *UFS) identify(ctx context.Context, op, name string, q query, batch []li
 	if last == "" {
 		return nil
 	}
-	list := minio.ListObjectsOptions{Prefix: q.prefix, Recursive: q.flat, MaxKeys: mostKeys, WithVersions: true}
+	list := store.Query{Prefix: q.prefix, Flat: q.flat}
 	sorted := u.keeps(byKey) != 0
 	if sorted {
 		list.StartAfter = q.after
 	}
-	do := u.do
-	if !sorted || len(batch) > mostKeys {
-		do = u.doLong
-	}
-	return do(ctx, op, name, func(ctx context.Context, _ *call) error {
-		left := len(at)
-		for o := range u.store.ListObjectsIter(ctx, u.opt.Bucket, list) {
-			if o.Err != nil {
-				return o.Err
-			}
-			i, wanted := at[o.Key]
-			if wanted && o.IsLatest && !o.IsDeleteMarker {
-				batch[i] = listedOf(o)
-				left--
-			}
-			if left == 0 || sorted && o.Key > last && !o.IsDeleteMarker && !strings.HasSuffix(o.Key, "/") { // some stores list those marks first
-				break
-			}
+	left := len(at)
+	for o, err := range u.versions(ctx, op, name, list) {
+		if err != nil {
+			return err
 		}
-		return ctx.Err()
-	})
+		i, wanted := at[o.Key]
+		if wanted && o.IsLatest && !o.IsDeleteMarker {
+			batch[i] = listedOf(o)
+			left--
+		}
+		if left == 0 || sorted && o.Key > last && !o.IsDeleteMarker && !strings.HasSuffix(o.Key, "/") { // some stores list those marks first
+			break
+		}
+	}
+	return nil
 }
 
 // behind is where a listing goes on after a key or a common prefix.

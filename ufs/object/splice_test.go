@@ -266,6 +266,7 @@ func TestSpliceIsNotReadAfterAnAbort(t *testing.T) {
 
 // The store confirms CRC32C for uploads, and gives none to copied parts.
 func TestSpliceWithoutChecksumsOfCopies(t *testing.T) {
+	const algorithmHeader = "X-Amz-Checksum-Algorithm"
 	var offers, reads atomic.Int32
 	s := startSpliced(t, leastPart, Options{CRC32C: true}, func(_ *spliced, w http.ResponseWriter, r *http.Request) bool {
 		if algorithm := r.Header.Get(algorithmHeader); algorithm != "" {

@@ -9,8 +9,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // An object that waits for its name has all its parts in an upload under that name which is not complete, and a note under
@@ -41,22 +40,22 @@ func (w *upload) note() note {
 	for _, part := range w.mu.parts {
 		n.Parts = append(n.Parts, part.ETag)
 		if w.crc {
-			n.Sums = append(n.Sums, part.ChecksumCRC32C)
+			n.Sums = append(n.Sums, part.CRC32C)
 		}
 	}
 	return n
 }
 
 // parts are the parts as the request that completes the upload names them.
-func (n note) parts() []minio.CompletePart {
-	parts := make([]minio.CompletePart, len(n.Parts))
+func (n note) parts() []store.Part {
+	parts := make([]store.Part, len(n.Parts))
 	for i, etag := range n.Parts {
-		parts[i] = minio.CompletePart{PartNumber: i + 1, ETag: etag}
+		parts[i] = store.Part{Number: i + 1, ETag: etag}
 		if i < len(n.Numbers) {
-			parts[i].PartNumber = n.Numbers[i]
+			parts[i].Number = n.Numbers[i]
 		}
 		if i < len(n.Sums) {
-			parts[i].ChecksumCRC32C = n.Sums[i]
+			parts[i].CRC32C = n.Sums[i]
 		}
 	}
 	return parts
@@ -99,7 +98,7 @@ func (s *staging) keep(ctx context.Context, w *upload) (ufs.Info, error) {
 		return ufs.Info{}, err
 	}
 	options := u.put(w.token)
-	options.UserMetadata[lengthKey] = strconv.FormatInt(w.size, 10)
+	options.Metadata[lengthKey] = strconv.FormatInt(w.size, 10)
 	info, err := u.putWhole(ctx, s.staged, text, options, false)
 	if err != nil {
 		return ufs.Info{}, err
@@ -115,8 +114,8 @@ func (u *UFS) statStaged(ctx context.Context, op, staged string) (ufs.Info, erro
 		return ufs.Info{}, err
 	}
 	info := u.info(staged, o)
-	if length, err := strconv.ParseInt(o.UserMetadata[lengthKey], 10, 64); err == nil {
-		info.Size, info.Version = length, stagedVersion(length, o.UserMetadata[tokenKey])
+	if length, err := strconv.ParseInt(o.Metadata[lengthKey], 10, 64); err == nil {
+		info.Size, info.Version = length, stagedVersion(length, o.Metadata[tokenKey])
 	}
 	return info, nil
 }
@@ -194,14 +193,14 @@ func (u *UFS) completeNote(ctx context.Context, n *note, v ufs.Version) (ufs.Inf
 
 // readNote reads the note under a staged name; nil if the object itself is there.
 func (u *UFS) readNote(ctx context.Context, op, staged string) (n *note, err error) {
-	err = u.do(ctx, op, staged, func(ctx context.Context, _ *call) error {
+	err = u.do(ctx, op, staged, func(ctx context.Context) error {
 		n = nil
-		body, o, _, err := u.store.GetObject(ctx, u.opt.Bucket, u.key(staged), minio.GetObjectOptions{ServerSideEncryption: u.ownKey()})
+		body, err := u.store.Get(ctx, store.Ref{Key: u.key(staged)}, store.Range{})
 		if err != nil {
 			return err
 		}
 		defer body.Close()
-		if o.UserMetadata[lengthKey] == "" {
+		if body.Object.Metadata[lengthKey] == "" {
 			return nil
 		}
 		text, err := io.ReadAll(body)

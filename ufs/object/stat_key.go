@@ -25,11 +25,11 @@ func (u *UFS) StatKey(ctx context.Context, name string) (info ufs.Info, attribut
 		return info, false, err
 	case marker:
 		return ufs.Info{Name: ufs.Base(plain), Dir: true}, false, nil
-	case o.ETag == "" || o.Size < 0 || o.Metadata.Get("Content-Encoding") != "": // a listing may show another version
+	case o.ETag == "" || o.Size < 0 || o.Content.Encoding != "": // a listing may show another version
 		return info, false, u.failed(op, name, syscall.ENOTSUP, "")
 	}
 	// Many programs store a time alone. That is not worth a listing of marks.
-	a := s3fs.Decode(o.UserMetadata)
+	a := s3fs.Decode(o.Metadata)
 	attributed = a != nil && (a.HasMode || u.markings.update(u.folder(ufs.Parent(name)), nil).since() != never)
 	return u.info(name, o), attributed, nil
 }

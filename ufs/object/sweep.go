@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // Sweep gives up the uploads below the mount that were begun longer ago than age, and than the mount's own CleanAge, and never
@@ -13,25 +13,22 @@ import (
 // given up unless the mount has a CleanAge.
 func (u *UFS) Sweep(ctx context.Context, age time.Duration) (gone int, err error) {
 	const op = "sweep"
-	if u.opt.CleanAge <= 0 {
+	lister, ok := u.store.(store.UploadLister)
+	if !ok || u.opt.CleanAge <= 0 {
 		return 0, nil
 	}
 	before := time.Now().Add(-max(age, u.opt.CleanAge))
-	var old []minio.ObjectMultipartInfo
-	err = u.do(ctx, op, "", func(ctx context.Context, _ *call) error {
-		old = old[:0]
-		for upload := range u.store.ListIncompleteUploads(ctx, u.opt.Bucket, u.prefix, true) {
-			if upload.Err != nil {
-				return upload.Err
-			}
-			if upload.Initiated.Before(before) {
-				old = append(old, upload)
-			}
+	var old []store.Object
+	list := func(ctx context.Context, token string) (store.Page, error) {
+		return lister.ListUploads(ctx, u.prefix, token)
+	}
+	for upload, err := range u.entries(ctx, op, "", list) {
+		if err != nil {
+			return 0, err
 		}
-		return ctx.Err()
-	})
-	if err != nil {
-		return 0, err
+		if upload.LastModified.Before(before) {
+			old = append(old, upload)
+		}
 	}
 	for _, upload := range old {
 		if err := u.forget(ctx, strings.TrimPrefix(upload.Key, u.prefix), upload.UploadID); err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
 
-	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -70,12 +70,12 @@ func (u *UFS) CopyTree(ctx context.Context, from, to string, next func(done int)
 }
 
 // isCopy says whether one object was copied from another as that is now, and nobody else has the name.
-func isCopy(copied, o minio.ObjectInfo) bool {
+func isCopy(copied, o store.Object) bool {
 	return copied.Size == o.Size && (o.ETag != "" && copied.ETag == o.ETag || copied.LastModified.After(o.LastModified))
 }
 
 // copyKey copies one object of a directory, or a marker in it.
-func (u *UFS) copyKey(ctx context.Context, op, from, to, rest string, o minio.ObjectInfo) error {
+func (u *UFS) copyKey(ctx context.Context, op, from, to, rest string, o store.Object) error {
 	if o.Size == 0 && (rest == "" || strings.HasSuffix(rest, "/")) {
 		return u.copyMarker(ctx, strings.TrimSuffix(from+"/"+rest, "/"), strings.TrimSuffix(to+"/"+rest, "/"), false)
 	}
@@ -118,9 +118,9 @@ func (u *UFS) RemoveTree(ctx context.Context, name string, newest time.Time, hid
 }
 
 // removable yields the objects of a directory; unless hidden, only those that a listing shows.
-func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.Seq2[minio.ObjectInfo, error] {
+func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.Seq2[store.Object, error] {
 	folder := u.folder(name)
-	return func(yield func(minio.ObjectInfo, error) bool) {
+	return func(yield func(store.Object, error) bool) {
 		if hidden {
 			for o, err := range u.keys(ctx, op, name, folder) {
 				if (err != nil || !strings.HasSuffix(o.Key, "/")) && !yield(o, err) {
@@ -133,7 +133,7 @@ func (u *UFS) removable(ctx context.Context, op, name string, hidden bool) iter.
 			if ufs.Errno(err) == syscall.ENOENT {
 				return
 			}
-			if (err != nil || !info.Dir && info.Omitted == nil) && !yield(minio.ObjectInfo{Key: folder + info.Name, LastModified: info.ModTime}, err) {
+			if (err != nil || !info.Dir && info.Omitted == nil) && !yield(store.Object{Key: folder + info.Name, LastModified: info.ModTime}, err) {
 				return
 			}
 		}
@@ -191,12 +191,12 @@ type removals struct {
 	dir  string // that the keys are in
 	next func(done int) error
 
-	gone []minio.ObjectInfo
+	gone []store.Object
 	done int
 }
 
 func (r *removals) add(key string) error {
-	r.gone = append(r.gone, minio.ObjectInfo{Key: key})
+	r.gone = append(r.gone, store.Object{Key: key})
 	if len(r.gone) < mostKeys {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package object
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -12,8 +11,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // tokenKey is the metadata of an object by which its writer finds it again, after an answer that was lost. (The store shows
@@ -29,7 +27,7 @@ type upload struct {
 	ctx    context.Context // of the parts; ends with the upload
 	cancel context.CancelCauseFunc
 
-	options minio.PutObjectOptions // of the object, unless the upload was begun elsewhere
+	options store.Properties // of the object, unless the upload was begun elsewhere
 
 	plan  partPlan
 	part  []byte      // being filled
@@ -44,7 +42,7 @@ type upload struct {
 	wait  sync.WaitGroup
 	mu    struct {
 		sync.Mutex
-		parts []minio.CompletePart
+		parts []store.Part
 	}
 }
 
@@ -53,6 +51,8 @@ func (u *UFS) newUpload(ctx context.Context, name string) *upload {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
 }
+
+func (u *UFS) uploadOf(name, id string) store.Upload { return store.Upload{Key: u.key(name), ID: id} }
 
 // planParts plans the upload of a file whose length may not be known.
 func (u *UFS) planParts(length int64) partPlan {
@@ -127,7 +127,7 @@ func (w *upload) send() error {
 	}
 	data, gaps := w.part, w.gaps
 	w.part, w.gaps = nil, nil
-	return w.start(int64(len(data)), func(number int) (minio.CompletePart, error) {
+	return w.start(int64(len(data)), func(number int) (store.Part, error) {
 		part, tries, err := w.putPart(number, data, gaps)
 		if err == nil && tries == 1 { // a request that failed may still be reading
 			w.room <- data
@@ -137,7 +137,7 @@ func (w *upload) send() error {
 }
 
 // start has the next part made in the background, as soon as a slot is free. Its failure ends the upload.
-func (w *upload) start(size int64, makePart func(number int) (minio.CompletePart, error)) error {
+func (w *upload) start(size int64, makePart func(number int) (store.Part, error)) error {
 	if w.count == mostParts {
 		text := fmt.Sprintf("the file needs more than %d parts of %d MiB: raise the mount's size of parts", mostParts, w.plan.Part>>20)
 		w.cancel(w.u.failed("write", w.name, syscall.EFBIG, text))
@@ -166,20 +166,17 @@ func (w *upload) start(size int64, makePart func(number int) (minio.CompletePart
 }
 
 // putPart reads what a part lacks, and sends it.
-func (w *upload) putPart(number int, data []byte, gaps []gap) (part minio.CompletePart, tries int, err error) {
+func (w *upload) putPart(number int, data []byte, gaps []gap) (part store.Part, tries int, err error) {
 	if err := w.u.readGaps(w.ctx, data, gaps); err != nil {
 		return part, 0, err
 	}
-	options, sum := w.partOptions(data)
-	var done minio.ObjectPart
-	err = w.u.retry(w.ctx, func() error {
+	payload := w.partPayload(data)
+	err = w.u.doLong(w.ctx, "write", w.name, func(ctx context.Context) (err error) {
 		tries++
-		return w.u.once(w.ctx, "write", w.name, func(ctx context.Context, _ *call) (err error) {
-			done, err = w.u.store.PutObjectPart(ctx, w.u.opt.Bucket, w.u.key(w.name), w.id, number, bytes.NewReader(data), int64(len(data)), options)
-			return err
-		})
+		part, err = w.u.store.PutPart(ctx, w.u.uploadOf(w.name, w.id), number, payload)
+		return err
 	})
-	return minio.CompletePart{PartNumber: number, ETag: done.ETag, ChecksumCRC32C: sum}, tries, err
+	return part, tries, err
 }
 
 // endWith lets the end of a call's context end the upload, until stop is called.
@@ -199,7 +196,7 @@ func (w *upload) settle(ctx context.Context) error {
 	if err := context.Cause(w.ctx); err != nil {
 		return err
 	}
-	slices.SortFunc(w.mu.parts, func(a, b minio.CompletePart) int { return a.PartNumber - b.PartNumber })
+	slices.SortFunc(w.mu.parts, func(a, b store.Part) int { return a.Number - b.Number })
 	return nil
 }
 
@@ -229,8 +226,8 @@ var errAborted = errors.New("the upload was given up")
 
 // forget removes the parts of an upload.
 func (u *UFS) forget(ctx context.Context, name, id string) error {
-	err := u.do(ctx, "abort", name, func(ctx context.Context, _ *call) error {
-		return u.store.AbortMultipartUpload(ctx, u.opt.Bucket, u.key(name), id)
+	err := u.do(ctx, "abort", name, func(ctx context.Context) error {
+		return u.store.Abort(ctx, u.uploadOf(name, id))
 	})
 	if ufs.Errno(err) == syscall.ENOENT {
 		return nil
@@ -239,32 +236,25 @@ func (u *UFS) forget(ctx context.Context, name, id string) error {
 }
 
 // putWhole puts a small object.
-func (u *UFS) putWhole(ctx context.Context, name string, data []byte, options minio.PutObjectOptions, fresh bool) (ufs.Info, error) {
-	sum := contentMD5(data)
-	return u.make(ctx, name, options.UserMetadata[tokenKey], fresh, func(ctx context.Context, only bool) error {
-		if only {
-			options.SetMatchETagExcept("*")
-		}
-		_, err := u.store.PutObject(ctx, u.opt.Bucket, u.key(name), bytes.NewReader(data), int64(len(data)), sum, "", options)
+func (u *UFS) putWhole(ctx context.Context, name string, data []byte, options store.Properties, fresh bool) (ufs.Info, error) {
+	payload := withMD5(data)
+	return u.make(ctx, name, options.Metadata[tokenKey], fresh, func(ctx context.Context, cond store.Condition) error {
+		_, err := u.store.Put(ctx, u.key(name), payload, options, cond)
 		return err
 	})
 }
 
 // complete makes an object of the parts of an upload.
-func (u *UFS) complete(ctx context.Context, name, id, token string, parts []minio.CompletePart, fresh bool) (ufs.Info, error) {
-	return u.make(ctx, name, token, fresh, func(ctx context.Context, only bool) error {
-		options := minio.PutObjectOptions{ServerSideEncryption: u.ownKey()}
-		if only {
-			options.SetMatchETagExcept("*")
-		}
-		_, err := u.store.CompleteMultipartUpload(ctx, u.opt.Bucket, u.key(name), id, parts, options)
+func (u *UFS) complete(ctx context.Context, name, id, token string, parts []store.Part, fresh bool) (ufs.Info, error) {
+	return u.make(ctx, name, token, fresh, func(ctx context.Context, cond store.Condition) error {
+		_, err := u.store.Commit(ctx, u.uploadOf(name, id), parts, cond)
 		return err
 	})
 }
 
 // make runs the request that makes an object visible, and describes the object. An answer may be lost: then the next try
 // finds the name taken, or the upload gone, and the token says whether that was this very object.
-func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request func(ctx context.Context, only bool) error) (info ufs.Info, err error) {
+func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request func(ctx context.Context, cond store.Condition) error) (info ufs.Info, err error) {
 	const op = "commit"
 	u.writes.wait(ctx, name)
 	for {
@@ -274,7 +264,7 @@ func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request 
 				return info, err
 			}
 		}
-		err = u.doLong(ctx, op, name, func(ctx context.Context, _ *call) error { return request(ctx, only) })
+		err = u.doLong(ctx, op, name, func(ctx context.Context) error { return request(ctx, store.Condition{Absent: only}) })
 		u.noteWrite(name, "", err)
 		if only && ufs.Errno(err) == syscall.EOPNOTSUPP {
 			u.unconditional.Store(true)
@@ -290,7 +280,7 @@ func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request 
 		headErr = u.failed(op, name, syscall.ENOENT, "")
 	}
 	switch {
-	case headErr == nil && (err == nil || token != "" && made.UserMetadata[tokenKey] == token):
+	case headErr == nil && (err == nil || token != "" && made.Metadata[tokenKey] == token):
 		return u.info(name, made), nil
 	case err == nil:
 		return info, headErr

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
-
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // pin is what is known of one version of an object: a Version, taken apart.
@@ -23,7 +22,7 @@ type pin struct {
 	modified int64 // in seconds; only without an ETag
 }
 
-func (u *UFS) pinOf(o minio.ObjectInfo) pin {
+func (u *UFS) pinOf(o store.Object) pin {
 	p := pin{size: o.Size, etag: o.ETag}
 	if u.opt.Versioned && o.VersionID != "null" {
 		p.id = o.VersionID
@@ -71,19 +70,14 @@ func parsePin(v ufs.Version) (p pin, ok bool) {
 }
 
 // info describes an object.
-func (u *UFS) info(name string, o minio.ObjectInfo) ufs.Info {
+func (u *UFS) info(name string, o store.Object) ufs.Info {
 	p := u.pinOf(o)
 	return ufs.Info{Name: ufs.Base(name), Size: o.Size, ModTime: o.LastModified.UTC().Truncate(time.Second), Version: p.version(), Weak: p.etag == "", Archived: archived(o)}
 }
 
-// storageClass is that of an object in a listing or in the answer to a HEAD; "" if the store does not say.
-func storageClass(o minio.ObjectInfo) string {
-	return cmp.Or(o.StorageClass, o.Headers.Get("X-Amz-Storage-Class"), o.Headers.Get("X-Cos-Storage-Class"))
-}
-
 // archived says whether an object is of a class that must be restored before it can be read.
-func archived(o minio.ObjectInfo) bool {
-	switch strings.ToUpper(storageClass(o)) {
+func archived(o store.Object) bool {
+	switch strings.ToUpper(o.StorageClass) {
 	case "GLACIER", "DEEP_ARCHIVE", "ARCHIVE", "MAZ_ARCHIVE", "COLDARCHIVE", "DEEPCOLDARCHIVE":
 		return true
 	}
@@ -91,16 +85,16 @@ func archived(o minio.ObjectInfo) bool {
 }
 
 // tiered reports whether an object is of a class in which the store may move it to an archive tier. Only a HEAD shows that.
-func tiered(o minio.ObjectInfo) bool {
-	return strings.HasSuffix(strings.ToUpper(storageClass(o)), "INTELLIGENT_TIERING")
+func tiered(o store.Object) bool {
+	return strings.HasSuffix(strings.ToUpper(o.StorageClass), "INTELLIGENT_TIERING")
 }
 
 // needsRestore reports whether the store will refuse to read or copy an object that a HEAD has described.
-func needsRestore(o minio.ObjectInfo) bool {
+func needsRestore(o store.Object) bool {
 	if tiered(o) {
-		return o.Headers.Get("X-Amz-Archive-Status") != "" || strings.Contains(o.Headers.Get("X-Cos-Storage-Tier"), "ARCHIVE")
+		return o.InArchiveTier
 	}
-	return (o.Restore == nil || o.Restore.OngoingRestore) && !strings.Contains(o.Headers.Get("X-Cos-Restore")+o.Headers.Get("X-Oss-Restore"), `"false"`)
+	return !o.Restored
 }
 
 // sameBytes says whether two pins name the same bytes, under whatever ids.
@@ -109,7 +103,7 @@ func (p pin) sameBytes(q pin) bool {
 }
 
 // is says whether an object has the bytes of a version: it is that one, or a copy that we made of it.
-func (u *UFS) is(o minio.ObjectInfo, v ufs.Version) bool {
+func (u *UFS) is(o store.Object, v ufs.Version) bool {
 	want, ok := parsePin(v)
 	if !ok || want.size != o.Size {
 		return false
@@ -117,7 +111,7 @@ func (u *UFS) is(o minio.ObjectInfo, v ufs.Version) bool {
 	if want.sameBytes(u.pinOf(o)) {
 		return true
 	}
-	for before := range strings.SplitSeq(o.UserMetadata[wasKey], "|") {
+	for before := range strings.SplitSeq(o.Metadata[wasKey], "|") {
 		if p, ok := parsePin(ufs.Version(before)); ok && p.sameBytes(want) {
 			return true
 		}
@@ -136,14 +130,14 @@ func (u *UFS) Unchanged(ctx context.Context, name string, old, now ufs.Info) boo
 }
 
 // differs says how an answer's header contradicts a pin; "" if it does not. missing: it lacks what would tell.
-func (p pin) differs(h http.Header) (text string, missing bool) {
+func (p pin) differs(h http.Header, versionID string) (text string, missing bool) {
 	etag := strings.Trim(strings.TrimPrefix(h.Get("ETag"), "W/"), `"`)
 	switch {
 	case p.etag != "" && etag == "":
 		return "the answer has no ETag that would prove the version", true
 	case p.etag != "" && etag != p.etag:
 		return "the object changed: its ETag is " + etag + " now", false
-	case p.id != "" && cmp.Or(h.Get("X-Amz-Version-Id"), nullID) != p.id:
+	case p.id != "" && cmp.Or(versionID, nullID) != p.id:
 		return "the answer is of another version of the object", false
 	case p.etag == "":
 		modified, err := http.ParseTime(h.Get("Last-Modified"))

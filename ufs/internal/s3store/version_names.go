@@ -1,4 +1,4 @@
-package object
+package s3store
 
 import (
 	"net/http"

@@ -1,9 +1,12 @@
-package object
+package s3store
 
 import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"syscall"
+
+	"goosefs/ufs"
 )
 
 // asStored gets objects as they are stored. Cloudflare's R2 and Google unpack one with Content-Encoding: gzip unless the request accepts
@@ -17,7 +20,7 @@ type asStored struct {
 // RoundTrip implements http.RoundTripper.
 func (s *asStored) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := s.next.RoundTrip(r)
-	if err != nil || r.Method != http.MethodGet && r.Method != http.MethodHead || answer.StatusCode != http.StatusOK || isListing(r) {
+	if err != nil || r.Method != http.MethodGet && r.Method != http.MethodHead || answer.StatusCode != http.StatusOK || IsListing(r) {
 		return answer, err
 	}
 	if h := answer.Header; !saysUnpacked(h) && (!isWeak(h) || h.Get("Content-Encoding") != "" || s.weak.Load()) {
@@ -40,3 +43,14 @@ func saysUnpacked(h http.Header) bool {
 }
 
 func isWeak(h http.Header) bool { return strings.HasPrefix(h.Get("ETag"), "W/") }
+
+// checkAsStored returns an error if the headers of a response show that its body is not the stored bytes.
+func checkAsStored(status int, h http.Header) error {
+	if saysUnpacked(h) || isWeak(h) && h.Get("Content-Encoding") == "" && status == http.StatusOK && h.Get("Content-Length") == "" {
+		return &ufs.Reason{Errno: syscall.EIO, Text: "the store unpacks the object, and does not send its stored bytes: remove its Content-Encoding"}
+	}
+	if isWeak(h) && h.Get("Content-Encoding") != "" {
+		return &ufs.Reason{Errno: syscall.EIO, Text: "something between here and the store compressed the answer", Temporary: true}
+	}
+	return nil
+}

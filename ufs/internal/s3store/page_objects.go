@@ -1,4 +1,4 @@
-package object
+package s3store
 
 import (
 	"bytes"
@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"goosefs/ufs/internal/store"
 )
 
 // The background refresh lists every name that is in use again and again, and package xml takes most of that time. So the plain objects
@@ -23,7 +23,7 @@ const (
 )
 
 // takeObjects appends the objects that [cutObjects] finds in an answer, and leaves the rest as its body.
-func takeObjects(answer *http.Response, to []minio.ObjectInfo) []minio.ObjectInfo {
+func takeObjects(answer *http.Response, to []store.Object) []store.Object {
 	page := bytes.NewBuffer(make([]byte, 0, min(max(answer.ContentLength, 0), largestPage)+bytes.MinRead))
 	_, err := page.ReadFrom(io.LimitReader(answer.Body, largestPage))
 	rest := io.MultiReader(page, answer.Body)
@@ -49,12 +49,12 @@ func (r failedReader) Read([]byte) (int, error) { return 0, r.err }
 
 // cutObjects appends the leading objects of a page as the library would yield them, and returns the page without them. The last object
 // always stays: the library goes on behind it, and it proves that the others were not in a comment or in another element.
-func cutObjects(page []byte, to []minio.ObjectInfo) (objects []minio.ObjectInfo, rest []byte) {
+func cutObjects(page []byte, to []store.Object) (objects []store.Object, rest []byte) {
 	begin := bytes.Index(page, []byte(objectTag))
 	if begin < 0 {
 		return to, page
 	}
-	objects, left := slices.Grow(to, min(mostKeys, len(page)/objectLength)), plainXML(page[begin:])
+	objects, left := slices.Grow(to, min(store.MaxKeys, len(page)/objectLength)), plainXML(page[begin:])
 	for class := ""; ; {
 		ahead := left
 		o, ok := ahead.object(class)
@@ -98,7 +98,7 @@ func (p *plainXML) skip(tag string) bool {
 }
 
 // object consumes one object. class is that of the one before, whose string it shares.
-func (p *plainXML) object(class string) (o minio.ObjectInfo, ok bool) {
+func (p *plainXML) object(class string) (o store.Object, ok bool) {
 	for ok = p.skip(objectTag); ok && !p.skip("</Contents>"); {
 		if p.skip("<Owner>") {
 			for ok && !p.skip("</Owner>") {
@@ -114,7 +114,7 @@ func (p *plainXML) object(class string) (o minio.ObjectInfo, ok bool) {
 }
 
 // setField reports whether an element of an object is known, and its text valid.
-func setField(o *minio.ObjectInfo, name, text []byte, class string) (ok bool) {
+func setField(o *store.Object, name, text []byte, class string) (ok bool) {
 	var err error
 	switch string(name) {
 	case "Key":

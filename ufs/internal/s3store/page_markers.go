@@ -1,24 +1,18 @@
-package object
+package s3store
 
 import (
 	"bytes"
 	"encoding/xml"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
-	"syscall"
-
-	"goosefs/ufs"
 )
 
 // Listings of versions, of uploads and of ListObjects V1 continue at a marker, which is a key. The library unescapes it whenever the keys
 // are escaped, but Ceph 16 escapes only the keys: "%3A" then skips keys, and "+" repeats them without end. So each marker is compared with
 // the keys of its page before the library reads it.
-
-const repeatedPage = "the store gives the same page of its listing again"
 
 // markedPage is the part of a page that decides where the next one begins.
 type markedPage struct {
@@ -107,13 +101,12 @@ func sharedLength(a, b string) (n int) {
 	return n
 }
 
-// correctMarkers replaces the body of a page with one whose markers the library decodes correctly. Reading it fails if the listing makes
-// no progress.
-func (c *call) correctMarkers(query url.Values, answer *http.Response) {
+// correctMarkers replaces the body of a page with one whose markers the library decodes correctly.
+func correctMarkers(query url.Values, answer *http.Response) {
 	page, err := io.ReadAll(answer.Body)
 	answer.Body.Close()
 	if err == nil {
-		page, err = c.withCorrectMarkers(query, page)
+		page, err = withCorrectMarkers(query, page)
 	}
 	if answer.Body = io.NopCloser(bytes.NewReader(page)); err != nil {
 		answer.Body = io.NopCloser(failedReader{err})
@@ -121,7 +114,7 @@ func (c *call) correctMarkers(query url.Values, answer *http.Response) {
 }
 
 // withCorrectMarkers appends the markers to a truncated page. Of two elements with one name, the library keeps the second.
-func (c *call) withCorrectMarkers(query url.Values, page []byte) ([]byte, error) {
+func withCorrectMarkers(query url.Values, page []byte) ([]byte, error) {
 	if bytes.Contains(page, []byte("<IsTruncated>false<")) {
 		return page, nil
 	}
@@ -141,11 +134,8 @@ func (c *call) withCorrectMarkers(query url.Values, page []byte) ([]byte, error)
 		markers = slices.Concat(xmlElement("NextKeyMarker", escape(next.key)), xmlElement("NextVersionIdMarker", next.id))
 	case query.Has("uploads"):
 		markers = slices.Concat(xmlElement("NextKeyMarker", escape(next.key)), xmlElement("NextUploadIdMarker", escape(next.id)))
-	case p.NextMarker != "": // it is optional: see [UFS.onePage]
+	case p.NextMarker != "": // it is optional: see [Store.List]
 		markers = xmlElement("NextMarker", escape(next.key))
-	}
-	if c.seen.repeats(next) || len(entries) > 1 && c.seen.repeats(entries...) {
-		return nil, &ufs.Reason{Errno: syscall.EIO, Text: repeatedPage}
 	}
 	return slices.Insert(page, bytes.LastIndex(page, []byte("</")), markers...), nil
 }
@@ -154,21 +144,4 @@ func xmlElement(name, text string) []byte {
 	var escaped bytes.Buffer
 	xml.Escape(&escaped, []byte(text))
 	return fmt.Appendf(nil, "<%s>%s</%[1]s>", name, escaped.Bytes())
-}
-
-// seenPages holds hashes of the markers and the contents of a listing's pages. The zero value is empty.
-type seenPages map[uint64]bool
-
-// repeats adds a marker or a page's entries, and reports whether they were added before.
-func (s *seenPages) repeats(positions ...position) bool {
-	hash := fnv.New64a()
-	for _, p := range positions {
-		fmt.Fprintf(hash, "%s\x00%s\x00", p.key, p.id)
-	}
-	if *s == nil {
-		*s = seenPages{}
-	}
-	before := (*s)[hash.Sum64()]
-	(*s)[hash.Sum64()] = true
-	return before
 }

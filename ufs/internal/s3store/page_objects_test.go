@@ -1,4 +1,4 @@
-package object
+package s3store
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"goosefs/ufs/internal/store"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -31,17 +33,20 @@ func (page onePageStore) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // byTheLibrary appends what the library finds in a page to objects, and describes them; nil if it fails.
-func byTheLibrary(t *testing.T, objects []minio.ObjectInfo, page string) []string {
-	store, err := minio.New("store.invalid", &minio.Options{Transport: onePageStore(page), Region: "r", MaxRetries: 1})
+func byTheLibrary(t *testing.T, objects []store.Object, page string) []string {
+	client, err := minio.New("store.invalid", &minio.Options{Transport: onePageStore(page), Region: "r", MaxRetries: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	described := []string{}
-	for _, o := range slices.AppendSeq(objects, store.ListObjectsIter(t.Context(), "bucket", minio.ListObjectsOptions{})) {
+	for o := range client.ListObjectsIter(t.Context(), "bucket", minio.ListObjectsOptions{}) {
 		if o.Err != nil {
 			return nil
 		}
-		described = append(described, fmt.Sprintf("%q %q %q %d %v %q %v", o.Key, o.ETag, o.VersionID, o.Size, o.LastModified, o.StorageClass, o.Restore))
+		objects = append(objects, listedObject(o))
+	}
+	for _, o := range objects {
+		described = append(described, fmt.Sprintf("%#v", o))
 	}
 	return described
 }

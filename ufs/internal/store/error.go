@@ -1,0 +1,79 @@
+package store
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"syscall"
+
+	"goosefs/ufs"
+	"goosefs/ufs/address"
+)
+
+// Error is the failure of a request. If the transport fails with a [ufs.Reason], that is its Reason. An [fs.PathError], as from a
+// payload's file or a context's cause, is returned without an Error.
+type Error struct {
+	Reason *ufs.Reason
+	Status int    // of the HTTP response, which may have begun as a success; 0: none came
+	Code   string // the store's own name for it
+	Kind   Kind
+	Err    error // of the library or the transport
+}
+
+// Kind tells apart the refusals that a caller can work around.
+type Kind int
+
+// The kinds of refusals.
+const (
+	Other         Kind = iota
+	NotUnderstood      // the store may not know an argument of the request
+	Overtaken          // another write of the key came between; an upload cannot be committed after that
+	PartsRefused       // the upload cannot be committed with these parts
+)
+
+// Archived is the text of the Reason for an object that cannot be read until it is restored.
+const Archived = "the object is archived: restore it first"
+
+// Error implements error.
+func (e *Error) Error() string { return e.Reason.Error() }
+
+// Unwrap returns the reason first, so that errors.As finds its errno.
+func (e *Error) Unwrap() []error { return []error{e.Reason, e.Err} }
+
+// Details returns the [Error] in err, or the zero value.
+func Details(err error) Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return *e
+	}
+	return Error{}
+}
+
+// Unanswered is the reason of a request that brought no answer, or one that makes no sense.
+func Unanswered(err error) *ufs.Reason {
+	reason := &ufs.Reason{Errno: syscall.EIO, Text: err.Error(), Temporary: true}
+	var (
+		closed  *address.Denied
+		timeout net.Error
+	)
+	switch {
+	case errors.As(err, &closed):
+		reason = &ufs.Reason{Errno: syscall.EACCES, Text: closed.Error(), Source: true}
+	case errors.As(err, &timeout) && timeout.Timeout():
+		reason.Errno = syscall.ETIMEDOUT
+	case isCertificate(err):
+		reason.Temporary, reason.Source = false, true
+	}
+	return reason
+}
+
+// isCertificate reports an error of TLS that waiting does not mend.
+func isCertificate(err error) bool {
+	var (
+		verification *tls.CertificateVerificationError
+		unknown      x509.UnknownAuthorityError
+		host         x509.HostnameError
+		record       tls.RecordHeaderError
+	)
+	return errors.As(err, &verification) || errors.As(err, &unknown) || errors.As(err, &host) || errors.As(err, &record)
+}

@@ -1,0 +1,56 @@
+// Package store is the interface between package object, which makes a file system of a bucket, and the protocol of an object store.
+package store
+
+import "context"
+
+// Store makes single requests to one bucket. It is safe for concurrent use.
+//
+// Each call is one attempt: the caller repeats it, limits it, and finds out whether the store honors a condition. Keys are whole keys
+// of the bucket. Errors are classified: see [Error].
+//
+// Put, Copy and Commit describe the new object by ETag, VersionID and LastModified only. The ETag is empty if the response has none.
+type Store interface {
+	// Head describes a version of an object, or with an empty id the current one.
+	Head(ctx context.Context, key, versionID string) (Object, error)
+	// Get opens a range of an object. The caller checks that the response is of that version and range.
+	Get(ctx context.Context, from Ref, r Range) (Body, error)
+	Put(ctx context.Context, key string, data Payload, p Properties, c Condition) (Object, error)
+	// Copy copies an object within the bucket. The properties replace the source's.
+	Copy(ctx context.Context, from Ref, key string, p Properties, c Condition) (Object, error)
+
+	// Begin starts an upload in parts. With wantCRC it offers CRC32C checksums of parts; crc reports whether the store confirmed that.
+	Begin(ctx context.Context, key string, p Properties, wantCRC bool) (id string, crc bool, err error)
+	PutPart(ctx context.Context, to Upload, number int, data Payload) (Part, error)
+	// CopyPart makes a part of a range, which is not empty.
+	CopyPart(ctx context.Context, to Upload, number int, from Ref, r Range) (Part, error)
+	// Commit makes the object of parts, which are sorted by number.
+	Commit(ctx context.Context, upload Upload, parts []Part, c Condition) (Object, error)
+	Abort(ctx context.Context, upload Upload) error
+
+	Remove(ctx context.Context, key string) error
+	// RemoveMany removes up to MaxKeys current objects, and returns an error for each. It ignores version ids and missing keys.
+	RemoveMany(ctx context.Context, objects []Ref) []error
+
+	// List returns one page of current objects.
+	List(ctx context.Context, q Query) (Page, error)
+	// ListVersions returns one page of versions and delete markers.
+	ListVersions(ctx context.Context, q Query) (Page, error)
+	// Versioning returns the bucket's setting. Its Server is valid after a refusal, too.
+	Versioning(ctx context.Context) (Versioning, error)
+}
+
+// UploadLister is a [Store] that keeps the parts of an unfinished upload until it is aborted.
+type UploadLister interface {
+	// ListUploads returns one page of the uploads with a prefix: their Key, UploadID, and as LastModified their start. token is as in
+	// [Query].
+	ListUploads(ctx context.Context, prefix, token string) (Page, error)
+}
+
+// Tagger is a [Store] whose objects have tags.
+type Tagger interface {
+	Tags(ctx context.Context, key string) (map[string]string, error)
+	// CheckTags returns an error if the protocol does not allow these tags. It makes no request.
+	CheckTags(tags map[string]string) error
+	// SetTags replaces all tags of an object.
+	SetTags(ctx context.Context, key string, tags map[string]string) error
+}

@@ -1,0 +1,115 @@
+package object
+
+import (
+	"crypto/x509"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"goosefs/ufs"
+	"goosefs/ufs/internal/s3store"
+	"goosefs/ufs/limit"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
+)
+
+// Options are the settings of one mount. Zero values mean the defaults.
+type Options struct {
+	URI      string // what errors call the mount: scheme://bucket/prefix, without secrets
+	Endpoint string // host or host:port of the store, without the bucket
+	Plain    bool   // http instead of https
+	Bucket   string
+	Prefix   string // of all keys, without slashes at its ends
+	Region   string // "": the store is asked
+	Lookup   minio.BucketLookupType
+
+	DualStack bool // reach Amazon by its names for IPv6 and IPv4, whatever Endpoint says
+
+	Credentials *credentials.Credentials // nil: requests are not signed
+	Encryption  encrypt.ServerSide       // of new objects; a key of the customer's own is sent with reads, too
+	Storage     string                   // storage class of new objects; "": the bucket's
+
+	ACL         string         // canned ACL of new objects; "": none
+	Authorities *x509.CertPool // that vouch for the store; nil: the system's
+	NoKeys      string         // what to do if the store refuses a request for which no keys were found
+
+	Dialect         Dialect // nil: S3's
+	WholeCopies     bool    // the store copies no ranges
+	PlainPartCopies bool    // the store takes no condition for a copy into a part
+	EqualParts      bool    // all parts of an upload but the last must have one size
+	SingleRemovals  bool    // the store removes one key in a request
+	VersionHeader   string  // of answers, with the id of a version, if the store has a name of its own for that
+	Generations     bool    // the store calls versions generations, as Google does
+
+	NoAttributes bool // neither store nor read links, modes, times and extended attributes
+
+	RequesterPays bool
+	Versioned     bool // pin reads by version id, and list versions to know them
+	ListV1        bool // list by marker
+	Conditional   bool // the store may know If-None-Match and If-Match on writes, and ETags in removals
+	Forbids       bool // the store knows x-cos-forbid-overwrite instead
+	ForbidLapses  bool // but ignores it from when the bucket gets versioning, so that no test of it holds
+	CRC32C        bool // the store may know that checksum of parts
+
+	WriteInterval time.Duration // the least that the store wants between two writes of one key
+	Listings      Consistency   // how soon listings show a change
+
+	LongestKey int // in bytes; default 1,024
+
+	PartSize int64         // of an upload; default 8 MiB. See partPlan for files that need more
+	Parallel int           // parts of one file, or objects of one directory, at once; default 4
+	CleanAge time.Duration // of uploads that Sweep gives up; default: none
+	MostCopy int64         // bytes that the store copies in one request; default 5 GiB
+
+	CallTimeout time.Duration // of one operation, retries included, but for the bytes of objects; default 60 s
+	IdleTimeout time.Duration // silence before an answer or within it; default 20 s
+	DialTimeout time.Duration // default 5 s
+	Retry       ufs.Retry
+	Limits      limit.Limits
+
+	Allow []netip.Prefix // addresses to connect to although they are reserved
+	Deny  []netip.Prefix // addresses not to connect to
+
+	Transport http.RoundTripper // carries the requests of a Plain mount in place of connections, as to a store in memory; nil: none
+
+	Logger *slog.Logger // nil: none
+}
+
+func (o Options) withDefaults() Options {
+	if o.PartSize <= 0 {
+		o.PartSize = 8 << 20
+	}
+	if o.LongestKey <= 0 {
+		o.LongestKey = 1024
+	}
+	if o.Parallel <= 0 {
+		o.Parallel = 4
+	}
+	if o.MostCopy <= 0 {
+		o.MostCopy = 5 << 30
+	}
+	if o.CallTimeout <= 0 {
+		o.CallTimeout = 60 * time.Second
+	}
+	if o.IdleTimeout <= 0 {
+		o.IdleTimeout = 20 * time.Second
+	}
+	if o.DialTimeout <= 0 {
+		o.DialTimeout = 5 * time.Second
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	return o
+}
+
+func (o Options) s3Config(transport http.RoundTripper) s3store.Config {
+	return s3store.Config{
+		Transport: transport, Endpoint: o.Endpoint, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
+		Credentials: o.Credentials, Encryption: o.Encryption, ACL: o.ACL, NoKeys: o.NoKeys, RequesterPays: o.RequesterPays,
+		Dialect: o.Dialect, VersionHeader: o.VersionHeader, Generations: o.Generations, ListV1: o.ListV1, Forbids: o.Forbids,
+	}
+}

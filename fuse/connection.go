@@ -94,12 +94,17 @@ func (m *Mounted) Abandon(ctx context.Context) {
 
 // Alive says whether the mount is still at its mount point, without using it.
 func (c *Connection) Alive() bool {
-	poll := []unix.PollFd{{Fd: int32(c.Device.Fd())}}
-	_, err := unix.Poll(poll, 0)
 	at, ok, mountErr := mountinfo.At(c.Point)
 	dev := device.Recorded(c.Kept)
 	shown := mountErr == nil && ok && at.Type == Type && (dev == "" || dev == at.Dev)
-	return shown && (err == nil || err == unix.EINTR) && poll[0].Revents&(unix.POLLERR|unix.POLLHUP) == 0
+	return shown && connected(int(c.Device.Fd()))
+}
+
+// connected reports whether the kernel still uses a descriptor of /dev/fuse.
+func connected(fd int) bool {
+	poll := []unix.PollFd{{Fd: int32(fd)}}
+	_, err := unix.Poll(poll, 0)
+	return (err == nil || err == unix.EINTR) && poll[0].Revents&(unix.POLLERR|unix.POLLHUP|unix.POLLNVAL) == 0
 }
 
 // CanOutlive reports whether the kernel lets a mount outlive the process that serves it: before Linux 6.9 it does not send again what

@@ -10,7 +10,7 @@ import (
 // translated are the errnos that mean one thing to the cluster and another to a program that reads files. All others
 // pass as they are.
 var translated = map[syscall.Errno]syscall.Errno{
-	syscall.ECANCELED: syscall.EINTR, // the program was signalled while we waited
+	syscall.ECANCELED: syscall.EINTR, // the program was killed while we waited
 	// Programs take EAGAIN for "not ready yet" and some retry at once for ever.
 	syscall.EAGAIN:    syscall.EIO,
 	syscall.ETIMEDOUT: syscall.EIO,

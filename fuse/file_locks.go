@@ -94,7 +94,9 @@ func (s *fileSystem) GetLk(cancel <-chan struct{}, in *gofuse.LkIn, out *gofuse.
 		return gofuse.ENOSYS
 	}
 	n := node{s.m, in.NodeId}
-	reply, err := l.ask(request(cancel, &in.InHeader), n, l.lockOf(in), true, 0)
+	ctx, stop := s.m.request(cancel, &in.InHeader)
+	defer stop()
+	reply, err := l.ask(ctx, n, l.lockOf(in), true, 0)
 	if err != nil {
 		return status(s.m.failed("lock", n.path(), err))
 	}
@@ -171,7 +173,7 @@ func (l *fileLocks) take(cancel <-chan struct{}, n node, in *gofuse.LkIn, wait b
 			waited = true
 			continue
 		}
-		waiting := request(cancel, &in.InHeader)
+		waiting := interruptible(cancel)
 		if _, err := l.ask(waiting, n, want, true, lockWait); waiting.Err() != nil {
 			return syscall.EINTR
 		} else if err != nil {

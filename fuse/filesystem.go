@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"context"
 	"syscall"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -32,11 +31,6 @@ func (m *view) forgotten(id uint64) {
 	if unused := m.open.forgotten(id); unused != 0 {
 		m.notifier.UnregisterBackingFd(unused)
 	}
-}
-
-// request is the context of a request: it ends if the caller is signalled.
-func request(cancel <-chan struct{}, header *gofuse.InHeader) context.Context {
-	return &gofuse.Context{Caller: header.Caller, Cancel: cancel}
 }
 
 func status(errno syscall.Errno) gofuse.Status { return gofuse.Status(errno) }

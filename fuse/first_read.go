@@ -36,8 +36,6 @@ func (h *handle) firstRead(ctx context.Context) error {
 	}
 	k := h.use(info)
 	defer h.n.m.readers.release(k, true)
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	m, began := h.n.m, time.Now()
 	err := prepareFile(ctx, k.File)
 	if err == nil || errors.Is(err, io.EOF) {

@@ -74,8 +74,6 @@ func (n node) locate(ctx context.Context) (client.Info, error) {
 	if !n.m.follows() || !n.numbered() {
 		return client.Info{}, syscall.ESTALE
 	}
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	for try := 1; ; try++ {
 		asked, before := n.m.trust.now(), n.path()
 		info, err := n.m.session.Lookup(ctx, before, func() (client.Info, error) { return n.find(ctx) })

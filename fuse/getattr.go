@@ -14,7 +14,9 @@ import (
 // GetAttr answers stat.
 func (s *fileSystem) GetAttr(cancel <-chan struct{}, in *gofuse.GetAttrIn, out *gofuse.AttrOut) gofuse.Status {
 	n := node{s.m, in.NodeId}
-	info, left, err := n.attributes(request(cancel, &in.InHeader), in.Flags()&gofuse.FUSE_GETATTR_FH != 0, in.Pid)
+	ctx, stop := s.m.request(cancel, &in.InHeader)
+	defer stop()
+	info, left, err := n.attributes(ctx, in.Flags()&gofuse.FUSE_GETATTR_FH != 0, in.Pid)
 	if err != nil {
 		return status(n.refuse("stat", in.Pid, err))
 	}
@@ -61,18 +63,21 @@ func (n node) attributes(ctx context.Context, open bool, thread uint32) (client.
 	return info, left, err
 }
 
+// openAttributesWait is how long the masters get to confirm the known attributes of an open file.
+const openAttributesWait = 2 * time.Second
+
 // attributesOfOpen does without the masters if it has to: reads at the end of a file need its attributes, also while no master answers.
 func (n node) attributesOfOpen(ctx context.Context, last *answer) (client.Info, time.Duration, error) {
 	var err error
 	if last == nil || n.m.leased() {
 		if last != nil {
 			var stop context.CancelFunc
-			ctx, stop = context.WithTimeout(ctx, unconfirmed)
+			ctx, stop = context.WithTimeout(ctx, openAttributesWait)
 			defer stop()
 		}
 		info, left, failed := n.wherever(ctx)
-		if err = failed; err == nil {
-			return info, left, nil
+		if err = failed; err == nil || ctx.Err() == context.Canceled {
+			return info, left, err
 		}
 	}
 	left := min(unconfirmed, n.m.opts.AttrTimeout)

@@ -16,7 +16,9 @@ const nameMax = 255
 
 // Lookup finds a name in a directory.
 func (s *fileSystem) Lookup(cancel <-chan struct{}, header *gofuse.InHeader, name string, out *gofuse.EntryOut) gofuse.Status {
-	dir, ctx, asked := node{s.m, header.NodeId}, request(cancel, header), s.m.trust.now()
+	ctx, stop := s.m.request(cancel, header)
+	defer stop()
+	dir, asked := node{s.m, header.NodeId}, s.m.trust.now()
 	var errno syscall.Errno
 	if s.m.retries.of(header.Pid) != nil {
 		errno = dir.lookupAgain(ctx, header.Pid, name, out)
@@ -62,8 +64,6 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 		return syscall.ENOENT
 	}
 	n.m.stats.lookups.Add(1)
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	asked := n.m.trust.now()
 	info, at, err := n.statName(ctx, name)
 	if err != nil {

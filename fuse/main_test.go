@@ -217,7 +217,7 @@ func (b *safeBuilder) String() string {
 	return b.text.String()
 }
 
-// interruptedContext is that of a request whose caller was signalled.
+// interruptedContext is that of a request whose caller was killed.
 func interruptedContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"goosefs/fuse/internal/callers"
 	"goosefs/fuse/mountinfo"
 	"goosefs/internal/activity"
 	"goosefs/internal/pagecache"
@@ -31,6 +32,7 @@ type Mounted struct {
 	at          attachment
 	dev         string // device number of the mount, as in mountinfo; empty if it is not known
 	notifier    *notifier
+	callers     *callers.Watcher
 	owners      *owners
 	writers     writerGroups
 	stats       counters
@@ -136,6 +138,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 	}
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
 	m.openEnded = k.noOpen.Load()
+	m.callers = callers.NewWatcher(func() bool { return connected(m.notifier.fd) })
 	m.views.source = tree
 	m.views.current.Store(m.newView(process))
 	return m, nil

@@ -134,8 +134,6 @@ func (n node) verified(ctx context.Context) (*client.Info, error) {
 }
 
 func (n node) askByName(ctx context.Context) (client.Info, time.Duration, error) {
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	asked, at := n.m.trust.now(), n.path()
 	if at == "" {
 		return client.Info{}, 0, syscall.ESTALE

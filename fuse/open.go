@@ -59,7 +59,9 @@ func (s *fileSystem) Open(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse
 		defer stop()
 		return status(s.openForWriting(ctx, in, out))
 	}
-	h, err := n.open(request(cancel, &in.InHeader), in)
+	ctx, stop := s.m.request(cancel, &in.InHeader)
+	defer stop()
+	h, err := n.open(ctx, in)
 	if err != nil {
 		return status(n.refuse("open", in.Pid, err))
 	}

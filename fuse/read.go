@@ -14,17 +14,19 @@ import (
 // end there.
 func (s *fileSystem) Read(cancel <-chan struct{}, in *gofuse.ReadIn, buf []byte) (gofuse.ReadResult, gofuse.Status) {
 	s.m.stats.reads.Add(1)
-	n, ctx, off := node{s.m, in.NodeId}, s.m.activity.Reading(request(cancel, &in.InHeader), in.Unique), int64(in.Offset)
+	ctx, stop := s.m.readRequest(cancel, in)
+	defer stop()
+	n, off := node{s.m, in.NodeId}, int64(in.Offset)
 	var changing *openNode
 	if s.m.changes != nil {
 		if changing = s.m.openNodes.find(n.id); changing != nil {
 			changing.refills.reading(off, off+int64(len(buf)))
 		}
 	}
-	h, intoPages := s.m.handles.files.of(in.Fh), in.ReadFlags&gofuse.READ_LOCKOWNER == 0 // any other read names its owner
+	h := s.m.handles.files.of(in.Fh)
 	for try := 1; ; try++ {
 		result, errno := n.read(ctx, h, in.Fh&handleWritten == 0, buf, off)
-		if f := n.draft(); f != nil && errno == 0 && intoPages {
+		if f := n.draft(); f != nil && errno == 0 && intoPages(in) {
 			if _, viewed := result.(viewResult); viewed { // the draft has just begun, and needs the bytes in buf
 				result.Done()
 				continue
@@ -121,10 +123,8 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 
 // fill reads all of want.
 func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	result, errno := k.n.answerRead(ctx, k.File, want, off)
-	if errno != 0 {
+	if errno != 0 && ctx.Err() == nil { // other programs keep their readahead when one is killed
 		k.n.m.prefetcher.failed()
 		k.n.m.readers.retire(k)
 	}

@@ -2,7 +2,6 @@ package fuse
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -19,8 +18,6 @@ import (
 
 	"goosefs/client"
 	"goosefs/test/wait"
-
-	gofuse "github.com/hanwen/go-fuse/v2/fuse"
 )
 
 func randomBytes(n int) []byte {
@@ -217,64 +214,6 @@ func TestFileThatEndsEarlyIsAnError(t *testing.T) {
 		if errnoIn(err) != syscall.EIO {
 			t.Errorf("direct=%v: got %d bytes, %v, want EIO", direct, len(got), err)
 		}
-	}
-}
-
-func TestKilledReaderIsFree(t *testing.T) {
-	t.Parallel() // it waits
-	for _, direct := range []bool{false, true} {
-		tree := newMemTree()
-		tree.put("/f", make([]byte, 100_000))
-		dir, _ := mounted(t, tree, Options{DirectIO: direct})
-		release := tree.hold("read /f")
-		cat := exec.Command("cat", dir+"/f")
-		if err := cat.Start(); err != nil {
-			t.Fatal(err)
-		}
-		<-tree.entered
-		cat.Process.Kill()
-		done := make(chan error, 1)
-		go func() { done <- cat.Wait() }()
-		select {
-		case <-done:
-		case <-time.After(wait.Limit):
-			t.Error("cat hangs though it was killed")
-		}
-		release()
-	}
-}
-
-// A signal that a program handles must not break a read that takes a moment; one that takes long ends with EINTR.
-func TestInterruptedCalls(t *testing.T) {
-	t.Parallel() // it waits
-	request, interrupt := context.WithCancel(context.Background())
-	ctx, stop := withInterruptGrace(request)
-	defer stop()
-	interrupt()
-	if ctx.Err() != nil {
-		t.Error("the work ended with the interruption")
-	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(wait.Limit):
-		t.Fatal("the work goes on for ever")
-	}
-	if errno := errnoOf(&os.PathError{Op: "read", Path: "/f", Err: ctx.Err()}); errno != syscall.EINTR {
-		t.Errorf("the program sees %v, want EINTR", errno)
-	}
-}
-
-// A program that is signalled while it closes a file, or is killed, does not lose what it wrote.
-func TestInterruptedChangesAreDone(t *testing.T) {
-	t.Parallel() // it waits
-	signalled := make(chan struct{})
-	close(signalled)
-	ctx, stop := (&view{Mounted: &Mounted{}}).change(signalled, new(gofuse.InHeader))
-	defer stop()
-	select {
-	case <-ctx.Done():
-		t.Error("the change ended like a read")
-	case <-time.After(interruptGrace + 200*time.Millisecond):
 	}
 }
 

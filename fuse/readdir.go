@@ -45,7 +45,9 @@ const dots = 2
 // OpenDir opens a directory. The listing begins when it is read: the kernel may know it already.
 func (s *fileSystem) OpenDir(cancel <-chan struct{}, in *gofuse.OpenIn, out *gofuse.OpenOut) gofuse.Status {
 	h := &dirHandle{n: node{s.m, in.NodeId}}
-	if _, err := h.n.placed(request(cancel, &in.InHeader)); err != nil && !h.n.retried(in.Pid) {
+	ctx, stop := s.m.request(cancel, &in.InHeader)
+	defer stop()
+	if _, err := h.n.placed(ctx); err != nil && !h.n.retried(in.Pid) {
 		return status(h.n.refuse("list", in.Pid, err))
 	}
 	s.m.retries.end(in.Pid)
@@ -79,7 +81,9 @@ func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 	h := s.m.handles.dir(in.Fh, func() *dirHandle { return &dirHandle{n: node{s.m, in.NodeId}} })
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	ctx, off := request(cancel, &in.InHeader), in.Offset
+	ctx, stop := s.m.request(cancel, &in.InHeader)
+	defer stop()
+	off := in.Offset
 	if err := h.seek(ctx, off); err != nil {
 		return status(s.m.failed("list", h.n.path(), err))
 	}
@@ -192,12 +196,10 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 	select {
 	case one, more = <-h.list:
 	default:
-		waiting, stop := withInterruptGrace(ctx)
-		defer stop()
 		select {
 		case one, more = <-h.list:
-		case <-waiting.Done():
-			return client.Info{}, false, waiting.Err()
+		case <-ctx.Done():
+			return client.Info{}, false, ctx.Err()
 		}
 	}
 	if !more && h.n.m.serving.Err() != nil { // the listing may have been cut short

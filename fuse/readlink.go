@@ -9,7 +9,9 @@ import (
 // Readlink gives what a link leads to. The kernel follows it: an absolute target is a path of this host, not of the cluster.
 func (s *fileSystem) Readlink(cancel <-chan struct{}, header *gofuse.InHeader) ([]byte, gofuse.Status) {
 	n := node{s.m, header.NodeId}
-	info, _, err := n.current(request(cancel, header))
+	ctx, stop := s.m.request(cancel, header)
+	defer stop()
+	info, _, err := n.current(ctx)
 	if last := n.last(); errnoOf(err) == syscall.ESTALE && last != nil && n.retried(header.Pid) {
 		info, err = last.info, nil
 	}

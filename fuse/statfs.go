@@ -43,8 +43,10 @@ func cacheUsageOf(workers []client.Worker) cacheUsage {
 
 // StatFs tells how much room there is.
 func (s *fileSystem) StatFs(cancel <-chan struct{}, header *gofuse.InHeader, out *gofuse.StatfsOut) gofuse.Status {
-	ctx, stop := context.WithTimeout(request(cancel, header), capacityWait)
+	ctx, stop := s.m.request(cancel, header)
 	defer stop()
+	ctx, stopTimer := context.WithTimeout(ctx, capacityWait)
+	defer stopTimer()
 	s.m.capacity.fill(ctx, out)
 	if err := fillSpace(s.m.opts.Space, out); err != nil {
 		return status(errnoOf(err))

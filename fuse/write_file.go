@@ -298,8 +298,6 @@ func (n node) forgetWritten() {
 
 // readDraft reads what is written here, whether others see it yet or not. A program that only reads may be following a log.
 func (n node) readDraft(ctx context.Context, f *draft.File, buf []byte, off int64, onlyReads bool) (gofuse.ReadResult, syscall.Errno) {
-	ctx, stop := withInterruptGrace(ctx)
-	defer stop()
 	if onlyReads {
 		n.m.awaitLease(ctx, func() bool { return f.WorthPlacing(off + int64(len(buf))) })
 	}

@@ -60,7 +60,9 @@ func holders(info client.Info) []string {
 
 // GetXAttr asks the tree anew: what is cached changes all the time. Names that nobody can have cost no call.
 func (s *fileSystem) GetXAttr(cancel <-chan struct{}, header *gofuse.InHeader, attr string, dest []byte) (uint32, gofuse.Status) {
-	n, ctx, thread := node{s.m, header.NodeId}, request(cancel, header), header.Pid
+	ctx, stop := s.m.request(cancel, header)
+	defer stop()
+	n, thread := node{s.m, header.NodeId}, header.Pid
 	acl := n.m.opts.ACL && (attr == aclAccess || attr == aclDefault)
 	if !acl && (!strings.HasPrefix(attr, userPrefix) || !n.m.opts.XAttrs) {
 		return 0, gofuse.ENODATA
@@ -110,7 +112,9 @@ func (n node) ask(ctx context.Context, thread uint32) (client.Info, error) {
 
 // ListXAttr lists the attributes that the masters keep. Ours are not listed: cp -a would copy them, and rsync -X would try to remove them.
 func (s *fileSystem) ListXAttr(cancel <-chan struct{}, header *gofuse.InHeader, dest []byte) (uint32, gofuse.Status) {
-	n, ctx, thread := node{s.m, header.NodeId}, request(cancel, header), header.Pid
+	ctx, stop := s.m.request(cancel, header)
+	defer stop()
+	n, thread := node{s.m, header.NodeId}, header.Pid
 	if n.kind() == syscall.S_IFLNK {
 		return 0, 0 // the kernel lets links have no attributes of users
 	}

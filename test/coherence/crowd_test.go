@@ -98,8 +98,10 @@ func succeed(t testing.TB, errs ...error) {
 	}
 }
 
-func startCrowded(t *testing.T) *crowded {
-	cluster := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: 1, Workers: 1})
+func startCrowded(t *testing.T) *crowded { return startCrowdedWith(t, 1) }
+
+func startCrowdedWith(t *testing.T, masters int) *crowded {
+	cluster := rolestest.Start(t, rolestest.Options{Simulated: true, Masters: masters, Workers: 1})
 	c := &crowded{Cluster: cluster, t: t, masters: cluster.Addresses(), network: cluster.Net.Host, admin: cluster.Client()}
 	c.prepare()
 	return c

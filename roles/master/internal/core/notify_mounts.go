@@ -105,7 +105,7 @@ func changesOnlyAttributes(c command) bool {
 func knowerOf(ctx context.Context, c command, result *metastore.Result) string {
 	switch c.(type) {
 	case metastore.CreateDirectory, metastore.Delete, metastore.Rename, metastore.SetAttribute, metastore.PublishFile, metastore.PatchFile:
-		if wire.IsQuiet(ctx) && len(result.Touched) == 0 { // it does not know the other names of a file
+		if wire.IsQuiet(ctx) && len(result.Touched) == 0 && ctx.Err() == nil { // it knows no other names of a file, and nothing once it has given up
 			return wire.ClientOf(ctx)
 		}
 	}

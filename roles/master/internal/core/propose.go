@@ -39,7 +39,11 @@ func (co *Core) ProposeReserved(ctx context.Context, c command, paths ...string)
 	t := co.CurrentTerm()
 	settled, done := t.beginSettling(co.Store, c)
 	defer done()
-	v, err := co.Raft.ProposeReserved(ctx, c.Encode())
+	commit := ctx
+	if t != nil && awaited(c) && ctx.Err() == nil {
+		commit = context.WithoutCancel(ctx) // mounts must be notified even if the caller gives up. The wait ends with the term
+	}
+	v, err := co.Raft.ProposeReserved(commit, c.Encode())
 	if err != nil {
 		co.awaitNameLeases(ctx, t, namesAddedBy(c, paths)) // it may still be applied
 		return nil, co.Redirect(err)

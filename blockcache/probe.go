@@ -23,14 +23,22 @@ type probeResult struct {
 // diskProbe writes and reads a file without a name, past the page cache. Real calls cannot show a stall early: the page cache
 // answers them.
 type diskProbe struct {
-	path  string
-	file  *os.File // nil: not made yet
-	stats string   // the kernel's file with the counters of the device
-	buf   []byte   // aligned, as O_DIRECT needs it
+	path   string
+	file   *os.File // nil: not made yet
+	buf    []byte   // aligned, as O_DIRECT needs it
+	errors int      // EIO in a row
+	deviceMeter
+}
 
-	errors                   int // EIO in a row
+// deviceMeter reads the kernel's counters of a block device, which does not touch the device.
+type deviceMeter struct {
+	stats                    string // the file with the counters
 	moved, completed, active int64
 	at                       time.Time
+}
+
+func statsOf(device uint64) string {
+	return fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device))
 }
 
 // probeErrors is how many probes in a row may fail with EIO before the directory counts as failed.
@@ -86,7 +94,7 @@ func (p *diskProbe) open() (err error) {
 	}
 	_, _ = unix.FcntlInt(p.file.Fd(), unix.F_SETFL, unix.O_DIRECT) // without it the sync still shows a hang
 	if device, err := deviceOf(p.path); err == nil {
-		p.stats = fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device))
+		p.stats = statsOf(device)
 	}
 	_, err = p.file.WriteAt(p.buf, 0)
 	return err
@@ -106,7 +114,7 @@ func (p *diskProbe) measure() (took time.Duration, err error) {
 }
 
 // progress returns the bytes and the requests a second of the device since the last call.
-func (p *diskProbe) progress() (bytes, requests int64) {
+func (p *deviceMeter) progress() (bytes, requests int64) {
 	const sector, reads, sectorsRead, writes, sectorsWritten, activeMs = 512, 0, 2, 4, 6, 9
 	text, _ := os.ReadFile(p.stats) // not every file system has a device
 	fields := strings.Fields(string(text))

@@ -244,6 +244,23 @@ func (c *Cache) WritesHang() bool {
 // Hangs reports whether the disk that the file is written to hangs. Any goroutine may call it.
 func (w *Writer) Hangs() bool { return w.dir.isHung() }
 
+// DiskBusy returns a function that reports whether the file's disk has been working off a queue since the function's previous call. It reports
+// false at first, for a disk that stalls, and for a file system without a block device. It is not safe for concurrent use.
+func (f *File) DiskBusy() func() bool { return f.diskBusy(statsOf) }
+
+func (f *File) diskBusy(stats func(device uint64) string) func() bool {
+	var meter deviceMeter
+	return func() bool {
+		b := f.entry.body()
+		if b == nil || !b.dir.isWell() {
+			return false
+		}
+		meter.stats = stats(b.dir.marks.device)
+		_, requests := meter.progress()
+		return requests >= busySeeks
+	}
+}
+
 // DiskFault is a directory that has failed or stalls.
 type DiskFault struct {
 	Path   string

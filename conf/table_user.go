@@ -29,7 +29,7 @@ func userProperties() []Property {
 		{Name: "goosefs.user.streaming.data.timeout", Type: Duration, Default: "30s", Scope: Client,
 			Meaning: "A client switches to another worker when a stream brings no data for this long. GooseFS waits an hour."},
 		{Name: "goosefs.user.streaming.hedge.delay", Type: Duration, Sign: ZeroToo, Default: "2s", Scope: Client,
-			Meaning: "Not in GooseFS. A read is also sent to a second worker when the first has been silent for this long. A worker that waits for its source sends a sign of life every second. 0: never."},
+			Meaning: "Not in GooseFS. A read is also sent to a second worker when the first has been silent for this long. A worker that waits for its source or a busy disk sends a sign of life every second. 0: never."},
 		{Name: "goosefs.user.worker.slow.factor", Type: Int, Sign: ZeroToo, Default: "10", Scope: Client,
 			Meaning: "Not in GooseFS. After slow reads, a client pings the worker and another one. A worker that is this many times slower is asked last until it recovers. 0: workers are not compared."},
 		{Name: "goosefs.user.streaming.readahead.bytes.max", Type: Size, Sign: ZeroToo, Default: "16MB", Scope: Client,

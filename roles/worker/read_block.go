@@ -215,7 +215,9 @@ func (s *blockService) send(stream readStream, req *pb.ReadRequest, at span) err
 // sendSome sends the first bytes of a span, by sendfile if it can. It calls count before the client has them.
 func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span, count func(n, hits int64)) error {
 	if lane.TakesFiles(stream.Context()) {
-		if file, sums := at.Cached.Resident(at.off, min(at.n, wire.MaxFrame)); file != nil {
+		heartbeat := startHeartbeat(stream, at.Cached.DiskBusy())
+		file, sums := at.Cached.Resident(at.off, min(at.n, wire.MaxFrame))
+		if heartbeat.stop(); file != nil {
 			defer file.Close()
 			n := int64(len(sums)) * chunk
 			count(n, n-s.fills.Consume(at.Info.ID, at.off, n))
@@ -231,8 +233,9 @@ func (s *blockService) sendSome(stream readStream, req *pb.ReadRequest, at span,
 }
 
 func (s *blockService) sendCopy(stream readStream, req *pb.ReadRequest, at span, buf *[]byte, pool mem.BufferPool, count func(n, hits int64)) error {
-	alive := func() error { return stream.Send(&pb.ReadResponse{Chunk: &pb.Chunk{}}) } // an empty message: just wait
-	n, hits, err := s.fills.Read(stream.Context(), &at.File, *buf, at.off, at.off+at.n, alive)
+	heartbeat := startHeartbeat(stream, at.Cached.DiskBusy())
+	n, hits, err := s.fills.Read(stream.Context(), &at.File, *buf, at.off, at.off+at.n, heartbeat.send)
+	heartbeat.stop()
 	if n == 0 || err != nil {
 		pool.Put(buf)
 		return at.explain(cmp.Or(err, io.ErrNoProgress))

@@ -1,27 +1,12 @@
 package blockcache
 
-import (
-	"math"
-	"runtime/debug"
-
-	"golang.org/x/sys/unix"
-)
+import "math"
 
 // Bytes of memory that a cached block takes at most, with its part of the history.
 const (
 	packedMemory = 100
 	blockMemory  = 1300 // any other, as if it were a file of its own
 )
-
-// defaultIndexMemory is a third of what the process may take: the garbage collector needs as much again.
-func defaultIndexMemory() int64 {
-	limit := debug.SetMemoryLimit(-1)
-	var host unix.Sysinfo_t
-	if unix.Sysinfo(&host) == nil {
-		limit = min(limit, int64(host.Totalram)*int64(host.Unit))
-	}
-	return limit / 3
-}
 
 // shareMemory gives each directory its part of the memory, by its quota.
 func shareMemory(dirs []*dir, memory int64) {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"goosefs/internal/memory"
 )
 
 const (
@@ -33,7 +35,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.SharedFiles = cmp.Or(o.SharedFiles, o.Handouts, defaultSharedFiles)
 	if o.IndexMemory <= 0 {
-		o.IndexMemory = defaultIndexMemory()
+		o.IndexMemory = memory.Default().Worker().Index
 	}
 	if o.Policy == "" {
 		o.Policy = ADAPTIVE

@@ -17,6 +17,8 @@ func commonProperties() []Property {
 			Meaning: "Not in GooseFS. The least severe level that is logged."},
 		{Name: "goosefs.logs.format", Type: Enum, Values: []string{"text", "json"}, Default: "text",
 			Meaning: "Not in GooseFS. The format of log lines."},
+		{Name: "goosefs.memory.limit", Type: Size, Default: "0", Sign: ZeroToo,
+			Meaning: "Not in GooseFS. The memory that a process and its children size their buffers for, including cache folders in memory. Set it where other programs share the container. 0: the limit of the control group, or else the host's memory."},
 		{Name: "goosefs.profile.address",
 			Meaning: "Not in GooseFS. The address, as host:port, where a process serves its Go profiles (net/http/pprof). The host must be a loopback address, such as 127.0.0.1:6060. With port 0 the kernel chooses a port, and the log names it. Not set: no profiles."},
 		{Name: "goosefs.web.profile.enabled", Type: Bool, Default: "false",

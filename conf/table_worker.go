@@ -38,7 +38,7 @@ func workerProcess() []Property {
 		{Name: "goosefs.worker.fill.concurrency", Type: Int, Default: "1024", Scope: Worker,
 			Meaning: "Not in GooseFS. The most requests that a worker has in flight to under file systems; one of them gets half. Below that, the number follows the throughput."},
 		{Name: "goosefs.worker.fill.range.bytes", Type: Size, Default: "8MB", Scope: Worker,
-			Meaning: "Not in GooseFS. The largest request to an under file system."},
+			Meaning: "Not in GooseFS. The largest request to an under file system. A tight memory limit lowers the default."},
 		{Name: "goosefs.worker.data.server.domain.socket.address", Default: "${goosefs.worker.data.folder}/socket", Scope: Worker,
 			Meaning: "The unix socket where a worker passes descriptors of cached files to mounts on its own host, which then read them from the disk. Both must see this path. Only root and the worker's own user are served. Empty: no descriptors are passed."},
 	}

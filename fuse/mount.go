@@ -137,6 +137,7 @@ func newMounted(tree Tree, at attachment, o Options, memory *os.File) (*Mounted,
 		kept: k, open: newOpenFiles(k, uint64(process)), nodes: nodes,
 	}
 	m.maxListed, m.maxUsed = maxNodes(o.Memory)
+	m.buffers.Bytes = min(o.Memory, defaultMemory) / 8
 	m.openEnded = k.noOpen.Load()
 	m.callers = callers.NewWatcher(func() bool { return connected(m.notifier.fd) })
 	m.views.source = tree

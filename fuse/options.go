@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/memory"
 )
 
 // Type is what /proc/mounts shows as the type of our mounts; scripts of Fluid wait for it.
@@ -99,9 +100,9 @@ const (
 	defaultLifetime = 5 * time.Minute
 	maxRequest      = 1 << 20
 	unmountWait     = time.Minute
-	background      = 256 // each buffered read is one: hits would queue behind the misses of 96 readers
+	background      = memory.Requests // each buffered read is one: hits would queue behind the misses of 96 readers
 	passthroughFrom = 1 << 20
-	memory          = 256 << 20
+	defaultMemory   = 256 << 20
 )
 
 // WithDefaults applies Raw and fills in what was left open. ignored are the raw options that mean nothing here.
@@ -128,7 +129,7 @@ func (o Options) WithDefaults() (full Options, ignored []string, err error) {
 	o.MaxRead = cmp.Or(max(o.MaxRead, 0), maxRequest)
 	o.MaxReadAhead = cmp.Or(o.MaxReadAhead, maxRequest)
 	o.MaxBackground = cmp.Or(max(o.MaxBackground, 0), background)
-	o.Memory = cmp.Or(max(o.Memory, 0), memory)
+	o.Memory = cmp.Or(max(o.Memory, 0), defaultMemory)
 	o.Passthrough = cmp.Or(o.Passthrough, passthroughFrom)
 	o.WriteType = cmp.Or(o.WriteType, client.AsyncThrough)
 	o.UnmountWait = cmp.Or(o.UnmountWait, unmountWait)

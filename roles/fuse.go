@@ -17,6 +17,7 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/fuse/mountinfo"
+	"goosefs/internal/memory"
 	"goosefs/ufs/frozen"
 
 	"github.com/urfave/cli/v2"
@@ -150,13 +151,15 @@ func mount(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.
 
 // mountService is a mount that serves. It ends by itself when somebody else unmounts it.
 func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg *conf.Conf, log *slog.Logger) service {
-	memory := cfg.Bytes("goosefs.fuse.memory.bytes.max")
-	capMemory(memory)
+	budget, _ := mountMemory(cfg)
+	if cfg.Set(mountMemoryProperty) {
+		memory.SetHeap(min(budget.Cache, wholeMemory(cfg).Heap()))
+	}
 	spareProcessors()
 	stopStats := statsOnSignal(log, m.Stats)
 	ended := make(chan struct{})
 	serving, over := context.WithCancel(context.Background())
-	paceGC(serving, mountGCPercent(memory))
+	paceGC(serving, mountGCPercent(budget.Cache))
 	go serveActivity(serving, fs, m)
 	reported := make(chan struct{})
 	go func() {
@@ -208,13 +211,15 @@ const (
 
 // mountOptions are the configured options. Those in raw, from the command line, take precedence.
 func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fuse.Options {
+	budget, readAhead := mountMemory(c)
 	o := fuse.Options{
 		AllowOther: os.Geteuid() == 0, // modes and owners decide who may do what; others than root need a line in /etc/fuse.conf for it
 		Root:       root, Log: log, UID: -1, GID: -1, FsName: c.String("goosefs.fuse.fs.name"),
 		AttrTimeout:   orNone(c.Duration("goosefs.fuse.attribute.timeout")),
 		EntryTimeout:  orNone(c.Duration("goosefs.fuse.entry.timeout")),
-		MaxReadAhead:  int(orNone(c.Bytes("goosefs.fuse.readahead.bytes"))),
-		Memory:        c.Bytes("goosefs.fuse.memory.bytes.max"),
+		MaxReadAhead:  int(orNone(readAhead)),
+		MaxRead:       int(budget.Request),
+		Memory:        budget.Cache,
 		Passthrough:   max(1, c.Bytes("goosefs.fuse.passthrough.bytes.min")),
 		Prefetch:      c.Bool("goosefs.fuse.prefetch.enabled"),
 		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),

@@ -2,13 +2,10 @@ package roles
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 const (
@@ -23,17 +20,6 @@ const (
 
 	gcPercentMost = 400
 )
-
-// limitMemory sets GOMEMLIMIT to nine tenths of the control group's memory limit. Near the limit the garbage collector
-// then runs more often, and the process gets slower instead of being killed.
-func limitMemory(log *slog.Logger) {
-	if _, err := memlimit.Set(memlimit.WithRatio(0.9)); err != nil {
-		log.Warn("cannot read the memory limit of the control group", "err", err)
-	}
-}
-
-// capMemory lowers GOMEMLIMIT to what a process may use for itself.
-func capMemory(most int64) { debug.SetMemoryLimit(min(most, debug.SetMemoryLimit(-1))) }
 
 // gcPercent is GOGC for a heap with this many live bytes. With Go's default, 100, a small heap is collected many times a
 // second, and a large one doubles.

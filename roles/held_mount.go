@@ -364,7 +364,8 @@ func withClient[T any](ctx context.Context, cfg *conf.Conf, log *slog.Logger, do
 	if err != nil {
 		return result, err
 	}
-	o.ReadAheadTotal = cfg.Bytes("goosefs.fuse.memory.bytes.max") / 2
+	budget, _ := mountMemory(cfg)
+	o.ReadAheadTotal = budget.Cache / 2
 	o.RememberMasters(rosterFolder(cfg))
 	fs, err := client.New(o)
 	if err != nil {

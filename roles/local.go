@@ -16,6 +16,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/memory"
 	"goosefs/internal/pki"
 	"goosefs/roles/master"
 	"goosefs/roles/metrics"
@@ -73,6 +74,7 @@ type local struct {
 	master    []string // -Dkey=value
 	workers   [][]string
 	proxy     bool                  // it has the master's properties
+	mounts    int                   // child processes that share its memory
 	adjust    func(*master.Options) // sets what properties cannot say; may be nil
 }
 
@@ -177,17 +179,22 @@ type localCluster struct {
 	workers []*worker.Worker
 	proxy   *proxy.Proxy // may be nil
 	proxyAt net.Addr
+	memory  memory.Shares
 	log     *slog.Logger
 }
 
 // startLocal starts the cluster of a plan. cfg is the master's.
 func (e Env) startLocal(ctx context.Context, l local, cfg *conf.Conf, log *slog.Logger) (c localCluster, err error) {
-	c.log = log
+	group, err := e.localGroup(l)
+	if err != nil {
+		return c, err
+	}
+	c.log, c.memory = log, divideMemory(cfg, group, log)
 	if c.master, err = e.localMaster(ctx, cfg, l.adjust, log); err != nil {
 		return c, err
 	}
-	if c.workers, err = e.localWorkers(ctx, l.workers, log); err == nil && l.proxy {
-		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, log)
+	if c.workers, err = e.localWorkers(ctx, l.workers, c.memory.Worker, log); err == nil && l.proxy {
+		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, c.memory.Proxy, log)
 	}
 	if err != nil {
 		return c, errors.Join(err, c.stop())
@@ -245,9 +252,9 @@ func (e Env) localMaster(ctx context.Context, cfg *conf.Conf, adjust func(*maste
 }
 
 // localWorkers starts a worker for each list of properties. With an error it returns those that run.
-func (e Env) localWorkers(ctx context.Context, properties [][]string, log *slog.Logger) (workers []*worker.Worker, err error) {
+func (e Env) localWorkers(ctx context.Context, properties [][]string, share memory.Share, log *slog.Logger) (workers []*worker.Worker, err error) {
 	for _, p := range properties {
-		w, err := e.localWorker(ctx, p, log)
+		w, err := e.localWorker(ctx, p, share, log)
 		if err != nil {
 			return workers, err
 		}
@@ -256,7 +263,7 @@ func (e Env) localWorkers(ctx context.Context, properties [][]string, log *slog.
 	return workers, nil
 }
 
-func (e Env) localWorker(ctx context.Context, properties []string, log *slog.Logger) (*worker.Worker, error) {
+func (e Env) localWorker(ctx context.Context, properties []string, share memory.Share, log *slog.Logger) (*worker.Worker, error) {
 	e.Properties = properties
 	cfg, err := e.load(conf.RoleWorker, io.Discard) // the master's start has printed the warnings
 	if err != nil {
@@ -276,6 +283,7 @@ func (e Env) localWorker(ctx context.Context, properties []string, log *slog.Log
 	if o.Network, err = serverNetwork(ctx, cfg, o.Network, pki.Worker, log); err != nil {
 		return nil, err
 	}
+	o.Memory = int64(share)
 	return worker.Start(o)
 }
 

@@ -189,12 +189,13 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 			holder.Properties = append(holder.Properties, "-D"+p)
 		}
 	}
-	e.Properties = l.master
+	e.Properties, l.mounts = l.master, 1
 	return e.run(ctx, conf.RoleMaster, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		c, err := e.startLocal(ctx, l, cfg, log)
 		if err != nil {
 			return service{}, err
 		}
+		holder.Properties = append(holder.Properties, fmt.Sprintf("-D%s=%d", memoryProperty, c.memory.Mount))
 		masters, err := localClient(cfg)
 		if err != nil {
 			return service{}, errors.Join(err, c.stop())

@@ -70,7 +70,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 		defer stop()
 		go follow(following, cfg.File(), followEvery, reloader.reload)
 	}
-	limitMemory(log)
+	limitHeap(cfg, log)
 	defer trimMemorySoon()()
 	stopProfile, err := profile(cfg, log)
 	if e.held && errors.Is(err, syscall.EADDRINUSE) { // by the process before, which may wait for this one

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"goosefs/conf"
+	"goosefs/internal/memory"
 	"goosefs/internal/pki"
 	"goosefs/roles/web"
 	"goosefs/roles/worker"
@@ -42,6 +43,7 @@ func (e Env) runWorker(ctx context.Context) error {
 		if o.Network, err = serverNetwork(ctx, cfg, o.Network, pki.Worker, log); err != nil {
 			return service{}, err
 		}
+		o.Memory = int64(divideMemory(cfg, memory.Group{Workers: 1, Tiers: tiersInMemory(cfg, false)}, log).Worker)
 		w, err := worker.Start(o)
 		if err != nil {
 			return service{}, explainStart(err, conf.RoleWorker, cfg)

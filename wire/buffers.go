@@ -42,6 +42,15 @@ func (b *Buffers) Put(buf *[]byte) {
 	mem.DefaultBufferPool().Put(buf)
 }
 
+// Capacity returns at most how many bytes a buffer for n bytes takes.
+func (b *Buffers) Capacity(n int) int {
+	if n <= leftToGRPC {
+		return leftToGRPC
+	}
+	_, size := b.tier(n)
+	return max(size, n)
+}
+
 // tier is where n bytes have room. There is none for more than MaxFrame.
 func (b *Buffers) tier(n int) (pool *sync.Pool, size int) {
 	size = smallestKept

@@ -11,19 +11,19 @@ import (
 
 // The more bytes clients do not take, the smaller are the frames; what comes back, or is lost, counts no more.
 func TestFrameBuffers(t *testing.T) {
-	b := NewBuffers()
+	b := NewBuffers(32 << 20)
 	type lent struct {
 		buf  *[]byte
 		pool mem.BufferPool
 	}
 	var taken []lent
-	for held := 0; held < 300<<20; {
+	for held := 0; held < 40<<20; {
 		buf, pool := b.Lend(1 << 30)
 		want := 64 << 10
 		switch {
-		case held < 128<<20:
+		case held < 16<<20:
 			want = 1 << 20
-		case held < 192<<20:
+		case held < 24<<20:
 			want = 256 << 10
 		}
 		if len(*buf) != want {

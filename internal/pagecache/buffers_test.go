@@ -7,7 +7,8 @@ import (
 )
 
 func TestBuffersAreAlignedApartAndBounded(t *testing.T) {
-	var b Buffers
+	const buffers = 5
+	b := Buffers{Bytes: buffers*maxBuffer + 7}
 	for _, n := range []int{0, minBuffer - 1, maxBuffer + 1} {
 		if p, _ := b.Get(n); p != nil {
 			t.Errorf("got a buffer of %d bytes", n)

@@ -34,6 +34,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/conf"
+	"goosefs/internal/memory"
 	"goosefs/latency"
 	"goosefs/roles/metrics"
 	"goosefs/roles/proxy/internal/s3err"
@@ -61,11 +62,10 @@ type Options struct {
 }
 
 const (
-	bufferSize     = 256 << 10 // of a body that passes through
-	readAheadTotal = 64 << 20
-	maxHeaders     = 16 << 10
-	idleFor        = 2 * time.Minute
-	stopWithin     = 10 * time.Second // for requests under way
+	bufferSize = 256 << 10 // of a body that passes through
+	maxHeaders = 16 << 10
+	idleFor    = 2 * time.Minute
+	stopWithin = 10 * time.Second // for requests under way
 )
 
 func (o Options) withDefaults() Options {
@@ -73,7 +73,10 @@ func (o Options) withDefaults() Options {
 	o.Timeout, o.Requests = cmp.Or(o.Timeout, d.Timeout), cmp.Or(o.Requests, d.Requests)
 	o.Writes, o.keepAlive = cmp.Or(o.Writes, client.AsyncThrough), cmp.Or(o.keepAlive, 10*time.Second)
 	o.lookFor, o.names = cmp.Or(o.lookFor, 2*time.Second), ownNames(o)
-	o.Client.ReadAheadTotal, o.Client.ResendBytes = readAheadTotal, bufferSize // S3 clients send again what fails
+	if o.Client.ReadAheadTotal <= 0 {
+		o.Client.ReadAheadTotal = memory.Default().ProxyReadAhead()
+	}
+	o.Client.ResendBytes = bufferSize // S3 clients send again what fails
 	if o.Client.Log == nil {
 		o.Client.Log = slog.New(slog.DiscardHandler)
 	}

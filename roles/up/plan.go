@@ -21,9 +21,12 @@ type settings struct {
 	sample   bool                    // the dataset is the quick start's: all tiers lie under --dir
 	noMount  bool                    // this host cannot mount
 	writable func(path string) error // whether a tier may lie there; asked of each path once
+
+	memory   int64                  // the limit that all pods share; 0: none
+	inMemory func(path string) bool // whether a tier there takes memory
 }
 
-// makePlan decides every pod of the cluster. It changes nothing; settings.writable is its only question to the world.
+// makePlan decides every pod of the cluster. It changes nothing; the functions in settings are its only questions to the world.
 func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) {
 	if r.Master.Replicas > maxMasters || r.Replicas > maxWorkers {
 		return Plan{}, usageError(fmt.Sprintf("%d masters and %d workers do not fit on one host; at most %d and %d have addresses in %s",
@@ -53,6 +56,7 @@ func makePlan(d manifest.Dataset, r manifest.Runtime, s settings) (Plan, error) 
 	if r.Proxy.Enabled {
 		b.plan.Pods = append(b.plan.Pods, b.proxy())
 	}
+	b.divideMemory()
 	b.plan.Client = b.clientProperties()
 	return b.plan, nil
 }

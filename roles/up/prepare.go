@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/memory"
 	"goosefs/manifest"
 	"goosefs/roles/apply"
 	"goosefs/secrets"
@@ -200,13 +201,15 @@ func (u *session) decide() error {
 		}
 	}
 	writable := onceEach(tierWritable)
+	limit, _ := memory.Limit() // or the host's memory
 	plan := func(subnet netip.Prefix) (Plan, error) {
 		d := u.dataset
 		if u.quickStart() {
 			d.Mounts = append([]manifest.Mount{}, d.Mounts...)
 			d.Mounts[0].MountPoint = sampleURL(hostIn(subnet, hostSample))
 		}
-		return makePlan(d, u.runtime, settings{layout: u.layout, subnet: subnet, root: os.Geteuid() == 0, sample: u.quickStart(), noMount: u.noMount != nil, writable: writable})
+		return makePlan(d, u.runtime, settings{layout: u.layout, subnet: subnet, root: os.Geteuid() == 0, sample: u.quickStart(), noMount: u.noMount != nil, writable: writable,
+			memory: limit, inMemory: memory.Backs})
 	}
 	subnet, err := chooseSubnet(u.layout.Dir, kept, func(subnet netip.Prefix) ([]string, error) {
 		p, err := plan(subnet)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -16,10 +15,7 @@ import (
 	"goosefs/wire"
 )
 
-const (
-	chunk      = blockcache.ChunkSize
-	fillMemory = 512 << 20 // bytes of the buffers of all flights
-)
+const chunk = blockcache.ChunkSize
 
 // fetcher tells the scheduler where missing bytes come from, and fetches them for its flights: from a source (fetch.go), from other workers
 // (near.go), or from the parts of a patched version (assemble.go).
@@ -46,7 +42,7 @@ type file struct {
 
 func newFetcher(ctx context.Context, counts *counts, sources *sources, o Options) *fetcher {
 	limits := fill.Options{
-		Range: o.FillRange, Requests: min(o.FillConcurrency, descriptorShare(4)), Memory: min(fillMemory, debug.SetMemoryLimit(-1)/4), Patience: o.UFSWait,
+		Range: o.FillRange, Requests: min(o.FillConcurrency, descriptorShare(4)), Memory: o.budget().Fetches, Patience: o.UFSWait,
 	}
 	return &fetcher{Scheduler: fill.New(ctx, counts.cache, limits), cache: counts.cache, counts: counts, sources: sources, patience: o.UFSWait, log: o.Log}
 }

@@ -72,7 +72,7 @@ func (p *poisoned) Put(buf *[]byte) {
 func TestBuffersOfStreams(t *testing.T) {
 	s := newTestWorker(t, 1, Options{})
 	pool := new(poisoned)
-	s.worker.frames = &blockcodec.Buffers{BufferPool: pool}
+	s.worker.frames.BufferPool = pool
 	data := randomBytes(4 * mib)
 	block := s.put(1, "f", data)
 	c := s.client()
@@ -108,7 +108,7 @@ func TestSlowReader(t *testing.T) {
 		const files, buffersEach = 5, 3
 		s := newTestWorker(t, 1, Options{})
 		pool := new(poisoned)
-		s.worker.frames = &blockcodec.Buffers{BufferPool: pool}
+		s.worker.frames.BufferPool = pool
 		data := randomBytes(4 * mib)
 		c := s.client(grpc.WithInitialWindowSize(64 << 10)) // as official clients have
 		ctx, cancel := context.WithCancel(t.Context())

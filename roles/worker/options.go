@@ -10,6 +10,7 @@ import (
 	"goosefs/blockcache"
 	"goosefs/conf"
 	"goosefs/internal/limits"
+	"goosefs/internal/memory"
 	"goosefs/ufs"
 	"goosefs/ufs/scheme"
 	"goosefs/wire"
@@ -29,9 +30,11 @@ type Options struct {
 	Report  time.Duration // between reports; 1 s by default
 
 	UFSWait         time.Duration // how long a read waits for a silent under file system; its property's default
-	FillRange       int64         // bytes that one request to an under file system asks for when a file is read in order; its property's default
+	FillRange       int64         // bytes that one request to an under file system asks for when a file is read in order; 8 MiB by default, less with little Memory
 	FillConcurrency int           // the most requests at once; its property's default
 	OpenUFS         OpenUFS       // scheme.Open by default
+
+	Memory int64 // bytes that its buffers and index are sized for, without its tiers; the memory limit of the process by default
 
 	Auth  auth.Options // how clients say who they are; nobody is asked by default
 	Login auth.Login   // what masters are told of who this worker is
@@ -61,6 +64,10 @@ func (o Options) WithDefaults() Options {
 	o.Auth.Log, o.Auth.Superuser, o.Auth.Supergroup = o.Log, o.Login.User, o.Supergroup
 	o.Auth.Secured = o.Auth.Secured || wire.RequiresTLS(o.Network)
 	o.Cache.Pack = true
+	if o.Memory <= 0 {
+		o.Memory = int64(memory.Default())
+	}
+	o.Cache.IndexMemory = cmp.Or(max(o.Cache.IndexMemory, 0), o.budget().Index)
 	if few := descriptorShare(8); few < 1024 { // the cache's defaults would leave too little for connections
 		o.Cache.OpenFiles, o.Cache.SharedFiles = cmp.Or(o.Cache.OpenFiles, few), cmp.Or(o.Cache.SharedFiles, few)
 	}
@@ -68,7 +75,7 @@ func (o Options) WithDefaults() Options {
 	o.Limits = cmp.Or(o.Limits, d.Limits)
 	o.Report = cmp.Or(max(o.Report, 0), d.Report)
 	o.UFSWait = cmp.Or(max(o.UFSWait, 0), d.UFSWait)
-	o.FillRange = cmp.Or(max(o.FillRange, 0), d.FillRange)
+	o.FillRange = cmp.Or(max(o.FillRange, 0), o.budget().Range)
 	o.FillConcurrency = cmp.Or(max(o.FillConcurrency, 0), d.FillConcurrency)
 	if o.OpenUFS == nil {
 		o.OpenUFS = func(uri string, options map[string]string) (ufs.UFS, string, error) {
@@ -78,18 +85,20 @@ func (o Options) WithDefaults() Options {
 	return o
 }
 
+func (o Options) budget() memory.Worker { return memory.Share(o.Memory).Worker() }
+
 // fromProperties are the options that each have a property.
 func fromProperties(c *conf.Conf, log *slog.Logger) Options {
 	return Options{
 		Host: c.String("goosefs.worker.hostname"), Port: c.Int("goosefs.worker.rpc.port"), Bind: c.String("goosefs.worker.bind.host"),
 		Masters: c.MasterAddresses(), Report: c.Duration("goosefs.worker.block.heartbeat.interval"),
-		UFSWait:   c.Duration("goosefs.worker.ufs.timeout"),
-		FillRange: c.Bytes("goosefs.worker.fill.range.bytes"), FillConcurrency: c.Int("goosefs.worker.fill.concurrency"),
-		Socket:        c.String("goosefs.worker.data.server.domain.socket.address"),
-		Permissions:   c.Bool("goosefs.security.authorization.permission.enabled"),
-		Supergroup:    c.String("goosefs.security.authorization.permission.supergroup"),
-		WithoutLeader: c.Duration("goosefs.leaderless.reads.duration"),
-		Network:       wire.TCP{Hosts: c.HostTable(), Log: log},
+		UFSWait:         c.Duration("goosefs.worker.ufs.timeout"),
+		FillConcurrency: c.Int("goosefs.worker.fill.concurrency"),
+		Socket:          c.String("goosefs.worker.data.server.domain.socket.address"),
+		Permissions:     c.Bool("goosefs.security.authorization.permission.enabled"),
+		Supergroup:      c.String("goosefs.security.authorization.permission.supergroup"),
+		WithoutLeader:   c.Duration("goosefs.leaderless.reads.duration"),
+		Network:         wire.TCP{Hosts: c.HostTable(), Log: log},
 		Limits: limits.Limits{
 			Calls: c.Int("goosefs.limits.user.calls"), Streams: c.Int("goosefs.limits.user.streams"), Sessions: c.Int("goosefs.limits.user.sessions"),
 			Message: int(c.Bytes("goosefs.worker.limits.message.size")),
@@ -105,6 +114,9 @@ func FromConf(c *conf.Conf, log *slog.Logger) (Options, error) {
 	}
 	o := fromProperties(c, log)
 	o.Log, o.Conf, o.Node = log, c, c.Node()
+	if name := "goosefs.worker.fill.range.bytes"; c.Set(name) {
+		o.FillRange = c.Bytes(name)
+	}
 	if o.Login, err = auth.LoginOf(c); err != nil {
 		return o, err
 	}

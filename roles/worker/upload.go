@@ -8,12 +8,15 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/memory"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
 // uploads are the orders to send a file that are being obeyed.
 type uploads struct {
+	memory *memory.Pool
+
 	mu struct {
 		sync.Mutex
 		running map[uint64]context.CancelFunc // by ticket
@@ -102,6 +105,11 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 		return fileFailed(src, errRetired)
 	}
 	defer src.Release()
+	release, err := w.uploads.memory.Acquire(ctx, uploadMemory(info.Length))
+	if err != nil {
+		return err
+	}
+	defer release()
 	to, err := openUpload(ctx, src)
 	if err != nil {
 		return err
@@ -116,6 +124,13 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	err = to.commit(ctx)
 	told.Receipt, told.Length = to.receipt, to.length
 	return err
+}
+
+// uploadMemory returns what the upload of a file holds: a read buffer and the five parts of a bucket with default options. It takes all of
+// that before it starts, so no upload waits for memory while it holds some.
+func uploadMemory(length int64) int64 {
+	const parts = 5 * 8 << 20
+	return min(length, persistStep) + min(length, parts)
 }
 
 // uploadSink fills an upload.

@@ -20,6 +20,7 @@ import (
 	"goosefs/internal/history/roster"
 	"goosefs/internal/lane"
 	"goosefs/internal/limits"
+	"goosefs/internal/memory"
 	"goosefs/internal/pagecache"
 	"goosefs/roles/inspect"
 	"goosefs/roles/metrics"
@@ -86,7 +87,9 @@ const (
 // Start brings a worker up. Close stops it.
 func Start(o Options) (*Worker, error) {
 	o = o.WithDefaults()
-	w := &Worker{options: o, log: o.Log, started: time.Now(), async: semaphore.NewWeighted(asyncWaiting), relays: semaphore.NewWeighted(relaysAtOnce), loading: semaphore.NewWeighted(loadBytes), frames: blockcodec.NewBuffers()}
+	w := &Worker{options: o, log: o.Log, started: time.Now(), async: semaphore.NewWeighted(asyncWaiting), relays: semaphore.NewWeighted(relaysAtOnce), loading: semaphore.NewWeighted(loadBytes)}
+	budget := o.budget()
+	w.frames, w.buffers.Bytes, w.uploads.memory = blockcodec.NewBuffers(budget.Frames), budget.Direct, memory.NewPool(budget.Uploads)
 	w.conf.Store(o.Conf)
 	w.limiter = limits.New(o.Limits, o.Log)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -106,7 +109,7 @@ func (w *Worker) start() (err error) {
 	w.membership.roster = roster.New(o.Masters, o.rosterDir, o.Log)
 	w.masters, err = client.New(client.Config{
 		Masters: o.Masters, Network: o.Network, Login: o.Login, Worker: true, Cluster: w.membership.cluster, Log: o.Log,
-		RetryFor: mastersFor, RefusedFor: refusedFor, Roster: w.membership.roster,
+		RetryFor: mastersFor, RefusedFor: refusedFor, Roster: w.membership.roster, ReadAheadTotal: o.budget().ReadAhead,
 	})
 	if err != nil {
 		return err
@@ -131,6 +134,7 @@ func (w *Worker) start() (err error) {
 	w.lanes = lane.NewServer(wire.StreamStatus(w.log))
 	w.server = wire.NewServer(w.log, slices.Concat(w.lanes.Options(wire.ServerCredentials()), w.calls.ServerOptions(), gate.ServerOptions(), pins.ServerOptions(), w.limiter.ServerOptions(), w.newGuard().serverOptions(), []grpc.ServerOption{
 		grpc.ForceServerCodecV2(blockcodec.New()), experimental.BufferPool(w.frames.BufferPool), grpc.ChainStreamInterceptor(w.countStreams),
+		grpc.InitialWindowSize(int32(o.budget().Window)),
 	})...)
 	gate.Register(w.server)
 	services := w.limiter.Registrar(w.server, gate)

@@ -41,7 +41,7 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 	if lasts, err := time.ParseDuration(os.Getenv("GOOSEFS_TEST_MOUNT_FOR")); err == nil {
 		faults = int(lasts / time.Second)
 		builds, long = append(builds, otherBuild(t)), true
-		kinds = append([]mountFault{{name: "the server is out of memory", group: smallMemoryGroup(t)}}, kinds...)
+		kinds = append([]mountFault{{name: "the server is out of memory", group: memoryGroup(t, "512K")}}, kinds...)
 	}
 	root, home := publicDir(t), publicDir(t)
 	must(t, os.Mkdir(filepath.Join(root, writtenDir), 0o777))
@@ -84,8 +84,8 @@ func TestMountOutlivesItsProcesses(t *testing.T) {
 	}
 }
 
-// smallMemoryGroup is a control group in which the kernel soon kills a process that takes more memory.
-func smallMemoryGroup(t *testing.T) string {
+// memoryGroup makes a control group with a memory limit.
+func memoryGroup(t *testing.T, size string) string {
 	root, limit := "/sys/fs/cgroup", "memory.max"
 	if _, err := os.Stat(root + "/memory/memory.limit_in_bytes"); err == nil {
 		root, limit = root+"/memory", "memory.limit_in_bytes"
@@ -93,7 +93,7 @@ func smallMemoryGroup(t *testing.T) string {
 	group, err := os.MkdirTemp(root, "goosefs-test-")
 	must(t, err)
 	t.Cleanup(func() { os.Remove(group) })
-	must(t, os.WriteFile(filepath.Join(group, limit), []byte("512K"), 0))
+	must(t, os.WriteFile(filepath.Join(group, limit), []byte(size), 0))
 	return group
 }
 

@@ -122,8 +122,11 @@ func (r *Reader) release(pg *page) {
 
 // releaseLocked drops a reference. A stream ends when only it refers to its pages.
 func (r *Reader) releaseLocked(pg *page) {
-	if pg.refs--; pg.refs == 0 && pg.data != nil {
-		r.group.Pool.Put(pg.data)
+	if pg.refs--; pg.refs == 0 {
+		if pg.data != nil {
+			r.group.Pool.Put(pg.data)
+		}
+		r.group.charge(r, -r.group.cost(pg))
 	}
 	if s := pg.stream; len(s.pages) > 0 && !slices.ContainsFunc(s.pages, func(pg *page) bool { return pg.refs > 1 }) {
 		s.cancel()
@@ -138,16 +141,13 @@ func (r *Reader) Drop() {
 }
 
 func (r *Reader) dropLocked(unwanted func(*page) bool) {
-	var bytes int64
 	r.pages = slices.DeleteFunc(r.pages, func(pg *page) bool {
 		if !unwanted(pg) {
 			return false
 		}
-		bytes += pg.end - pg.off
 		r.releaseLocked(pg)
 		return true
 	})
-	r.group.count(r, -bytes)
 }
 
 // extend requests what the buffer lacks of a read of [off, end) and a window behind it. Two streams of half a window each take turns: one
@@ -183,21 +183,31 @@ func (r *Reader) extend(off, end, window int64) (added []*stream) {
 		case at >= end && stop > limit && limit-at < window/2 && !final: // not worth a call yet
 			return added
 		default:
-			added = append(added, r.insertLocked(i, at, min(stop, limit)))
+			s := r.insertLocked(i, at, min(stop, limit))
+			if s == nil {
+				return added
+			}
+			added = append(added, s)
 		}
 	}
 	return added
 }
 
-// insertLocked inserts the pages of a range at a place.
+// insertLocked inserts the pages of a range at a place, as far as the group has memory. It returns nil if there is none.
 func (r *Reader) insertLocked(i int, off, end int64) *stream {
-	s := &stream{reader: r, at: off, end: end}
-	s.ctx, s.cancel = context.WithCancel(r.ctx)
-	for at := off; at < end; at += pageSize - at%pageSize {
-		s.pages = append(s.pages, &page{off: at, end: min(at+pageSize-at%pageSize, end), stream: s, done: make(chan struct{}), refs: 2})
+	s := &stream{reader: r, at: off, end: off}
+	for s.end < end {
+		pg := &page{off: s.end, end: min(s.end+pageSize-s.end%pageSize, end), stream: s, done: make(chan struct{}), refs: 2}
+		if !r.group.charge(r, r.group.cost(pg)) {
+			break
+		}
+		s.pages, s.end = append(s.pages, pg), pg.end
 	}
+	if len(s.pages) == 0 {
+		return nil
+	}
+	s.ctx, s.cancel = context.WithCancel(r.ctx)
 	r.pages = slices.Insert(r.pages, i, s.pages...)
-	r.group.count(r, end-off)
 	r.calls.Add(1)
 	return s
 }

@@ -4,18 +4,20 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/mem"
+	"goosefs/wire"
 )
 
 // idleAfter is how long a reader keeps its buffer without reading, if others need the memory.
 const idleAfter = 30 * time.Second
 
 // Group is what the readers of one process share: the memory for buffers, and what earlier files have taught.
+//
+// Pages never take more than Memory. Nobody waits for it: a read that gets no page is streamed into its caller's memory.
 type Group struct {
 	Buffer  int64 // bytes of one reader; 0 or less: no readahead
 	Memory  int64 // bytes of all; 0: no limit
 	NoWhole bool  // only what lies ahead of a run is speculated
-	Pool    mem.BufferPool
+	Pool    *wire.Buffers
 
 	habits habits
 
@@ -33,12 +35,19 @@ type holding struct {
 // TakesParts reports whether readers are expected to take only a small part of a file in a directory.
 func (g *Group) TakesParts(dir string, length int64) bool { return g.habits.of(dir, length).parts }
 
-func (g *Group) count(r *Reader, change int64) {
-	if g.Memory == 0 || change == 0 {
-		return
+// cost returns the memory that a page takes.
+func (g *Group) cost(pg *page) int64 { return int64(g.Pool.Capacity(int(pg.end - pg.off))) }
+
+// charge changes what a reader holds, and reports whether that fits.
+func (g *Group) charge(r *Reader, change int64) bool {
+	if g.Memory == 0 {
+		return true
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.held+change > g.Memory {
+		return false
+	}
 	if g.readers == nil {
 		g.readers = make(map[*Reader]holding)
 	}
@@ -46,6 +55,7 @@ func (g *Group) count(r *Reader, change int64) {
 	if g.readers[r] = (holding{g.readers[r].bytes + change, time.Now()}); g.readers[r].bytes == 0 {
 		delete(g.readers, r)
 	}
+	return true
 }
 
 // share returns how many bytes a reader may buffer beyond its read. If that is less than a full buffer, idle readers lose theirs.

@@ -171,7 +171,7 @@ func TestReadersShareTheMemory(t *testing.T) {
 		g := newGroup()
 		g.Memory = 16 * mib
 		for range 12 {
-			if read(t, open(t, g, 64*mib, &workers{}), 0, 6*mib, mib); g.held > g.Memory+3*mib {
+			if read(t, open(t, g, 64*mib, &workers{}), 0, 6*mib, mib); g.held > g.Memory {
 				t.Fatalf("%d MiB are held", g.held/mib)
 			}
 		}
@@ -270,5 +270,34 @@ func TestInterruptedPrepareFailsNoOther(t *testing.T) {
 		if read(t, r, 0, 100*kib, 100*kib); w.streams != 2 {
 			t.Errorf("%d streams, want 2", w.streams)
 		}
+	})
+}
+
+// Reads that wait for a stalled source take no more than the group's memory, and delay no other read.
+func TestStalledReadersBlockNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, stalled := newGroup(), &workers{hold: make(chan struct{})}
+		g.Memory = 4 * mib
+		var reads sync.WaitGroup
+		var taken int64
+		for range 32 {
+			r, p := open(t, g, 64*mib, stalled), make([]byte, 300*kib)
+			r.Expect(0, 320*kib)
+			reads.Go(func() {
+				if _, err := r.ReadAt(t.Context(), p, 0); err != nil || !bytes.Equal(p, content(0, len(p))) {
+					t.Errorf("wrong bytes, or %v", err)
+				}
+			})
+			synctest.Wait()
+			for _, pg := range r.pages {
+				taken += int64(cap(*g.Pool.Get(int(pg.end - pg.off))))
+			}
+		}
+		if taken != g.Memory {
+			t.Errorf("pages take %d KiB", taken/kib)
+		}
+		read(t, open(t, g, 64*mib, &workers{}), 0, 4*mib, mib)
+		close(stalled.hold)
+		reads.Wait()
 	})
 }

@@ -28,7 +28,9 @@ import (
 func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 	block := x.block(off)
 	end := off - block.Offset + int64(to.Missing())
-	return x.callWorker(ctx, "read", block, func(ctx context.Context, conn *grpc.ClientConn) error {
+	next := func() int64 { return end - int64(to.Missing()) }
+	return x.callWorker(ctx, "read", block, next, func(ctx context.Context, conn *grpc.ClientConn) error {
+		block := x.reroute(block) // after a failover, the substitute caches
 		if err := x.fetchHedged(ctx, conn, block, end, to); !errors.Is(err, blockcodec.ErrMismatch) {
 			return err
 		}
@@ -41,13 +43,13 @@ func (x *File) fetch(ctx context.Context, to reader.Sink, off int64) error {
 const lostFor = 2 * time.Second
 
 // callWorker calls one worker after the other, those first that should have the block, until one has done what was asked.
-// A read that reaches no worker goes to the leader.
-func (x *File) callWorker(ctx context.Context, op string, block Block, call func(context.Context, *grpc.ClientConn) error) error {
+// A read that reaches no worker goes to the leader. next returns the first offset in the block that the call still needs.
+func (x *File) callWorker(ctx context.Context, op string, block Block, next func() int64, call func(context.Context, *grpc.ClientConn) error) error {
 	f := x.fs
 	ctx = history.Pin(ctx, x.info.ClusterID)
 	end := time.Now().Add(f.cfg.ReadRetryFor)
 	lost, alone := time.Now().Add(lostFor), time.Now().Add(min(readThroughAfter, f.cfg.ReadRetryFor/2))
-	if op == "read" && f.workers.through.recent() && f.workers.noneLeft(ctx, block) {
+	if op == "read" && (x.detoured(block) || f.workers.through.recent() && f.workers.noneLeft(ctx, block)) {
 		if served, err := x.callMasterInstead(ctx, call); served {
 			return err
 		}
@@ -83,6 +85,9 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, call func
 				continue
 			}
 			answer = x.nameFile(op, wire.FromStatus(op, x.info.Path, err))
+			if wire.IsSourceFailure(answer) && failure == nil && (failover{x, block, next()}).run(ctx, op, at, call) {
+				return nil
+			}
 			if !final(answer) {
 				continue
 			}
@@ -125,7 +130,7 @@ func (x *File) nameFile(op string, answer error) error {
 	return fmt.Errorf("cannot %s %s: %w", op, x.info.Path, answer)
 }
 
-// final says of a worker's answer that no other worker can know better: it is about the source, or about the question.
+// final reports whether an answer is about the source or the request, so that the call is not simply sent to the next worker.
 func final(err error) bool {
 	errno, _ := errors.AsType[syscall.Errno](err)
 	return slices.Contains([]syscall.Errno{syscall.ESTALE, syscall.ENOENT, syscall.EACCES, syscall.EINVAL, syscall.ERANGE, syscall.EIO}, errno)

@@ -92,8 +92,11 @@ func (x *File) cached() bool {
 	}
 }
 
-// block is the block that holds the byte at off.
-func (x *File) block(off int64) Block {
+// block is the block that holds the byte at off, with the workers to ask for it.
+func (x *File) block(off int64) Block { return x.reroute(x.placedBlock(off)) }
+
+// placedBlock is that block with the workers that the masters named.
+func (x *File) placedBlock(off int64) Block {
 	index := off / x.info.blockSize()
 	b := x.info.Block(index)
 	if index < int64(len(x.info.Blocks)) && x.info.Blocks[index].ID == b.ID {

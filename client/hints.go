@@ -49,7 +49,7 @@ func (x *File) cacherOf(ctx context.Context, block Block) (worker string, near b
 		return local.address, true
 	}
 	for at := range x.fs.workers.candidatesFor(ctx, block.Locations, block.ID) {
-		if !x.fs.workers.standsIn(at.address(), block) {
+		if !x.fs.workers.standsIn(at.address(), block) && !x.avoids(at) {
 			worker = at.address()
 		}
 		break

@@ -86,7 +86,7 @@ func (e *textError) Unwrap() error { return e.at }
 func (x *File) load(ctx context.Context, block Block, off, n int64) error {
 	req := &pb.SyncCacheRequest{BlockId: &block.ID, Offset: proto.Int64(off), Length: proto.Int64(n)}
 	var full error // the answer of a worker that has no room: that others have is no help, for they are not asked when it is read
-	err := x.callWorker(ctx, "load", block, func(ctx context.Context, conn *grpc.ClientConn) error {
+	err := x.callWorker(ctx, "load", block, func() int64 { return off }, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := pb.NewBlockWorkerClient(conn).SyncCache(ctx, req)
 		if answer := wire.FromStatus("load", x.info.Path, err); errors.Is(answer, syscall.ENOSPC) {
 			full, err = answer, nil

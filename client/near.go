@@ -36,6 +36,9 @@ func (x *File) localWorker(ctx context.Context, block Block) (l localWorker) {
 		return localWorker{}
 	}
 	l.near = !lender.is(named[0]) && !w.failedLately(named[0])
+	if l.near && x.detoured(x.placedBlock(block.Offset)) { // the copy would come from the worker that is avoided
+		return localWorker{}
+	}
 	return l
 }
 

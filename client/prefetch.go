@@ -20,7 +20,8 @@ func (f *FS) PrefetchWorker(info Info) (worker int64, ok bool) {
 	if !x.cached() || info.Patched || len(info.Blocks) != 1 || len(info.Blocks[0].Locations) == 0 || f.readers.TakesParts(path.Dir(info.Path), info.Length) {
 		return 0, false
 	}
-	return info.Blocks[0].Locations[0].WorkerID, true
+	block := x.reroute(info.Blocks[0])
+	return block.Locations[0].WorkerID, !x.detoured(block)
 }
 
 // Prefetch has a worker cache small files, given by their ids, with what readers leave of their source. It returns when that is

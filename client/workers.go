@@ -31,6 +31,7 @@ type workers struct {
 	buffers *wire.Buffers // of what is received
 
 	suspects suspects
+	detours  detours
 	through  readThrough
 	hedges   *semaphore.Weighted // see [workers.mayHedge]
 

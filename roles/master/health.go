@@ -12,6 +12,8 @@ import (
 	"goosefs/roles/master/workers"
 	"goosefs/roles/metrics"
 	"goosefs/ufs"
+	"goosefs/ufs/frozen"
+	"goosefs/ufs/limit"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
@@ -22,9 +24,10 @@ func (m *Master) newHealth() *health.Service {
 			_, err := m.core.Leads()
 			return err
 		},
-		Workers: func() []*clusterpb.WorkerStatus { return m.core.Workers.Status(m.core.Now()) },
-		Mounts:  func() []metastore.Mount { return m.core.Store.Mounts() },
-		Probe:   m.core.Sources.Probe,
+		Workers:        func() []*clusterpb.WorkerStatus { return m.core.Workers.Status(m.core.Now()) },
+		Mounts:         func() []metastore.Mount { return m.core.Store.Mounts() },
+		Probe:          m.core.Sources.Probe,
+		ProbeOnWorkers: m.probeOnWorkers,
 		AtRisk: func() map[int64]string {
 			workerOf := make(map[int64]string)
 			for file, block := range strandedFiles(m.core) {
@@ -47,6 +50,17 @@ func (m *Master) newHealth() *health.Service {
 		Changes: func() int64 { return int64(m.core.Raft.CommitLatency().Count) },
 		Go:      func(work func(context.Context)) { m.wg.Go(func() { work(m.ctx) }) },
 	})
+}
+
+// probeOnWorkers leaves out sources that are closed on purpose, and frozen states, which consist of other sources' files.
+func (m *Master) probeOnWorkers(round int64, mounts []metastore.Mount) {
+	order := &clusterpb.ProbeOrder{Round: round}
+	for _, mount := range mounts {
+		if uri, options, _ := m.core.Sources.ForWorkers(mount); limit.Allowed("", options) == nil && !frozen.Is(uri) {
+			order.Mounts = append(order.Mounts, &clusterpb.FileSource{MountId: mount.ID, Ufs: uri, Options: options})
+		}
+	}
+	m.core.Workers.Tell(&clusterpb.WorkerOrders{Probe: order})
 }
 
 // strandedFiles maps each version that is still needed, and has its only copy on a worker that cannot serve it, to its first such block.

@@ -24,20 +24,26 @@ var (
 
 // readError has a message for users, and operation, path and errno for programs.
 type readError struct {
-	text string
-	at   *fs.PathError
+	text  string
+	at    *fs.PathError
+	cause error // as the source gave it, if it did; see [sourceHealth]
 }
 
 func (e *readError) Error() string { return e.text }
 func (e *readError) Unwrap() error { return e.at }
 
 func readErrorf(path string, errno syscall.Errno, format string, args ...any) error {
-	return &readError{fmt.Sprintf(format, args...), &fs.PathError{Op: "read", Path: path, Err: errno}}
+	return &readError{text: fmt.Sprintf(format, args...), at: &fs.PathError{Op: "read", Path: path, Err: errno}}
+}
+
+// sourceErrorf is readErrorf for an error of the source.
+func sourceErrorf(cause error, path string, errno syscall.Errno, format string, args ...any) error {
+	return &readError{fmt.Sprintf(format, args...), &fs.PathError{Op: "read", Path: path, Err: errno}, cause}
 }
 
 // sourceGone: the under file system no longer has the version that the reader opened.
 func sourceGone(path string, err error) error {
-	return readErrorf(path, syscall.ESTALE, "file changed in UFS since open: %s: %v", path, err)
+	return sourceErrorf(err, path, syscall.ESTALE, "file changed in UFS since open: %s: %v", path, err)
 }
 
 // sourceFailed: the under file system returned an error. It is an I/O error whatever its kind, so that readers do not
@@ -47,7 +53,7 @@ func sourceFailed(err error) error {
 	if errno != syscall.EACCES {
 		errno = syscall.EIO
 	}
-	return readErrorf(placeOf(err, "the under file system"), errno, "cannot read from the under file system: %v", err)
+	return sourceErrorf(err, placeOf(err, "the under file system"), errno, "cannot read from the under file system: %v", err)
 }
 
 // sourceLeftAlone: the under file system has answered nothing but failures, of which cause is the last.
@@ -62,7 +68,7 @@ func sourceLeftAlone(src *source, cause error) error {
 // sourceSilent: the under file system sent no data in time.
 func sourceSilent(src *source, err error, patience time.Duration) error {
 	where := placeOf(err, src.GetPath())
-	return readErrorf(where, syscall.EIO, "cannot read from the under file system: %s: no data for %v", where, patience)
+	return sourceErrorf(syscall.ETIMEDOUT, where, syscall.EIO, "cannot read from the under file system: %s: no data for %v", where, patience)
 }
 
 // placeOf returns the URL or path that an error names.

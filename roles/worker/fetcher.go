@@ -96,7 +96,7 @@ func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, 
 		if owner != nil {
 			return f.fetchNear(ctx, src, owner, fl)
 		}
-		return f.fetch(ctx, src, fl)
+		return f.sources.health.noteRead(src, f.fetch(ctx, src, fl))
 	}}
 	switch sequential, _ := src.UFS().(ufs.Sequential); {
 	case owner != nil:

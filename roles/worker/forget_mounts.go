@@ -11,6 +11,7 @@ func (s *sources) forgetMounts(ids []int64) {
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.mu.files, func(_ int64, src *source) bool { return slices.Contains(ids, src.GetMountId()) })
 	for _, id := range ids {
+		s.health.forget(id)
 		if m := s.mu.ufs[id]; m != nil {
 			m.Retire()
 			delete(s.mu.ufs, id)

@@ -62,6 +62,7 @@ func (w *Worker) loadPieces(ctx context.Context, order *clusterpb.LoadOrder, ove
 				err = w.persistPiece(ctx, p.GetSource().GetFileId(), result)
 			default:
 				err = w.loadPiece(ctx, mounts[p.GetSource().GetMountId()], p, epoch)
+				result.SourceFailure = wire.IsSourceFailure(err)
 			}
 			if err != nil {
 				result.Failure, result.Errno = err.Error(), int32(errnoOf(err))

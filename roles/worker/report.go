@@ -328,6 +328,9 @@ func (r *reporter) runCommands(stream *reportStream, m *masterAcks) error {
 		if order := orders.GetLoad(); order != nil {
 			r.worker.wg.Go(func() { r.worker.load(order) })
 		}
+		if order := orders.GetProbe(); order != nil {
+			r.worker.wg.Go(func() { r.worker.probeSources(order) })
+		}
 		if n := orders.GetNumber(); n > 0 {
 			stream.acked.Store(n)
 		}

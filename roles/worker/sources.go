@@ -29,6 +29,7 @@ type sources struct {
 	open    OpenUFS
 	flights singleflight.Group
 	meters  *limit.Meters
+	health  sourceHealth
 
 	mu struct {
 		sync.Mutex
@@ -131,7 +132,11 @@ func (s *sources) ask(ctx context.Context, id int64) (*source, error) {
 func (s *sources) learn(reply *clusterpb.FileSource, asked time.Time, epoch int) (*source, error) {
 	m, err := s.mount(reply)
 	if err != nil {
-		return nil, sourceFailed(err)
+		scope := scopeSource
+		if limit.Allowed("", reply.GetOptions()) != nil { // it is closed on purpose
+			scope = scopeNone
+		}
+		return nil, s.health.noteFailure(reply.GetMountId(), scope, sourceFailed(err), err)
 	}
 	src := &source{reply, m, asked}
 	if reply.GetPersisted() {
@@ -146,7 +151,7 @@ func unknown(id int64, err error) error {
 	name := fmt.Sprint(id)
 	switch errnoOf(err) {
 	case syscall.ENOENT, syscall.ESTALE:
-		return sourceGone("file "+name, err)
+		return readErrorf("file "+name, syscall.ESTALE, "file changed in UFS since open: file %s: %v", name, err)
 	case syscall.EINVAL, syscall.EISDIR:
 		return err
 	}
@@ -236,6 +241,7 @@ func (s *sources) forgetAll() {
 	s.mu.epoch++
 	clear(s.mu.files)
 	s.meters.Forget()
+	s.health.forgetAll()
 	for id, m := range s.mu.ufs {
 		m.Retire()
 		delete(s.mu.ufs, id)

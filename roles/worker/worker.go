@@ -143,6 +143,7 @@ func (w *Worker) start() (err error) {
 	clusterpb.RegisterPrefetchServer(services, &prefetchService{worker: w})
 	clusterpb.RegisterHintsServer(services, hintService{worker: w})
 	clusterpb.RegisterProbeServer(services, probeService{})
+	clusterpb.RegisterFailoversServer(services, failoverService{worker: w})
 	inspect.Register(w.server, w.conf.Load, o.Host, w.log, func() []*clusterpb.HotFile { return w.hot.hottest(time.Now()) })
 	w.wg.Go(func() {
 		if err := w.server.Serve(listener); err != nil && w.ctx.Err() == nil {

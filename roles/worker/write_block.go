@@ -221,5 +221,5 @@ func (s *blockService) copyStream(ctx context.Context, stream writeStream, to si
 }
 
 func writeErrorf(path string, errno syscall.Errno, format string, args ...any) error {
-	return &readError{fmt.Sprintf(format, args...), &fs.PathError{Op: "write", Path: path, Err: errno}}
+	return &readError{text: fmt.Sprintf(format, args...), at: &fs.PathError{Op: "write", Path: path, Err: errno}}
 }

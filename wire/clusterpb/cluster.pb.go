@@ -119,7 +119,7 @@ func (x PackRequest_Part) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PackRequest_Part.Descriptor instead.
 func (PackRequest_Part) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43, 0}
 }
 
 type RecoverRequest_Mode int32
@@ -168,7 +168,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -217,7 +217,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -269,7 +269,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -1269,9 +1269,10 @@ func (x *BlockList) GetBytes() []int64 {
 type WorkerHealth struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Disks            []*WorkerHealth_Disk   `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
-	Sources          []*WorkerHealth_Source `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose last reads have all failed
+	Sources          []*WorkerHealth_Source `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // that it cannot read
 	Unfit            bool                   `protobuf:"varint,3,opt,name=unfit,proto3" json:"unfit,omitempty"`    // no folder of its tiers is in service: other workers are to be preferred
 	ReportIntervalMs int64                  `protobuf:"varint,4,opt,name=report_interval_ms,json=reportIntervalMs,proto3" json:"report_interval_ms,omitempty"`
+	ProbeRound       *int64                 `protobuf:"varint,5,opt,name=probe_round,json=probeRound,proto3,oneof" json:"probe_round,omitempty"` // of the last ProbeOrder that has ended; not set: the worker is too old for them
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1330,6 +1331,13 @@ func (x *WorkerHealth) GetUnfit() bool {
 func (x *WorkerHealth) GetReportIntervalMs() int64 {
 	if x != nil {
 		return x.ReportIntervalMs
+	}
+	return 0
+}
+
+func (x *WorkerHealth) GetProbeRound() int64 {
+	if x != nil && x.ProbeRound != nil {
+		return *x.ProbeRound
 	}
 	return 0
 }
@@ -2073,6 +2081,7 @@ type WorkerOrders struct {
 	Shares        *CacheShares           `protobuf:"bytes,80,opt,name=shares,proto3" json:"shares,omitempty"`                                       // replace those that the worker knows; not set: they stay
 	ReadsLists    bool                   `protobuf:"varint,100,opt,name=reads_lists,json=readsLists,proto3" json:"reads_lists,omitempty"`           // this master knows WorkerReport.lists
 	EvictBlocks   []int64                `protobuf:"varint,101,rep,packed,name=evict_blocks,json=evictBlocks,proto3" json:"evict_blocks,omitempty"` // drop the fetched bytes of these blocks, unless they are pinned or in use
+	Probe         *ProbeOrder            `protobuf:"bytes,102,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2261,6 +2270,66 @@ func (x *WorkerOrders) GetEvictBlocks() []int64 {
 	return nil
 }
 
+func (x *WorkerOrders) GetProbe() *ProbeOrder {
+	if x != nil {
+		return x.Probe
+	}
+	return nil
+}
+
+// ProbeOrder has a worker send one request to each source. It reports the results in WorkerHealth.
+type ProbeOrder struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Round         int64                  `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
+	Mounts        []*FileSource          `protobuf:"bytes,2,rep,name=mounts,proto3" json:"mounts,omitempty"` // only mount_id, ufs and options
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeOrder) Reset() {
+	*x = ProbeOrder{}
+	mi := &file_cluster_cluster_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeOrder) ProtoMessage() {}
+
+func (x *ProbeOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeOrder.ProtoReflect.Descriptor instead.
+func (*ProbeOrder) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ProbeOrder) GetRound() int64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *ProbeOrder) GetMounts() []*FileSource {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
 type CapabilityKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2271,7 +2340,7 @@ type CapabilityKey struct {
 
 func (x *CapabilityKey) Reset() {
 	*x = CapabilityKey{}
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2352,7 @@ func (x *CapabilityKey) String() string {
 func (*CapabilityKey) ProtoMessage() {}
 
 func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[21]
+	mi := &file_cluster_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2365,7 @@ func (x *CapabilityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CapabilityKey.ProtoReflect.Descriptor instead.
 func (*CapabilityKey) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CapabilityKey) GetId() int64 {
@@ -2324,7 +2393,7 @@ type RetainOrder struct {
 
 func (x *RetainOrder) Reset() {
 	*x = RetainOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2405,7 @@ func (x *RetainOrder) String() string {
 func (*RetainOrder) ProtoMessage() {}
 
 func (x *RetainOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[22]
+	mi := &file_cluster_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2418,7 @@ func (x *RetainOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainOrder.ProtoReflect.Descriptor instead.
 func (*RetainOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RetainOrder) GetFileId() int64 {
@@ -2378,7 +2447,7 @@ type RetainedBlocks struct {
 
 func (x *RetainedBlocks) Reset() {
 	*x = RetainedBlocks{}
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2459,7 @@ func (x *RetainedBlocks) String() string {
 func (*RetainedBlocks) ProtoMessage() {}
 
 func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[23]
+	mi := &file_cluster_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2472,7 @@ func (x *RetainedBlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedBlocks.ProtoReflect.Descriptor instead.
 func (*RetainedBlocks) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetainedBlocks) GetFileId() int64 {
@@ -2439,7 +2508,7 @@ type TakeOrder struct {
 
 func (x *TakeOrder) Reset() {
 	*x = TakeOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2520,7 @@ func (x *TakeOrder) String() string {
 func (*TakeOrder) ProtoMessage() {}
 
 func (x *TakeOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[24]
+	mi := &file_cluster_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2533,7 @@ func (x *TakeOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOrder.ProtoReflect.Descriptor instead.
 func (*TakeOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TakeOrder) GetBlockId() int64 {
@@ -2502,7 +2571,7 @@ type UploadOrder struct {
 
 func (x *UploadOrder) Reset() {
 	*x = UploadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2583,7 @@ func (x *UploadOrder) String() string {
 func (*UploadOrder) ProtoMessage() {}
 
 func (x *UploadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[25]
+	mi := &file_cluster_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2596,7 @@ func (x *UploadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadOrder.ProtoReflect.Descriptor instead.
 func (*UploadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UploadOrder) GetTicket() uint64 {
@@ -2578,7 +2647,7 @@ type LoadOrder struct {
 
 func (x *LoadOrder) Reset() {
 	*x = LoadOrder{}
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2659,7 @@ func (x *LoadOrder) String() string {
 func (*LoadOrder) ProtoMessage() {}
 
 func (x *LoadOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[26]
+	mi := &file_cluster_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2672,7 @@ func (x *LoadOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOrder.ProtoReflect.Descriptor instead.
 func (*LoadOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LoadOrder) GetJob() int64 {
@@ -2654,7 +2723,7 @@ type LoadPiece struct {
 
 func (x *LoadPiece) Reset() {
 	*x = LoadPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +2735,7 @@ func (x *LoadPiece) String() string {
 func (*LoadPiece) ProtoMessage() {}
 
 func (x *LoadPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[27]
+	mi := &file_cluster_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +2748,7 @@ func (x *LoadPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadPiece.ProtoReflect.Descriptor instead.
 func (*LoadPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LoadPiece) GetSource() *FileSource {
@@ -2735,7 +2804,7 @@ type CopyTarget struct {
 
 func (x *CopyTarget) Reset() {
 	*x = CopyTarget{}
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2816,7 @@ func (x *CopyTarget) String() string {
 func (*CopyTarget) ProtoMessage() {}
 
 func (x *CopyTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[28]
+	mi := &file_cluster_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2829,7 @@ func (x *CopyTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTarget.ProtoReflect.Descriptor instead.
 func (*CopyTarget) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CopyTarget) GetFileId() int64 {
@@ -2837,7 +2906,7 @@ type LoadedRequest struct {
 
 func (x *LoadedRequest) Reset() {
 	*x = LoadedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2918,7 @@ func (x *LoadedRequest) String() string {
 func (*LoadedRequest) ProtoMessage() {}
 
 func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[29]
+	mi := &file_cluster_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +2931,7 @@ func (x *LoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedRequest.ProtoReflect.Descriptor instead.
 func (*LoadedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LoadedRequest) GetJob() int64 {
@@ -2888,18 +2957,19 @@ func (x *LoadedRequest) GetPieces() []*LoadedPiece {
 
 type LoadedPiece struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`                    // in the order
-	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`                 // empty: the piece is cached, or written
-	Errno         int32                  `protobuf:"varint,3,opt,name=errno,proto3" json:"errno,omitempty"`                    // of the failure
-	Staged        string                 `protobuf:"bytes,4,opt,name=staged,proto3" json:"staged,omitempty"`                   // what waits for its name in the under file system, if it was to be persisted
-	MountId       int64                  `protobuf:"varint,5,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"` // of that under file system
+	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`                                      // in the order
+	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`                                   // empty: the piece is cached, or written
+	Errno         int32                  `protobuf:"varint,3,opt,name=errno,proto3" json:"errno,omitempty"`                                      // of the failure
+	Staged        string                 `protobuf:"bytes,4,opt,name=staged,proto3" json:"staged,omitempty"`                                     // what waits for its name in the under file system, if it was to be persisted
+	MountId       int64                  `protobuf:"varint,5,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`                   // of that under file system
+	SourceFailure bool                   `protobuf:"varint,6,opt,name=source_failure,json=sourceFailure,proto3" json:"source_failure,omitempty"` // another worker may be able to read the source
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoadedPiece) Reset() {
 	*x = LoadedPiece{}
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +2981,7 @@ func (x *LoadedPiece) String() string {
 func (*LoadedPiece) ProtoMessage() {}
 
 func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[30]
+	mi := &file_cluster_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +2994,7 @@ func (x *LoadedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedPiece.ProtoReflect.Descriptor instead.
 func (*LoadedPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LoadedPiece) GetIndex() int32 {
@@ -2962,6 +3032,13 @@ func (x *LoadedPiece) GetMountId() int64 {
 	return 0
 }
 
+func (x *LoadedPiece) GetSourceFailure() bool {
+	if x != nil {
+		return x.SourceFailure
+	}
+	return false
+}
+
 type LoadedReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stop          bool                   `protobuf:"varint,1,opt,name=stop,proto3" json:"stop,omitempty"` // nobody wants the rest of this order any more
@@ -2971,7 +3048,7 @@ type LoadedReply struct {
 
 func (x *LoadedReply) Reset() {
 	*x = LoadedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +3060,7 @@ func (x *LoadedReply) String() string {
 func (*LoadedReply) ProtoMessage() {}
 
 func (x *LoadedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[31]
+	mi := &file_cluster_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +3073,7 @@ func (x *LoadedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadedReply.ProtoReflect.Descriptor instead.
 func (*LoadedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadedReply) GetStop() bool {
@@ -3015,7 +3092,7 @@ type SourceRequest struct {
 
 func (x *SourceRequest) Reset() {
 	*x = SourceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3104,7 @@ func (x *SourceRequest) String() string {
 func (*SourceRequest) ProtoMessage() {}
 
 func (x *SourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[32]
+	mi := &file_cluster_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3117,7 @@ func (x *SourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequest.ProtoReflect.Descriptor instead.
 func (*SourceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SourceRequest) GetFileId() int64 {
@@ -3076,7 +3153,7 @@ type FileSource struct {
 
 func (x *FileSource) Reset() {
 	*x = FileSource{}
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3165,7 @@ func (x *FileSource) String() string {
 func (*FileSource) ProtoMessage() {}
 
 func (x *FileSource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[33]
+	mi := &file_cluster_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3178,7 @@ func (x *FileSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSource.ProtoReflect.Descriptor instead.
 func (*FileSource) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FileSource) GetFileId() int64 {
@@ -3237,7 +3314,7 @@ type BlockOwner struct {
 
 func (x *BlockOwner) Reset() {
 	*x = BlockOwner{}
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3326,7 @@ func (x *BlockOwner) String() string {
 func (*BlockOwner) ProtoMessage() {}
 
 func (x *BlockOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[34]
+	mi := &file_cluster_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3339,7 @@ func (x *BlockOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockOwner.ProtoReflect.Descriptor instead.
 func (*BlockOwner) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BlockOwner) GetEnd() int64 {
@@ -3311,7 +3388,7 @@ type DestinationRequest struct {
 
 func (x *DestinationRequest) Reset() {
 	*x = DestinationRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3400,7 @@ func (x *DestinationRequest) String() string {
 func (*DestinationRequest) ProtoMessage() {}
 
 func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[35]
+	mi := &file_cluster_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3413,7 @@ func (x *DestinationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestinationRequest.ProtoReflect.Descriptor instead.
 func (*DestinationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DestinationRequest) GetMountId() int64 {
@@ -3380,7 +3457,7 @@ type PersistedRequest struct {
 
 func (x *PersistedRequest) Reset() {
 	*x = PersistedRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3469,7 @@ func (x *PersistedRequest) String() string {
 func (*PersistedRequest) ProtoMessage() {}
 
 func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[36]
+	mi := &file_cluster_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3482,7 @@ func (x *PersistedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedRequest.ProtoReflect.Descriptor instead.
 func (*PersistedRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PersistedRequest) GetFileId() int64 {
@@ -3486,7 +3563,7 @@ type PersistedReply struct {
 
 func (x *PersistedReply) Reset() {
 	*x = PersistedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3575,7 @@ func (x *PersistedReply) String() string {
 func (*PersistedReply) ProtoMessage() {}
 
 func (x *PersistedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[37]
+	mi := &file_cluster_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3588,7 @@ func (x *PersistedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedReply.ProtoReflect.Descriptor instead.
 func (*PersistedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type WhereaboutsRequest struct {
@@ -3523,7 +3600,7 @@ type WhereaboutsRequest struct {
 
 func (x *WhereaboutsRequest) Reset() {
 	*x = WhereaboutsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3612,7 @@ func (x *WhereaboutsRequest) String() string {
 func (*WhereaboutsRequest) ProtoMessage() {}
 
 func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3625,7 @@ func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhereaboutsRequest.ProtoReflect.Descriptor instead.
 func (*WhereaboutsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WhereaboutsRequest) GetBlockId() int64 {
@@ -3568,7 +3645,7 @@ type BlockWhereabouts struct {
 
 func (x *BlockWhereabouts) Reset() {
 	*x = BlockWhereabouts{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3657,7 @@ func (x *BlockWhereabouts) String() string {
 func (*BlockWhereabouts) ProtoMessage() {}
 
 func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3670,7 @@ func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockWhereabouts.ProtoReflect.Descriptor instead.
 func (*BlockWhereabouts) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BlockWhereabouts) GetHolders() []*BlockHolder {
@@ -3626,7 +3703,7 @@ type BlockHolder struct {
 
 func (x *BlockHolder) Reset() {
 	*x = BlockHolder{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3715,7 @@ func (x *BlockHolder) String() string {
 func (*BlockHolder) ProtoMessage() {}
 
 func (x *BlockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3728,7 @@ func (x *BlockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockHolder.ProtoReflect.Descriptor instead.
 func (*BlockHolder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BlockHolder) GetWorkerId() int64 {
@@ -3734,7 +3811,7 @@ type HandoutRequest struct {
 
 func (x *HandoutRequest) Reset() {
 	*x = HandoutRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3823,7 @@ func (x *HandoutRequest) String() string {
 func (*HandoutRequest) ProtoMessage() {}
 
 func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3836,7 @@ func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutRequest.ProtoReflect.Descriptor instead.
 func (*HandoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HandoutRequest) GetClusterId() string {
@@ -3865,7 +3942,7 @@ type PackRequest struct {
 
 func (x *PackRequest) Reset() {
 	*x = PackRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +3954,7 @@ func (x *PackRequest) String() string {
 func (*PackRequest) ProtoMessage() {}
 
 func (x *PackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +3967,7 @@ func (x *PackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
 func (*PackRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PackRequest) GetId() uint64 {
@@ -3929,7 +4006,7 @@ type StoreBlock struct {
 
 func (x *StoreBlock) Reset() {
 	*x = StoreBlock{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4018,7 @@ func (x *StoreBlock) String() string {
 func (*StoreBlock) ProtoMessage() {}
 
 func (x *StoreBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4031,7 @@ func (x *StoreBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
 func (*StoreBlock) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StoreBlock) GetBlockId() int64 {
@@ -4011,7 +4088,7 @@ type HandoutReply struct {
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4100,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4113,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -4126,7 +4203,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4138,7 +4215,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4151,7 +4228,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -4177,7 +4254,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4266,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4279,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -4220,7 +4297,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4309,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4322,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 type SourcesReport struct {
@@ -4259,7 +4336,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4348,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4361,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -4323,7 +4400,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4412,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4425,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -4402,7 +4479,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4414,7 +4491,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4427,7 +4504,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -4449,7 +4526,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4538,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4551,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -4513,7 +4590,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4602,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4615,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 type ClusterStatus struct {
@@ -4569,7 +4646,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4658,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4671,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -4751,7 +4828,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +4840,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4776,7 +4853,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Master) GetAddress() string {
@@ -4829,7 +4906,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4841,7 +4918,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4854,7 +4931,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 type WorkerList struct {
@@ -4866,7 +4943,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4878,7 +4955,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4891,7 +4968,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -4923,7 +5000,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5012,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5025,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -5057,7 +5134,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5069,7 +5146,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5082,7 +5159,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 type Invalidation struct {
@@ -5096,7 +5173,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5185,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5121,7 +5198,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -5150,7 +5227,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5162,7 +5239,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5175,7 +5252,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -5267,7 +5344,7 @@ type LoadSelection struct {
 
 func (x *LoadSelection) Reset() {
 	*x = LoadSelection{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5356,7 @@ func (x *LoadSelection) String() string {
 func (*LoadSelection) ProtoMessage() {}
 
 func (x *LoadSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5292,7 +5369,7 @@ func (x *LoadSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSelection.ProtoReflect.Descriptor instead.
 func (*LoadSelection) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LoadSelection) GetPath() string {
@@ -5334,7 +5411,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5423,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5436,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -5445,7 +5522,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5534,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5547,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -5517,7 +5594,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5529,7 +5606,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5542,7 +5619,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -5560,7 +5637,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5572,7 +5649,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5585,7 +5662,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 type JobList struct {
@@ -5597,7 +5674,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +5686,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +5699,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -5641,7 +5718,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +5730,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +5743,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -5704,7 +5781,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5716,7 +5793,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5729,7 +5806,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Job) GetId() int64 {
@@ -5882,7 +5959,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +5971,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +5984,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5936,7 +6013,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6025,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6038,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -6001,7 +6078,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6013,7 +6090,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6026,7 +6103,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -6050,7 +6127,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6062,7 +6139,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6075,7 +6152,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -6123,7 +6200,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6135,7 +6212,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6148,7 +6225,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -6174,7 +6251,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6186,7 +6263,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6199,7 +6276,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DecommissionReply) GetForgotten() bool {
@@ -6219,7 +6296,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6231,7 +6308,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6244,7 +6321,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -6270,7 +6347,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6359,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6372,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -6313,7 +6390,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6325,7 +6402,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6338,7 +6415,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 type CheckpointDone struct {
@@ -6351,7 +6428,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6363,7 +6440,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6376,7 +6453,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -6402,7 +6479,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6414,7 +6491,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6427,7 +6504,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -6448,7 +6525,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6460,7 +6537,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6473,7 +6550,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -6506,7 +6583,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6518,7 +6595,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6531,7 +6608,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6551,7 +6628,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6563,7 +6640,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6576,7 +6653,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6605,7 +6682,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6617,7 +6694,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6630,7 +6707,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LostFile) GetPath() string {
@@ -6664,7 +6741,7 @@ func (x *LostFile) GetHolder() *BlockHolder {
 type WorkerHealth_Disk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // slow, hung or failed
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // slow, hung, damaged or failed
 	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	Spool         bool                   `protobuf:"varint,4,opt,name=spool,proto3" json:"spool,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6673,7 +6750,7 @@ type WorkerHealth_Disk struct {
 
 func (x *WorkerHealth_Disk) Reset() {
 	*x = WorkerHealth_Disk{}
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6685,7 +6762,7 @@ func (x *WorkerHealth_Disk) String() string {
 func (*WorkerHealth_Disk) ProtoMessage() {}
 
 func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6739,7 +6816,7 @@ type WorkerHealth_Source struct {
 
 func (x *WorkerHealth_Source) Reset() {
 	*x = WorkerHealth_Source{}
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6751,7 +6828,7 @@ func (x *WorkerHealth_Source) String() string {
 func (*WorkerHealth_Source) ProtoMessage() {}
 
 func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6869,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6804,7 +6881,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[87]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6817,7 +6894,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -6941,12 +7018,14 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tBlockList\x12\x12\n" +
 	"\x04tier\x18\x01 \x01(\x05R\x04tier\x12\x14\n" +
 	"\x05steps\x18\x02 \x03(\x12R\x05steps\x12\x14\n" +
-	"\x05bytes\x18\x03 \x03(\x03R\x05bytes\"\xf1\x02\n" +
+	"\x05bytes\x18\x03 \x03(\x03R\x05bytes\"\xa7\x03\n" +
 	"\fWorkerHealth\x12;\n" +
 	"\x05disks\x18\x01 \x03(\v2%.goosefs.cluster.v1.WorkerHealth.DiskR\x05disks\x12A\n" +
 	"\asources\x18\x02 \x03(\v2'.goosefs.cluster.v1.WorkerHealth.SourceR\asources\x12\x14\n" +
 	"\x05unfit\x18\x03 \x01(\bR\x05unfit\x12,\n" +
-	"\x12report_interval_ms\x18\x04 \x01(\x03R\x10reportIntervalMs\x1a^\n" +
+	"\x12report_interval_ms\x18\x04 \x01(\x03R\x10reportIntervalMs\x12$\n" +
+	"\vprobe_round\x18\x05 \x01(\x03H\x00R\n" +
+	"probeRound\x88\x01\x01\x1a^\n" +
 	"\x04Disk\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -6954,7 +7033,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05spool\x18\x04 \x01(\bR\x05spool\x1a=\n" +
 	"\x06Source\x12\x19\n" +
 	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x18\n" +
-	"\afailure\x18\x02 \x01(\tR\afailure\"o\n" +
+	"\afailure\x18\x02 \x01(\tR\afailureB\x0e\n" +
+	"\f_probe_round\"o\n" +
 	"\tDeparture\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\x03R\x06blocks\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
@@ -7021,7 +7101,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04sent\x18\b \x01(\x03R\x04sent\x12\x16\n" +
 	"\x06errors\x18\t \x01(\x03R\x06errors\x12\x1c\n" +
 	"\tthrottled\x18\n" +
-	" \x01(\x03R\tthrottled\"\x95\x06\n" +
+	" \x01(\x03R\tthrottled\"\xcb\x06\n" +
 	"\fWorkerOrders\x12\x19\n" +
 	"\bsend_all\x18\x01 \x01(\bR\asendAll\x12\x1d\n" +
 	"\n" +
@@ -7047,7 +7127,12 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06shares\x18P \x01(\v2\x1f.goosefs.cluster.v1.CacheSharesR\x06shares\x12\x1f\n" +
 	"\vreads_lists\x18d \x01(\bR\n" +
 	"readsLists\x12!\n" +
-	"\fevict_blocks\x18e \x03(\x03R\vevictBlocks\"7\n" +
+	"\fevict_blocks\x18e \x03(\x03R\vevictBlocks\x124\n" +
+	"\x05probe\x18f \x01(\v2\x1e.goosefs.cluster.v1.ProbeOrderR\x05probe\"Z\n" +
+	"\n" +
+	"ProbeOrder\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x03R\x05round\x126\n" +
+	"\x06mounts\x18\x02 \x03(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06mounts\"7\n" +
 	"\rCapabilityKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\">\n" +
@@ -7096,13 +7181,14 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\rLoadedRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x127\n" +
-	"\x06pieces\x18\x03 \x03(\v2\x1f.goosefs.cluster.v1.LoadedPieceR\x06pieces\"\x86\x01\n" +
+	"\x06pieces\x18\x03 \x03(\v2\x1f.goosefs.cluster.v1.LoadedPieceR\x06pieces\"\xad\x01\n" +
 	"\vLoadedPiece\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x18\n" +
 	"\afailure\x18\x02 \x01(\tR\afailure\x12\x14\n" +
 	"\x05errno\x18\x03 \x01(\x05R\x05errno\x12\x16\n" +
 	"\x06staged\x18\x04 \x01(\tR\x06staged\x12\x19\n" +
-	"\bmount_id\x18\x05 \x01(\x03R\amountId\"!\n" +
+	"\bmount_id\x18\x05 \x01(\x03R\amountId\x12%\n" +
+	"\x0esource_failure\x18\x06 \x01(\bR\rsourceFailure\"!\n" +
 	"\vLoadedReply\x12\x12\n" +
 	"\x04stop\x18\x01 \x01(\bR\x04stop\"(\n" +
 	"\rSourceRequest\x12\x17\n" +
@@ -7481,7 +7567,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_cluster_cluster_proto_goTypes = []any{
 	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
 	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
@@ -7509,73 +7595,74 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*ShareUsage)(nil),               // 23: goosefs.cluster.v1.ShareUsage
 	(*SourceRequests)(nil),           // 24: goosefs.cluster.v1.SourceRequests
 	(*WorkerOrders)(nil),             // 25: goosefs.cluster.v1.WorkerOrders
-	(*CapabilityKey)(nil),            // 26: goosefs.cluster.v1.CapabilityKey
-	(*RetainOrder)(nil),              // 27: goosefs.cluster.v1.RetainOrder
-	(*RetainedBlocks)(nil),           // 28: goosefs.cluster.v1.RetainedBlocks
-	(*TakeOrder)(nil),                // 29: goosefs.cluster.v1.TakeOrder
-	(*UploadOrder)(nil),              // 30: goosefs.cluster.v1.UploadOrder
-	(*LoadOrder)(nil),                // 31: goosefs.cluster.v1.LoadOrder
-	(*LoadPiece)(nil),                // 32: goosefs.cluster.v1.LoadPiece
-	(*CopyTarget)(nil),               // 33: goosefs.cluster.v1.CopyTarget
-	(*LoadedRequest)(nil),            // 34: goosefs.cluster.v1.LoadedRequest
-	(*LoadedPiece)(nil),              // 35: goosefs.cluster.v1.LoadedPiece
-	(*LoadedReply)(nil),              // 36: goosefs.cluster.v1.LoadedReply
-	(*SourceRequest)(nil),            // 37: goosefs.cluster.v1.SourceRequest
-	(*FileSource)(nil),               // 38: goosefs.cluster.v1.FileSource
-	(*BlockOwner)(nil),               // 39: goosefs.cluster.v1.BlockOwner
-	(*DestinationRequest)(nil),       // 40: goosefs.cluster.v1.DestinationRequest
-	(*PersistedRequest)(nil),         // 41: goosefs.cluster.v1.PersistedRequest
-	(*PersistedReply)(nil),           // 42: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 43: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 44: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 45: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 46: goosefs.cluster.v1.HandoutRequest
-	(*PackRequest)(nil),              // 47: goosefs.cluster.v1.PackRequest
-	(*StoreBlock)(nil),               // 48: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 49: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 50: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 51: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 52: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 53: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 54: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 55: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 56: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 57: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 58: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 59: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 60: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 61: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 62: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 63: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 64: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 65: goosefs.cluster.v1.StartLoadRequest
-	(*LoadSelection)(nil),            // 66: goosefs.cluster.v1.LoadSelection
-	(*StartCopyRequest)(nil),         // 67: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 68: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 69: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 70: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 71: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 72: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 73: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 74: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 75: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 76: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 77: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 78: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 79: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 80: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 81: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 82: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 83: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 84: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 85: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 86: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 87: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 88: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 89: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 90: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 91: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 92: goosefs.cluster.v1.RecoveryPlan.Member
+	(*ProbeOrder)(nil),               // 26: goosefs.cluster.v1.ProbeOrder
+	(*CapabilityKey)(nil),            // 27: goosefs.cluster.v1.CapabilityKey
+	(*RetainOrder)(nil),              // 28: goosefs.cluster.v1.RetainOrder
+	(*RetainedBlocks)(nil),           // 29: goosefs.cluster.v1.RetainedBlocks
+	(*TakeOrder)(nil),                // 30: goosefs.cluster.v1.TakeOrder
+	(*UploadOrder)(nil),              // 31: goosefs.cluster.v1.UploadOrder
+	(*LoadOrder)(nil),                // 32: goosefs.cluster.v1.LoadOrder
+	(*LoadPiece)(nil),                // 33: goosefs.cluster.v1.LoadPiece
+	(*CopyTarget)(nil),               // 34: goosefs.cluster.v1.CopyTarget
+	(*LoadedRequest)(nil),            // 35: goosefs.cluster.v1.LoadedRequest
+	(*LoadedPiece)(nil),              // 36: goosefs.cluster.v1.LoadedPiece
+	(*LoadedReply)(nil),              // 37: goosefs.cluster.v1.LoadedReply
+	(*SourceRequest)(nil),            // 38: goosefs.cluster.v1.SourceRequest
+	(*FileSource)(nil),               // 39: goosefs.cluster.v1.FileSource
+	(*BlockOwner)(nil),               // 40: goosefs.cluster.v1.BlockOwner
+	(*DestinationRequest)(nil),       // 41: goosefs.cluster.v1.DestinationRequest
+	(*PersistedRequest)(nil),         // 42: goosefs.cluster.v1.PersistedRequest
+	(*PersistedReply)(nil),           // 43: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 44: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 45: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 46: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 47: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 48: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 49: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 50: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 51: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 52: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 53: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 54: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 55: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 56: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 57: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 58: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 59: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 60: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 61: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 62: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 63: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 64: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 65: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 66: goosefs.cluster.v1.StartLoadRequest
+	(*LoadSelection)(nil),            // 67: goosefs.cluster.v1.LoadSelection
+	(*StartCopyRequest)(nil),         // 68: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 69: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 70: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 71: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 72: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 73: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 74: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 75: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 76: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 77: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 78: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 79: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 80: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 81: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 82: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 83: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 84: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 85: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 86: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),         // 87: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 88: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 89: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 90: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 91: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 92: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 93: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -7591,111 +7678,113 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	19, // 10: goosefs.cluster.v1.WorkerReport.changes:type_name -> goosefs.cluster.v1.BlockChange
 	20, // 11: goosefs.cluster.v1.WorkerReport.counters:type_name -> goosefs.cluster.v1.Counters
 	17, // 12: goosefs.cluster.v1.WorkerReport.departure:type_name -> goosefs.cluster.v1.Departure
-	28, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
+	29, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
 	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
 	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	89, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	90, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	90, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	91, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
 	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
 	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
 	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
 	21, // 21: goosefs.cluster.v1.ShareUsage.share:type_name -> goosefs.cluster.v1.CacheShare
-	31, // 22: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
-	30, // 23: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
-	29, // 24: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
-	27, // 25: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
-	26, // 26: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
+	32, // 22: goosefs.cluster.v1.WorkerOrders.load:type_name -> goosefs.cluster.v1.LoadOrder
+	31, // 23: goosefs.cluster.v1.WorkerOrders.uploads:type_name -> goosefs.cluster.v1.UploadOrder
+	30, // 24: goosefs.cluster.v1.WorkerOrders.take:type_name -> goosefs.cluster.v1.TakeOrder
+	28, // 25: goosefs.cluster.v1.WorkerOrders.retain:type_name -> goosefs.cluster.v1.RetainOrder
+	27, // 26: goosefs.cluster.v1.WorkerOrders.keys:type_name -> goosefs.cluster.v1.CapabilityKey
 	22, // 27: goosefs.cluster.v1.WorkerOrders.shares:type_name -> goosefs.cluster.v1.CacheShares
-	38, // 28: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	38, // 29: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	32, // 30: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	38, // 31: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	33, // 32: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	35, // 33: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	91, // 34: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	39, // 35: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	45, // 36: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	48, // 37: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	47, // 38: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	1,  // 39: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	24, // 40: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	54, // 41: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	59, // 42: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	62, // 43: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	18, // 44: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	20, // 45: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	17, // 46: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	16, // 47: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	66, // 48: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
-	73, // 49: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	74, // 50: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	75, // 51: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	2,  // 52: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	92, // 53: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	4,  // 54: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	88, // 55: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	45, // 56: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	3,  // 57: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	8,  // 58: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	11, // 59: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	13, // 60: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	6,  // 61: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	14, // 62: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	37, // 63: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	40, // 64: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	41, // 65: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	34, // 66: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	43, // 67: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	57, // 68: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	60, // 69: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	63, // 70: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	52, // 71: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	55, // 72: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	50, // 73: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	65, // 74: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	67, // 75: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	68, // 76: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	69, // 77: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	70, // 78: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	72, // 79: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	80, // 80: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	82, // 81: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	84, // 82: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	86, // 83: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	78, // 84: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	76, // 85: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	12, // 86: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	12, // 87: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 88: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	25, // 89: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	38, // 90: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	38, // 91: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	42, // 92: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	36, // 93: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	44, // 94: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	58, // 95: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	61, // 96: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	64, // 97: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	53, // 98: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	56, // 99: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	51, // 100: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	73, // 101: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	73, // 102: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	73, // 103: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	73, // 104: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	71, // 105: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	73, // 106: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	81, // 107: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	83, // 108: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	85, // 109: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	87, // 110: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	79, // 111: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	77, // 112: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	86, // [86:113] is the sub-list for method output_type
-	59, // [59:86] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	26, // 28: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
+	39, // 29: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	39, // 30: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
+	39, // 31: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	33, // 32: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	39, // 33: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	34, // 34: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	36, // 35: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	92, // 36: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	40, // 37: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	46, // 38: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	49, // 39: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	48, // 40: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	1,  // 41: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	24, // 42: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	55, // 43: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	60, // 44: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	63, // 45: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	18, // 46: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	20, // 47: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 48: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	16, // 49: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	67, // 50: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
+	74, // 51: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	75, // 52: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	76, // 53: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	2,  // 54: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	93, // 55: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	4,  // 56: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	89, // 57: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	46, // 58: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	3,  // 59: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	8,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	11, // 61: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	13, // 62: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	6,  // 63: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	14, // 64: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	38, // 65: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	41, // 66: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	42, // 67: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	35, // 68: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	44, // 69: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	58, // 70: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	61, // 71: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	64, // 72: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	53, // 73: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	56, // 74: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	51, // 75: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	66, // 76: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	68, // 77: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	69, // 78: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	70, // 79: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	71, // 80: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	73, // 81: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	81, // 82: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	83, // 83: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	85, // 84: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	87, // 85: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	79, // 86: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	77, // 87: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 88: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 89: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 90: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	25, // 91: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	39, // 92: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	39, // 93: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	43, // 94: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	37, // 95: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	45, // 96: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	59, // 97: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	62, // 98: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	65, // 99: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	54, // 100: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	57, // 101: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	52, // 102: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	74, // 103: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	74, // 104: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	74, // 105: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	74, // 106: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	72, // 107: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	74, // 108: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	82, // 109: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	84, // 110: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	86, // 111: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	88, // 112: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	80, // 113: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	78, // 114: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	88, // [88:115] is the sub-list for method output_type
+	61, // [61:88] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -7703,17 +7792,18 @@ func file_cluster_cluster_proto_init() {
 	if File_cluster_cluster_proto != nil {
 		return
 	}
+	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[13].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[45].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[60].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[62].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[46].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[61].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[63].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   88,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

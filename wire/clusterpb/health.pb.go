@@ -111,6 +111,86 @@ func (x *PingReply) GetPadding() []byte {
 	return nil
 }
 
+type Failover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FileId        int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Failover) Reset() {
+	*x = Failover{}
+	mi := &file_cluster_health_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Failover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Failover) ProtoMessage() {}
+
+func (x *Failover) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_health_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Failover.ProtoReflect.Descriptor instead.
+func (*Failover) Descriptor() ([]byte, []int) {
+	return file_cluster_health_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Failover) GetFileId() int64 {
+	if x != nil {
+		return x.FileId
+	}
+	return 0
+}
+
+type FailoverNoted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailoverNoted) Reset() {
+	*x = FailoverNoted{}
+	mi := &file_cluster_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailoverNoted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailoverNoted) ProtoMessage() {}
+
+func (x *FailoverNoted) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailoverNoted.ProtoReflect.Descriptor instead.
+func (*FailoverNoted) Descriptor() ([]byte, []int) {
+	return file_cluster_health_proto_rawDescGZIP(), []int{3}
+}
+
 type HealthRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProbeSources  bool                   `protobuf:"varint,1,opt,name=probe_sources,json=probeSources,proto3" json:"probe_sources,omitempty"` // send a request to every source, not only to those that have failed
@@ -120,7 +200,7 @@ type HealthRequest struct {
 
 func (x *HealthRequest) Reset() {
 	*x = HealthRequest{}
-	mi := &file_cluster_health_proto_msgTypes[2]
+	mi := &file_cluster_health_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -132,7 +212,7 @@ func (x *HealthRequest) String() string {
 func (*HealthRequest) ProtoMessage() {}
 
 func (x *HealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[2]
+	mi := &file_cluster_health_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -145,7 +225,7 @@ func (x *HealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthRequest.ProtoReflect.Descriptor instead.
 func (*HealthRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{2}
+	return file_cluster_health_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HealthRequest) GetProbeSources() bool {
@@ -166,7 +246,7 @@ type HealthReport struct {
 
 func (x *HealthReport) Reset() {
 	*x = HealthReport{}
-	mi := &file_cluster_health_proto_msgTypes[3]
+	mi := &file_cluster_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +258,7 @@ func (x *HealthReport) String() string {
 func (*HealthReport) ProtoMessage() {}
 
 func (x *HealthReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[3]
+	mi := &file_cluster_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +271,7 @@ func (x *HealthReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthReport.ProtoReflect.Descriptor instead.
 func (*HealthReport) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{3}
+	return file_cluster_health_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HealthReport) GetFaults() []*Fault {
@@ -227,7 +307,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_cluster_health_proto_msgTypes[4]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +319,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[4]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +332,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{4}
+	return file_cluster_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Fault) GetKind() string {
@@ -294,7 +374,7 @@ type ProxyReport struct {
 
 func (x *ProxyReport) Reset() {
 	*x = ProxyReport{}
-	mi := &file_cluster_health_proto_msgTypes[5]
+	mi := &file_cluster_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -306,7 +386,7 @@ func (x *ProxyReport) String() string {
 func (*ProxyReport) ProtoMessage() {}
 
 func (x *ProxyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[5]
+	mi := &file_cluster_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -319,7 +399,7 @@ func (x *ProxyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport.ProtoReflect.Descriptor instead.
 func (*ProxyReport) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{5}
+	return file_cluster_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProxyReport) GetAddress() string {
@@ -351,7 +431,7 @@ type ProxyReply struct {
 
 func (x *ProxyReply) Reset() {
 	*x = ProxyReply{}
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -363,7 +443,7 @@ func (x *ProxyReply) String() string {
 func (*ProxyReply) ProtoMessage() {}
 
 func (x *ProxyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -376,7 +456,7 @@ func (x *ProxyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReply.ProtoReflect.Descriptor instead.
 func (*ProxyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{6}
+	return file_cluster_health_proto_rawDescGZIP(), []int{8}
 }
 
 var File_cluster_health_proto protoreflect.FileDescriptor
@@ -387,7 +467,10 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\vPingRequest\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x05R\x05bytes\"%\n" +
 	"\tPingReply\x12\x18\n" +
-	"\apadding\x18\x01 \x01(\fR\apadding\"4\n" +
+	"\apadding\x18\x01 \x01(\fR\apadding\"#\n" +
+	"\bFailover\x12\x17\n" +
+	"\afile_id\x18\x01 \x01(\x03R\x06fileId\"\x0f\n" +
+	"\rFailoverNoted\"4\n" +
 	"\rHealthRequest\x12#\n" +
 	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\"\x7f\n" +
 	"\fHealthReport\x121\n" +
@@ -406,7 +489,9 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\n" +
 	"ProxyReply2O\n" +
 	"\x05Probe\x12F\n" +
-	"\x04Ping\x12\x1f.goosefs.cluster.v1.PingRequest\x1a\x1d.goosefs.cluster.v1.PingReply2\xac\x01\n" +
+	"\x04Ping\x12\x1f.goosefs.cluster.v1.PingRequest\x1a\x1d.goosefs.cluster.v1.PingReply2\\\n" +
+	"\tFailovers\x12O\n" +
+	"\fNoteFailover\x12\x1c.goosefs.cluster.v1.Failover\x1a!.goosefs.cluster.v1.FailoverNoted2\xac\x01\n" +
 	"\x06Health\x12R\n" +
 	"\vCheckHealth\x12!.goosefs.cluster.v1.HealthRequest\x1a .goosefs.cluster.v1.HealthReport\x12N\n" +
 	"\vReportProxy\x12\x1f.goosefs.cluster.v1.ProxyReport\x1a\x1e.goosefs.cluster.v1.ProxyReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
@@ -423,27 +508,31 @@ func file_cluster_health_proto_rawDescGZIP() []byte {
 	return file_cluster_health_proto_rawDescData
 }
 
-var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_cluster_health_proto_goTypes = []any{
 	(*PingRequest)(nil),   // 0: goosefs.cluster.v1.PingRequest
 	(*PingReply)(nil),     // 1: goosefs.cluster.v1.PingReply
-	(*HealthRequest)(nil), // 2: goosefs.cluster.v1.HealthRequest
-	(*HealthReport)(nil),  // 3: goosefs.cluster.v1.HealthReport
-	(*Fault)(nil),         // 4: goosefs.cluster.v1.Fault
-	(*ProxyReport)(nil),   // 5: goosefs.cluster.v1.ProxyReport
-	(*ProxyReply)(nil),    // 6: goosefs.cluster.v1.ProxyReply
+	(*Failover)(nil),      // 2: goosefs.cluster.v1.Failover
+	(*FailoverNoted)(nil), // 3: goosefs.cluster.v1.FailoverNoted
+	(*HealthRequest)(nil), // 4: goosefs.cluster.v1.HealthRequest
+	(*HealthReport)(nil),  // 5: goosefs.cluster.v1.HealthReport
+	(*Fault)(nil),         // 6: goosefs.cluster.v1.Fault
+	(*ProxyReport)(nil),   // 7: goosefs.cluster.v1.ProxyReport
+	(*ProxyReply)(nil),    // 8: goosefs.cluster.v1.ProxyReply
 }
 var file_cluster_health_proto_depIdxs = []int32{
-	4, // 0: goosefs.cluster.v1.HealthReport.faults:type_name -> goosefs.cluster.v1.Fault
-	4, // 1: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
+	6, // 0: goosefs.cluster.v1.HealthReport.faults:type_name -> goosefs.cluster.v1.Fault
+	6, // 1: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
 	0, // 2: goosefs.cluster.v1.Probe.Ping:input_type -> goosefs.cluster.v1.PingRequest
-	2, // 3: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
-	5, // 4: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
-	1, // 5: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
-	3, // 6: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
-	6, // 7: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
+	2, // 3: goosefs.cluster.v1.Failovers.NoteFailover:input_type -> goosefs.cluster.v1.Failover
+	4, // 4: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
+	7, // 5: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
+	1, // 6: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
+	3, // 7: goosefs.cluster.v1.Failovers.NoteFailover:output_type -> goosefs.cluster.v1.FailoverNoted
+	5, // 8: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
+	8, // 9: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -460,9 +549,9 @@ func file_cluster_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_health_proto_rawDesc), len(file_cluster_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_cluster_health_proto_goTypes,
 		DependencyIndexes: file_cluster_health_proto_depIdxs,

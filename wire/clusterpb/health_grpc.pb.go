@@ -129,6 +129,114 @@ var Probe_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Failovers_NoteFailover_FullMethodName = "/goosefs.cluster.v1.Failovers/NoteFailover"
+)
+
+// FailoversClient is the client API for Failovers service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Failovers is served by workers.
+type FailoversClient interface {
+	// NoteFailover says that another host has read a file from its source after this worker could not.
+	NoteFailover(ctx context.Context, in *Failover, opts ...grpc.CallOption) (*FailoverNoted, error)
+}
+
+type failoversClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFailoversClient(cc grpc.ClientConnInterface) FailoversClient {
+	return &failoversClient{cc}
+}
+
+func (c *failoversClient) NoteFailover(ctx context.Context, in *Failover, opts ...grpc.CallOption) (*FailoverNoted, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FailoverNoted)
+	err := c.cc.Invoke(ctx, Failovers_NoteFailover_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// FailoversServer is the server API for Failovers service.
+// All implementations must embed UnimplementedFailoversServer
+// for forward compatibility.
+//
+// Failovers is served by workers.
+type FailoversServer interface {
+	// NoteFailover says that another host has read a file from its source after this worker could not.
+	NoteFailover(context.Context, *Failover) (*FailoverNoted, error)
+	mustEmbedUnimplementedFailoversServer()
+}
+
+// UnimplementedFailoversServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFailoversServer struct{}
+
+func (UnimplementedFailoversServer) NoteFailover(context.Context, *Failover) (*FailoverNoted, error) {
+	return nil, status.Error(codes.Unimplemented, "method NoteFailover not implemented")
+}
+func (UnimplementedFailoversServer) mustEmbedUnimplementedFailoversServer() {}
+func (UnimplementedFailoversServer) testEmbeddedByValue()                   {}
+
+// UnsafeFailoversServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FailoversServer will
+// result in compilation errors.
+type UnsafeFailoversServer interface {
+	mustEmbedUnimplementedFailoversServer()
+}
+
+func RegisterFailoversServer(s grpc.ServiceRegistrar, srv FailoversServer) {
+	// If the following call panics, it indicates UnimplementedFailoversServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Failovers_ServiceDesc, srv)
+}
+
+func _Failovers_NoteFailover_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Failover)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FailoversServer).NoteFailover(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Failovers_NoteFailover_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FailoversServer).NoteFailover(ctx, req.(*Failover))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Failovers_ServiceDesc is the grpc.ServiceDesc for Failovers service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Failovers_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "goosefs.cluster.v1.Failovers",
+	HandlerType: (*FailoversServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "NoteFailover",
+			Handler:    _Failovers_NoteFailover_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "cluster/health.proto",
+}
+
+const (
 	Health_CheckHealth_FullMethodName = "/goosefs.cluster.v1.Health/CheckHealth"
 	Health_ReportProxy_FullMethodName = "/goosefs.cluster.v1.Health/ReportProxy"
 )

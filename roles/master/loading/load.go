@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	tries    = 4                // of a piece
-	pause    = time.Second      // before the second one; four times as long before each next
-	silence  = 15 * time.Second // without a word of an order, its worker is taken not to be at it
-	orders   = 8                // that one worker has at once
-	credit   = 100 * time.Millisecond
-	MaxPiece = 64 << 20 // bytes
+	tries     = 4                // of a piece
+	failovers = 2                // of those, on other workers
+	pause     = time.Second      // before the second one; four times as long before each next
+	silence   = 15 * time.Second // without a word of an order, its worker is taken not to be at it
+	orders    = 8                // that one worker has at once
+	credit    = 100 * time.Millisecond
+	MaxPiece  = 64 << 20 // bytes
 )
 
 // Limits of a load.
@@ -58,6 +59,7 @@ type Piece struct {
 	Worker int64 // that it was given to last; 0: none
 
 	tries     int
+	failedOn  []int64 // workers that could not read its source
 	notBefore time.Time
 	settling  bool // the worker has done its part, and the master has not
 }
@@ -87,7 +89,8 @@ type Load struct {
 	later   map[int64][]*Piece    // to be tried again, by worker
 	homes   []*Piece              // whose worker is gone
 	orders  map[int64]*Order
-	last    int64 // order
+	failing map[int64]bool // workers that could not read the source of their last piece
+	last    int64          // order
 	free    time.Time
 	Workers map[int64]*Task
 }
@@ -101,7 +104,7 @@ type Task struct {
 // New goes on with a load that is so far. Its orders have numbers above last, which no earlier leader gave to any.
 func New(limits Limits, done metastore.JobProgress, last int64) *Load {
 	return &Load{
-		limits: limits, done: done, now: done, last: last,
+		limits: limits, done: done, now: done, last: last, failing: make(map[int64]bool),
 		queues: make(map[int64][]*Piece), later: make(map[int64][]*Piece), orders: make(map[int64]*Order), Workers: make(map[int64]*Task),
 	}
 }
@@ -272,10 +275,42 @@ func (l *Load) End(order int64, index int, failure string, inVain bool, now time
 	if failure != "" {
 		f.failure = cmp.Or(f.failure, failure)
 	} else {
+		delete(l.failing, o.Worker)
 		l.task(o.Worker).Pieces++
 		l.task(o.Worker).Bytes += p.Range.Len
 	}
 	l.over(p)
+}
+
+// FailOver gives a piece to another worker, after its own could not read the source. That counts as a try. choose names a worker that is not
+// excluded, or none by a number below 1. Workers whose last piece failed so come last. If FailOver returns false, the caller ends the piece.
+func (l *Load) FailOver(order int64, index int, choose func(p *Piece, excluded []int64) int64) bool {
+	o := l.orders[order]
+	if o == nil || index < 0 || index >= len(o.Pieces) || o.Pieces[index] == nil {
+		return false
+	}
+	p := o.Pieces[index]
+	if l.failing[o.Worker] = true; p.tries >= failovers || p.File.failure != "" {
+		return false
+	}
+	excluded := slices.Concat(p.failedOn, p.Range.Workers)
+	w := choose(p, slices.AppendSeq(slices.Clip(excluded), maps.Keys(l.failing)))
+	if w <= 0 {
+		w = choose(p, excluded)
+	}
+	if w <= 0 {
+		return false
+	}
+	l.take(o, index)
+	p.tries, p.settling, p.failedOn = p.tries+1, false, append(p.failedOn, o.Worker)
+	l.assign(p, w)
+	return true
+}
+
+func (l *Load) assign(p *Piece, worker int64) {
+	p.Range.Workers = append(p.Others(), worker)
+	p.Worker = worker
+	l.queues[worker] = append(l.queues[worker], p)
 }
 
 func (l *Load) over(p *Piece) {
@@ -328,9 +363,7 @@ func (l *Load) House(choose func(p *Piece) int64) {
 	for _, p := range homeless {
 		switch w := choose(p); {
 		case w > 0:
-			p.Range.Workers = append(p.Others(), w)
-			p.Worker = w
-			l.queues[w] = append(l.queues[w], p)
+			l.assign(p, w)
 		case w < 0:
 			l.over(p)
 		default:

@@ -84,35 +84,40 @@ func workerFaults(workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault)
 	return faults
 }
 
-// sourceFaults takes the failures of the leader's probes, by mount id, and those of the workers' reads.
+// sourceFaults takes the failures of the leader's probes, by mount id, and those that workers report. Workers with the same cause share a fault.
 func sourceFaults(mounts []metastore.Mount, probed map[int64]string, workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault) {
-	read, readers := make(map[int64]string), make(map[int64][]string)
+	for _, m := range mounts {
+		add := func(how, check string) {
+			faults = append(faults, &clusterpb.Fault{
+				Kind: source, Subject: m.Path,
+				Problem: fmt.Sprintf("The source of %s (%s) %s.", m.Path, secrets.MaskURI(m.UFS), strings.TrimSuffix(how, ".")),
+				Remedy:  check + " If its credentials have changed, give all its options anew: goosefs fs updateMount --option KEY=VALUE ... " + m.Path,
+			})
+		}
+		if probed[m.ID] != "" {
+			add("fails: "+probed[m.ID], "Check that it runs, and that masters and workers reach it.")
+			continue
+		}
+		byCause := workersByCause(m.ID, workers)
+		for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+			add(fmt.Sprintf("fails the reads of worker %s: %s", strings.Join(byCause[cause], ", "), cause),
+				"Check that it runs, and that each worker has the same keys, CA certificates, DNS, firewall rules and folders as the masters.")
+		}
+	}
+	return faults
+}
+
+// workersByCause groups the addresses of the workers that cannot read a mount's source.
+func workersByCause(mount int64, workers []*clusterpb.WorkerStatus) map[string][]string {
+	byCause := make(map[string][]string)
 	for _, w := range workers {
 		for _, s := range w.GetHealth().GetSources() {
-			if id := s.GetMountId(); w.GetLive() && !w.GetSilent() {
-				read[id], readers[id] = s.GetFailure(), append(readers[id], addressOf(w))
+			if s.GetMountId() == mount && w.GetLive() && !w.GetSilent() {
+				byCause[s.GetFailure()] = append(byCause[s.GetFailure()], addressOf(w))
 			}
 		}
 	}
-	for _, m := range mounts {
-		var how string
-		switch at := readers[m.ID]; {
-		case probed[m.ID] != "":
-			how = "fails: " + probed[m.ID]
-		case len(at) > 1:
-			how = fmt.Sprintf("fails the reads of worker %s and %d more: %s", at[0], len(at)-1, read[m.ID])
-		case len(at) == 1:
-			how = fmt.Sprintf("fails the reads of worker %s: %s", at[0], read[m.ID])
-		default:
-			continue
-		}
-		faults = append(faults, &clusterpb.Fault{
-			Kind: source, Subject: m.Path,
-			Problem: fmt.Sprintf("The source of %s (%s) %s.", m.Path, secrets.MaskURI(m.UFS), strings.TrimSuffix(how, ".")),
-			Remedy:  "Check that it runs, and that masters and workers reach it. If its credentials have changed, give all its options anew: goosefs fs updateMount --option KEY=VALUE ... " + m.Path,
-		})
-	}
-	return faults
+	return byCause
 }
 
 func addressOf(w *clusterpb.WorkerStatus) string {

@@ -2,7 +2,7 @@
 // so they agree.
 //
 //	faults.go   words what is wrong, from what is known: pure functions
-//	sources.go  probes the sources
+//	sources.go  probes the sources; worker_probes.go has the workers do so
 //	proxies.go  takes the heartbeats of proxies
 //
 // Where do doctor's faults come from? The leader makes one list for doctor, the console and the metrics (faults.go).
@@ -11,6 +11,7 @@ package health
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"goosefs/metastore"
@@ -27,6 +28,8 @@ type Leader struct {
 	Sessions func() []*clusterpb.MountSession
 	// Probe sends one request to the source of a mount.
 	Probe func(context.Context, metastore.Mount) error
+	// ProbeOnWorkers orders all workers to do the same, without waiting.
+	ProbeOnWorkers func(round int64, mounts []metastore.Mount)
 	// AtRisk maps each file whose only copy is on a worker that cannot serve it to that worker's address.
 	AtRisk func() map[int64]string
 	// Following describes the queues of events and the background refresh.
@@ -42,6 +45,7 @@ type Service struct {
 	clusterpb.UnimplementedHealthServer
 	leader  Leader
 	sources sources
+	workers workerProbes
 	proxies proxies
 }
 
@@ -56,7 +60,10 @@ func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest)
 		return nil, err
 	}
 	if req.GetProbeSources() {
+		var both sync.WaitGroup
+		both.Go(func() { s.workers.await(ctx, s.leader) })
 		s.sources.await(ctx, s.leader.Mounts())
+		both.Wait()
 	}
 	report := s.Report()
 	report.Faults = append(report.Faults, s.leader.Following().hints()...)

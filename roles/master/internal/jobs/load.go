@@ -67,9 +67,11 @@ func (t loadTask) plan(f foundFile) (*loading.File, []loading.Range) {
 	return file, t.Workers.PlanLoadWithin(&t.planned.tally, n.ContentID(), n.Length, n.BlockSize, t.Options.StripeSize, most, int(t.job.Options.Replicas))
 }
 
-func (t loadTask) another(p *loading.Piece) int64 {
+func (t loadTask) another(p *loading.Piece) int64 { return t.anotherExcept(p, p.Others()) }
+
+func (t loadTask) anotherExcept(p *loading.Piece, excluded []int64) int64 {
 	src := p.File.Info.(*clusterpb.FileSource)
-	return t.Workers.AnotherLoaderOn(t.selectedHosts(), wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, p.Others())
+	return t.Workers.AnotherLoaderOn(t.selectedHosts(), wire.BlockID(src.GetFileId(), p.Range.Off/src.GetBlockSize()), src.GetLength(), p.Worker, excluded)
 }
 
 // begin tells of each mount once what all its files need.

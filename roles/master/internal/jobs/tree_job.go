@@ -360,6 +360,9 @@ func (l *treeJob) told(req *clusterpb.LoadedRequest) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, index := range indexes {
+		if load, is := l.task.(loadTask); is && done[i].told.GetSourceFailure() && l.mu.load.FailOver(req.GetBatch(), index, load.anotherExcept) {
+			continue
+		}
 		l.endLocked(req.GetBatch(), index, done[i].err)
 	}
 	l.wakeLocked()

@@ -98,7 +98,9 @@ func (s *Service) ReadBlock(to stream) error {
 			_, err = to.Recv()
 		}
 	}()
-	s.logUse(src.GetPath())
+	if end-off > 1 { // not for a client's probe
+		s.logUse(src.GetPath())
+	}
 	for ; off < end; off += pieceSize {
 		if err := s.sendPiece(to, src, off, min(end-off, pieceSize), req.GetChunkSize()); err != nil {
 			return err

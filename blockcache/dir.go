@@ -55,8 +55,9 @@ type dir struct {
 
 	turn atomic.Int64 // see [dir.takeTurn]
 
-	evicting   sync.Mutex   // one at a time frees space here
-	noPunch    atomic.Bool  // the file system cannot punch: evict whole files
+	evicting   sync.Mutex  // one at a time frees space here
+	noPunch    atomic.Bool // the file system cannot punch: evict whole files
+	badSectors badSectors
 	readErrors atomic.Int32 // in a row; see maxReadErrors
 	keptBytes  atomic.Int64 // of its bodies that are kept, see [body.countKept]
 

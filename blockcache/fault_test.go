@@ -553,3 +553,16 @@ func TestClearedFolders(t *testing.T) {
 	}
 	c.Close()
 }
+
+func TestOneSectorThatStaysBadIsNoSickDisk(t *testing.T) {
+	c, disk, _, _ := sick(t)
+	f := mustAcquire(t, c, FileInfo{ID: 1, Length: 4 * mib, BlockSize: mib})
+	disk.on("read", "", syscall.EIO)
+	for range 2 * maxReadErrors {
+		put(t, f, 0, ChunkSize)
+		check(t, f, 0, 10)
+	}
+	if failed(c, 0) != nil || len(c.DamagedDisks()) != 1 {
+		t.Errorf("failed: %v, damaged: %v", failed(c, 0), c.DamagedDisks())
+	}
+}

@@ -22,6 +22,10 @@ const inHead = 1 << 32
 func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
 	b, info := s.body, s.body.entry.info
 	err := s.block.packReader().Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
+	if errors.Is(err, syscall.EIO) { // see badSectors
+		disk := directReader(func(p []byte, off int64) (int, error) { return c.readPack(b.dir, p, off) })
+		err = b.packed.pack.reader.By(disk).Read(b.packed.at.At, info.ID, info.Length, buf, s.first*ChunkSize)
+	}
 	if err != nil {
 		c.packedFailed(b, err)
 		return 0, false
@@ -32,7 +36,7 @@ func (c *Cache) readPacked(s span, buf []byte) (good int, ok bool) {
 
 // packedFailed handles an error of a read from a pack. One bad sector costs the file, many in a row the directory.
 func (c *Cache) packedFailed(b *body, err error) {
-	if err == pack.ErrMismatch || errors.Is(err, syscall.EIO) && b.dir.readErrors.Add(1) < maxReadErrors {
+	if err == pack.ErrMismatch || errors.Is(err, syscall.EIO) && !b.noteBadSector(0, err) {
 		err = errDamaged
 	}
 	c.openFailed(b, err)

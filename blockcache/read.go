@@ -7,10 +7,6 @@ import (
 	"time"
 )
 
-// maxReadErrors is how many reads in a row may fail with EIO before the
-// directory counts as failed; one bad sector does not make it.
-const maxReadErrors = 8
-
 // ReadAt fills p with verified bytes from off up to the first chunk that is not
 // cached: then n < len(p) and err is ErrMiss. At the file's end err is io.EOF.
 // A chunk that turns out damaged is dropped and is a miss. Only p[:n] is
@@ -146,6 +142,9 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 	got, err := s.block.readData(files.data, buf, s.first*ChunkSize)
 	d.queue.bytes.Add(-int64(len(buf)))
 	d.seeks.Took(weight, time.Since(began))
+	if errors.Is(err, syscall.EIO) {
+		got = c.salvage(s, buf, got)
+	}
 	switch {
 	case got == len(buf):
 		if d.readErrors.Load() != 0 {
@@ -155,7 +154,7 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 		c.openFailed(s.body, err)
 		return 0, false
 	case errors.Is(err, syscall.EIO):
-		if d.readErrors.Add(1) >= maxReadErrors {
+		if s.body.noteBadSector(s.first+int64(got/ChunkSize), err) {
 			c.failDir(d, err)
 		}
 	case judge(err) == faultDevice:
@@ -182,7 +181,7 @@ func (c *Cache) readVerified(s span, files *pair, buf []byte) (good int, ok bool
 }
 
 // invalidate drops a damaged chunk of a pinned block. Its space stays allocated: the reader is about to fetch and put it again. A sealed
-// file is dropped whole.
+// file is dropped whole. An unreadable chunk of a kept file stays in the index: it may be the only copy, and is tried again after a restart.
 //
 // Several readers may find the same damage, and a repaired chunk has the same record. So a caller that passes a buffer of the chunk's length
 // has it read again first. The chunk goes straight from present to writable: a repair that found it in between would not be stored.
@@ -205,7 +204,10 @@ func (c *Cache) invalidate(s span, chunk int64, record uint64, files *pair, agai
 		return
 	}
 	c.log.Warn("damaged chunk in a cached file, dropped", "path", b.dataPath(), "offset", chunk*ChunkSize)
-	_, err := files.index.WriteAt(encodeSlots([]uint64{absent}), slotOffset(chunk))
+	var err error
+	if !b.kept.Load() || !b.badSector.Load() {
+		_, err = files.index.WriteAt(encodeSlots([]uint64{absent}), slotOffset(chunk))
+	}
 	e.mu.Lock()
 	if b.slotLocked(chunk) == record {
 		b.setSlotLocked(chunk, invalid)

@@ -34,7 +34,7 @@ func (f *File) Resident(off, n int64) (file *os.File, sums []uint32) {
 	n = int64(len(s.records)) * ChunkSize
 	s.body.dir.seeks.Before(files.data, f.entry.info.ID, off)
 	data, plain := files.data.(osFile)
-	if !plain || pagecache.NewReader(data.File, pagecache.Bypass).Lacks(off, int(n)) {
+	if !plain || !pagecache.Holds(data.File, off, int(n)) {
 		return nil, nil
 	}
 	fd, err := unix.FcntlInt(data.Fd(), unix.F_DUPFD_CLOEXEC, 0)

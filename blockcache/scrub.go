@@ -180,7 +180,7 @@ func (c *Cache) unreadable(s span, chunk int64, record uint64, buf []byte, err e
 	switch d := s.body.dir; {
 	case !errors.Is(err, syscall.EIO):
 		c.openFailed(s.body, err)
-	case d.readErrors.Add(1) >= maxReadErrors:
+	case s.body.noteBadSector(chunk, err):
 		c.failDir(d, err)
 	default:
 		c.rotten(s, chunk, record, buf)

@@ -51,7 +51,7 @@ func (c *Cache) openWhole(id int64, verifyAll bool) (*os.File, error) {
 	}
 	f, err := c.openShared(b)
 	switch err {
-	case nil, ErrMiss, ErrPartial, ErrTooMany:
+	case nil, ErrMiss, ErrPartial, ErrTooMany, errBadSector:
 	case ErrUnverified:
 		e.verifyAll.CompareAndSwap(false, verifyAll)
 		c.unverified.add(id)
@@ -116,6 +116,8 @@ func (b *body) checkVerified() error {
 	switch info := b.entry.info; {
 	case b.gone:
 		return ErrMiss
+	case b.badSector.Load() && b.bytesLocked() == info.Length:
+		return errBadSector
 	case b.trusted == info.chunks():
 		return nil
 	case b.bytesLocked() == info.Length:

@@ -37,6 +37,7 @@ type descriptor struct {
 	reader        *pagecache.Reader     // of file
 	revision      int64                 // of its bytes
 	seen          atomic.Pointer[stamp] // when its worker vouched for it last
+	failed        atomic.Bool           // a read has failed, so all others go to the tree
 	noPassthrough atomic.Bool           // the kernel did not take it, or may not
 }
 
@@ -160,10 +161,13 @@ func (h *handle) begin(ctx context.Context, in *gofuse.OpenIn) error {
 		defer file.Close()
 		var err error
 		h.direct, err = mode.open(ctx, file, info.Revision, in.Flags&syscall.O_DIRECT == 0 && n.m.mayPass(info))
+		if err == nil {
+			err = h.checkPages()
+		}
 		switch {
 		case err == errStaleInode:
 			n.m.inodes.giveUp(n.id)
-			n.m.log.Warn("reopening a file: another process changed it on the worker's disk", "path", n.path())
+			n.m.log.Warn("reopening a file: its copy on the worker's disk was changed or is unreadable", "path", n.path())
 			return err
 		case err != nil:
 			n.m.stats.streams.Add(1)

@@ -262,15 +262,16 @@ func TestDescriptorWithoutPassthrough(t *testing.T) {
 			if s := m.Stats(); s.Direct != 2 || s.Passed != 0 || s.Reads == 0 || tree.count("read") != 0 {
 				t.Errorf("%+v, %d reads of the tree", s, tree.count("read"))
 			}
-			// A disk that has less than it should is an error, never a short file or zeros.
+			// What the disk lacks comes from the tree, never as a short file or zeros.
 			if err := os.Truncate(path, 4096); err != nil {
 				t.Fatal(err)
 			}
 			c := openFile(t, dir+"/f")
 			_, _, known := m.find("/f")
 			m.notifier.InodeNotify(known.node, 0, 0)
-			_, err := c.ReadAt(make([]byte, 8192), 1<<20)
-			wantErrno(t, "a read behind the end of the disk's file", err, syscall.EIO)
+			if !bytes.Equal(whole(t, c), data) || tree.count("read") == 0 {
+				t.Errorf("other bytes behind the end of the disk's file, after %d reads of the tree", tree.count("read"))
+			}
 		})
 	}
 }

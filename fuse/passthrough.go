@@ -11,8 +11,9 @@ import (
 
 // passthrough is how well the kernel reads workers' files itself.
 type passthrough struct {
-	unable atomic.Bool    // the kernel takes no descriptors
-	passed atomic.Int64   // descriptors that it took
+	unable atomic.Bool  // the kernel takes no descriptors
+	passed atomic.Int64 // descriptors that it took
+	checks pageChecks
 	refuse atomic.Uintptr // in tests: the errno that the kernel is to say
 }
 

@@ -109,12 +109,17 @@ func (n node) reload(ctx context.Context, failed *client.Info, try int) bool {
 
 // read fills want with bytes of a version.
 func (h *handle) read(ctx context.Context, version *client.Info, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	if h.direct != nil && h.direct.revision == version.Revision {
-		result, errno := h.n.answerRead(ctx, h.direct, want, off)
-		if errno == 0 && h.n.m.localReads != nil {
-			h.n.m.localReads.CountLocalRead(int64(len(want)))
+	if h.direct != nil && h.direct.revision == version.Revision && !h.direct.failed.Load() {
+		result, err := h.n.answerRead(ctx, h.direct, want, off)
+		if err == nil {
+			if h.n.m.localReads != nil {
+				h.n.m.localReads.CountLocalRead(int64(len(want)))
+			}
+			return result, 0
 		}
-		return result, errno
+		if !h.direct.failed.Swap(true) {
+			h.n.m.log.Warn("cannot read a file on the worker's disk, asking the worker", "path", h.n.path(), "err", err)
+		}
 	}
 	k := h.use(version)
 	defer h.n.m.readers.release(k, true)
@@ -123,12 +128,15 @@ func (h *handle) read(ctx context.Context, version *client.Info, want []byte, of
 
 // fill reads all of want.
 func (k *nodeReader) fill(ctx context.Context, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
-	result, errno := k.n.answerRead(ctx, k.File, want, off)
-	if errno != 0 && ctx.Err() == nil { // other programs keep their readahead when one is killed
+	result, err := k.n.answerRead(ctx, k.File, want, off)
+	if err == nil {
+		return result, 0
+	}
+	if ctx.Err() == nil { // other programs keep their readahead when one is killed
 		k.n.m.prefetcher.failed()
 		k.n.m.readers.retire(k)
 	}
-	return result, errno
+	return nil, k.n.m.failed("read", k.n.path(), err)
 }
 
 // viewer is the ability of a [File] to be read without a copy, see [client.File.View].
@@ -148,9 +156,9 @@ func (r viewResult) Size() int                              { return len(r.data)
 func (r viewResult) Done()                                  { r.release() }
 
 // answerRead reads len(want) bytes. It uses want only if it has no better memory.
-func (n node) answerRead(ctx context.Context, from File, want []byte, off int64) (gofuse.ReadResult, syscall.Errno) {
+func (n node) answerRead(ctx context.Context, from File, want []byte, off int64) (gofuse.ReadResult, error) {
 	if len(want) == 0 {
-		return gofuse.ReadResultData(nil), 0
+		return gofuse.ReadResultData(nil), nil
 	}
 	var r viewResult
 	if file, able := from.(viewer); able {
@@ -169,9 +177,9 @@ func (n node) answerRead(ctx context.Context, from File, want []byte, off int64)
 		}
 		if done += got; err != nil && done < len(want) {
 			r.release()
-			return nil, n.m.failed("read", n.path(), err)
+			return nil, err
 		}
 	}
 	n.m.stats.bytes.Add(int64(len(want)))
-	return r, 0
+	return r, nil
 }

@@ -187,7 +187,7 @@ func checkStorage(ctx context.Context, s *session, c cluster) (healthy bool, err
 	if err != nil {
 		return false, err
 	}
-	if healthy, err = s.printFaults(ctx, c, "storage", "stalled_disk", "failed_spool"); err != nil {
+	if healthy, err = s.printFaults(ctx, c, "storage", "stalled_disk", "damaged_disk", "failed_spool"); err != nil {
 		return false, err
 	}
 	for _, w := range workers {

@@ -30,9 +30,10 @@ const (
 
 // Reader reads a file from the page cache if that has the bytes, and else as its mode says. It is safe for concurrent use.
 type Reader struct {
-	file   *os.File
-	mode   Mode
-	unable atomic.Bool
+	file      *os.File
+	mode      Mode
+	unable    atomic.Bool
+	byMincore atomic.Bool // there is no cachestat
 
 	open   sync.Once
 	direct *os.File // the same file with O_DIRECT; nil: it cannot be opened so
@@ -62,7 +63,8 @@ func (r *Reader) Map(off int64, n int) (data []byte, unmap func()) {
 	}
 	var mapped []byte
 	lacks, before, flags := r.Lacks(off, n), off%int64(os.Getpagesize()), unix.MAP_SHARED
-	if !lacks {
+	exact := !lacks && r.byMincore.Load() // cachestat also counts pages whose read has failed
+	if exact {
 		flags |= unix.MAP_POPULATE
 	}
 	if lacks && r.mode == Bypass || r.unable.Load() || control(r.file, func(fd int) (err error) {
@@ -72,7 +74,7 @@ func (r *Reader) Map(off int64, n int) (data []byte, unmap func()) {
 		return nil, nil
 	}
 	unmap = func() { _ = unix.Munmap(mapped) }
-	if lacks && (unix.Madvise(mapped, unix.MADV_SEQUENTIAL) != nil || unix.Madvise(mapped, unix.MADV_POPULATE_READ) != nil) { // Linux 5.14; it reports a bad sector
+	if lacks && unix.Madvise(mapped, unix.MADV_SEQUENTIAL) != nil || !exact && unix.Madvise(mapped, unix.MADV_POPULATE_READ) != nil { // Linux 5.14; it reports a bad sector
 		unmap()
 		return nil, nil
 	}
@@ -89,6 +91,7 @@ func (r *Reader) Lacks(off int64, n int) bool {
 		var stat unix.Cachestat_t
 		err = unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
 		if cached = int(stat.Cache); err != nil {
+			r.byMincore.Store(true)
 			cached, err = residentPages(fd, off, n)
 		}
 		return err
@@ -99,23 +102,33 @@ func (r *Reader) Lacks(off int64, n int) bool {
 	return err == nil && cached*os.Getpagesize() < n
 }
 
-// residentPages counts the cached pages of a range where cachestat (Linux 6.5) is missing or filtered. The mapping is never touched.
+// residentPages counts the cached pages of a range where cachestat (Linux 6.5) is missing or filtered.
 func residentPages(fd int, off int64, n int) (count int, err error) {
+	states, err := pageStates(fd, off, n)
+	return countResident(states), err
+}
+
+// pageStates returns mincore's byte for each page of a range. The mapping is never touched.
+func pageStates(fd int, off int64, n int) ([]byte, error) {
 	size := os.Getpagesize()
 	before := off % int64(size)
 	mapped, err := unix.Mmap(fd, off-before, n+int(before), unix.PROT_NONE, unix.MAP_SHARED)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer unix.Munmap(mapped)
 	pages := make([]byte, (len(mapped)+size-1)/size)
 	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&pages[0]))); errno != 0 {
-		return 0, errno
+		return nil, errno
 	}
-	for _, state := range pages {
+	return pages, nil
+}
+
+func countResident(states []byte) (count int) {
+	for _, state := range states {
 		count += int(state & 1)
 	}
-	return count, nil
+	return count
 }
 
 // readDirect returns how many bytes it has read. After a failure the buffered read finds out what is wrong.
@@ -135,7 +148,7 @@ func (r *Reader) readDirect(p []byte, off int64) int {
 		n, err = unix.Pread(fd, p, off)
 		return err
 	})
-	if err != nil && err != unix.EINTR {
+	if err != nil && err != unix.EINTR && err != unix.EIO {
 		r.unable.Store(true)
 	}
 	return max(n, 0)

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -156,7 +157,7 @@ func (q *request) sendBytes(file *client.File, s span, begin func()) error {
 		var err error
 		if b.File != nil {
 			begin()
-			err = q.sendBorrowed(b)
+			err = q.sendBorrowed(file, s.offset, b)
 		} else {
 			err = q.sendRead(file, s.offset, b.Length, begin)
 		}
@@ -168,13 +169,17 @@ func (q *request) sendBytes(file *client.File, s span, begin func()) error {
 	return nil
 }
 
-func (q *request) sendBorrowed(b client.Borrowed) error {
+// sendBorrowed sends b, which is at an offset of the file. What the disk does not give is read from the worker.
+func (q *request) sendBorrowed(file *client.File, offset int64, b client.Borrowed) error {
 	defer b.File.Close()
 	q.w.(http.Flusher).Flush() // or package http reads the first bytes itself
 	n, err := q.w.(io.ReaderFrom).ReadFrom(readerOf(b))
 	q.fs.CountLocalRead(n)
 	q.proxy.counts.sent.Add(n)
 	q.proxy.counts.direct.Add(n)
+	if errors.Is(err, syscall.EIO) {
+		return q.sendRead(file, offset+n, b.Length-n, func() {})
+	}
 	return errSending(err)
 }
 

@@ -109,6 +109,7 @@ func admitted() map[string]string {
 		{"Prefetch", users, "PrefetchFiles NoteUses"},
 		{"Hints", owners, "Hint"},
 		{"Probe", users, "Ping"},
+		{"Failovers", users, "NoteFailover"},
 		{"Health", users, "CheckHealth"},
 		{"Health", workers, "ReportProxy"},
 		{"Process", users, "Describe HotFiles"},

@@ -16,6 +16,9 @@ func (w *Worker) health() *clusterpb.WorkerHealth {
 	for _, f := range w.cache.DiskFaults() {
 		h.Disks = append(h.Disks, &clusterpb.WorkerHealth_Disk{Path: f.Path, State: stateOf(f), Detail: f.Detail, Spool: f.Spool})
 	}
+	for _, f := range w.cache.DamagedDisks() {
+		h.Disks = append(h.Disks, &clusterpb.WorkerHealth_Disk{Path: f.Path, State: "damaged", Detail: f.Detail, Spool: f.Spool})
+	}
 	return h
 }
 

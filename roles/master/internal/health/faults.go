@@ -21,6 +21,7 @@ const (
 	failedDisk   = "failed_disk"
 	failedSpool  = "failed_spool"
 	stalledDisk  = "stalled_disk"
+	damagedDisk  = "damaged_disk"
 	source       = "source"
 	proxy        = "proxy"
 	slowMount    = "slow_mount"
@@ -29,7 +30,7 @@ const (
 // Count returns the number of faults of each kind, also of those that have none.
 func Count(faults []*clusterpb.Fault) map[string]int {
 	counts := make(map[string]int)
-	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, failedDisk, failedSpool, stalledDisk, source, proxy, slowMount} {
+	for _, kind := range []string{dataAtRisk, lostWorker, silentWorker, failedDisk, failedSpool, stalledDisk, damagedDisk, source, proxy, slowMount} {
 		counts[kind] = 0
 	}
 	for _, f := range faults {
@@ -72,6 +73,8 @@ func workerFaults(workers []*clusterpb.WorkerStatus) (faults []*clusterpb.Fault)
 			problem := fmt.Sprintf("Worker %s has a %s disk at %s: %s.", at, d.GetState(), d.GetPath(), d.GetDetail())
 			const replace = "Look at the disk: dmesg, and the worker's log. Mount or replace it, and start the worker again."
 			switch {
+			case d.GetState() == "damaged":
+				add(damagedDisk, problem, "Look at the disk: dmesg, smartctl. It stays in service, and lost bytes are fetched again; goosefs fsadmin report lost lists files that had no other copy.")
 			case d.GetState() != "failed":
 				add(stalledDisk, problem, "Look at the disk: dmesg, iostat. It comes back into service by itself when it recovers. Otherwise replace it, and start the worker again.")
 			case d.GetSpool():

@@ -146,3 +146,12 @@ func TestStatusOfABacklog(t *testing.T) {
 		t.Errorf("%+v, hit ratio %v", u, *u.HitRatio)
 	}
 }
+
+func TestStatusNamesDiskErrors(t *testing.T) {
+	for state, want := range map[string]string{"damaged": "/c is on a damaged disk: why", "failed": "/c is on a failed disk: why", "slow": ""} {
+		var st mountStatus
+		if st.addDisks([]client.Worker{{Live: true, Disks: []client.DiskFault{{Path: "/c", State: state, Detail: "why"}}}}); st.Problem != want {
+			t.Errorf("%q, want %q", st.Problem, want)
+		}
+	}
+}

@@ -25,7 +25,7 @@ func statusVerb() verb {
 		name: "status", args: "[--json] [<mount point>]",
 		summary: "show this host's mounts: source, cache, hit ratio, and pending and parked changes",
 		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, " +
-			"it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
+			"its disk has errors, it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
 			"goosefs fs flush MOUNTPOINT waits for them.",
 		examples: []string{"goosefs status", "goosefs status --json /mnt/data"},
 		flags:    onlyJSON,
@@ -196,6 +196,7 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	}
 	st.Unstored = allUnstoredFiles(lacking)
 	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
+	st.addDisks(workers)
 	st.addBacklog(m, pending)
 	health, _ := c.Health(ctx, false) // only for a hint
 	for _, f := range health.Faults {
@@ -204,6 +205,18 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 		}
 	}
 	return nil
+}
+
+// addDisks names a cache disk that has had errors, as doctor does in a cluster.
+func (st *mountStatus) addDisks(workers []client.Worker) {
+	for _, w := range workers {
+		for _, d := range w.Disks {
+			if w.Live && (d.State == "damaged" || d.State == "failed") {
+				st.Problem = fmt.Sprintf("%s is on a %s disk: %s", d.Path, d.State, oneLine(d.Detail))
+				st.Remedy = []string{"look at the disk: dmesg, smartctl"}
+			}
+		}
+	}
 }
 
 // usageOfMount sums up the cache. traffic is what was read from its disk without the worker.

@@ -137,7 +137,7 @@ func serversOf(service protoreflect.Name) []int {
 	switch service {
 	case "Raft", "Standby":
 		return []int{1}
-	case "BlockWorker", "Peers", "Prefetch", "Hints", "Probe":
+	case "BlockWorker", "Peers", "Prefetch", "Hints", "Probe", "Failovers":
 		return []int{2}
 	case "Process", "SaslAuthenticationService":
 		return []int{0, 2}

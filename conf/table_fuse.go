@@ -28,7 +28,7 @@ func fuseProperties() []Property {
 		{Name: "goosefs.fuse.prefetch.enabled", Type: Bool, Default: "true", Scope: Client,
 			Meaning: "Not in GooseFS. Whether workers prefetch the files of up to 4MB in a tree that a program reads through the mount, in any order. Each file that is read from the source lets them fetch four more, and up to 64 if the source is over 16 ms away."},
 		{Name: "goosefs.fuse.memory.bytes.max", Type: Size, Default: "256MB", Scope: Client,
-			Meaning: "Not in GooseFS. How much memory a mount uses for names, listings and read-ahead. Above its share, the kernel is asked to forget names that nobody uses, and less is read ahead. A tight memory limit lowers the default. If set, it is also the soft limit of the heap."},
+			Meaning: "Not in GooseFS. How much memory a mount uses for names, listings and read-ahead. Above its share, the kernel is asked to forget names that nobody uses, and less is read ahead. A tight memory limit lowers the default. Reads in flight come on top, and garbage is collected more often beyond it."},
 		{Name: "goosefs.fuse.readahead.bytes", Type: Size, Sign: ZeroToo, Default: "1MB", Scope: Client,
 			Meaning: "Not in GooseFS. The kernel's read-ahead. A tight memory limit lowers the default."},
 		{Name: "goosefs.fuse.web.port", Type: Port, Default: "0", Scope: Client,

@@ -152,9 +152,7 @@ func mount(ctx context.Context, fs *client.FS, mountpoint, state string, o fuse.
 // mountService is a mount that serves. It ends by itself when somebody else unmounts it.
 func (e Env) mountService(fs *client.FS, m *fuse.Mounted, mountpoint string, cfg *conf.Conf, log *slog.Logger) service {
 	budget, _ := mountMemory(cfg)
-	if cfg.Set(mountMemoryProperty) {
-		memory.SetHeap(min(budget.Cache, wholeMemory(cfg).Heap()))
-	}
+	memory.SetHeap(min(cfg.Bytes(mountMemoryProperty), wholeMemory(cfg).Heap()))
 	spareProcessors()
 	stopStats := statsOnSignal(log, m.Stats)
 	ended := make(chan struct{})

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/experimental"
+	"google.golang.org/grpc/mem"
 )
 
 const connsPerWorker = 2 // connections to one worker
@@ -28,7 +29,7 @@ type workers struct {
 	cfg     Config
 	fs      *FS
 	listing singleflight.Group
-	buffers *wire.Buffers // of what is received
+	buffers mem.BufferPool // of what is received
 
 	suspects suspects
 	detours  detours

@@ -42,13 +42,13 @@ func (b *Buffers) Put(buf *[]byte) {
 	mem.DefaultBufferPool().Put(buf)
 }
 
-// Capacity returns at most how many bytes a buffer for n bytes takes.
-func (b *Buffers) Capacity(n int) int {
-	if n <= leftToGRPC {
-		return leftToGRPC
+// BufferCapacity returns at most how much memory a buffer of [Buffers] takes for n bytes, up to MaxFrame.
+func BufferCapacity(n int) int {
+	size := leftToGRPC
+	for size < n {
+		size *= 4
 	}
-	_, size := b.tier(n)
-	return max(size, n)
+	return size
 }
 
 // tier is where n bytes have room. There is none for more than MaxFrame.

@@ -126,7 +126,7 @@ func (r *Reader) releaseLocked(pg *page) {
 		if pg.data != nil {
 			r.group.Pool.Put(pg.data)
 		}
-		r.group.charge(r, -r.group.cost(pg))
+		r.group.charge(r, -pg.cost())
 	}
 	if s := pg.stream; len(s.pages) > 0 && !slices.ContainsFunc(s.pages, func(pg *page) bool { return pg.refs > 1 }) {
 		s.cancel()
@@ -198,7 +198,7 @@ func (r *Reader) insertLocked(i int, off, end int64) *stream {
 	s := &stream{reader: r, at: off, end: off}
 	for s.end < end {
 		pg := &page{off: s.end, end: min(s.end+pageSize-s.end%pageSize, end), stream: s, done: make(chan struct{}), refs: 2}
-		if !r.group.charge(r, r.group.cost(pg)) {
+		if !r.group.charge(r, pg.cost()) {
 			break
 		}
 		s.pages, s.end = append(s.pages, pg), pg.end

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"goosefs/wire"
+
+	"google.golang.org/grpc/mem"
 )
 
 // idleAfter is how long a reader keeps its buffer without reading, if others need the memory.
@@ -17,7 +19,7 @@ type Group struct {
 	Buffer  int64 // bytes of one reader; 0 or less: no readahead
 	Memory  int64 // bytes of all; 0: no limit
 	NoWhole bool  // only what lies ahead of a run is speculated
-	Pool    *wire.Buffers
+	Pool    mem.BufferPool
 
 	habits habits
 
@@ -36,7 +38,7 @@ type holding struct {
 func (g *Group) TakesParts(dir string, length int64) bool { return g.habits.of(dir, length).parts }
 
 // cost returns the memory that a page takes.
-func (g *Group) cost(pg *page) int64 { return int64(g.Pool.Capacity(int(pg.end - pg.off))) }
+func (pg *page) cost() int64 { return int64(wire.BufferCapacity(int(pg.end - pg.off))) }
 
 // charge changes what a reader holds, and reports whether that fits.
 func (g *Group) charge(r *Reader, change int64) bool {

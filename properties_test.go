@@ -23,6 +23,9 @@ func TestEveryPropertyIsRead(t *testing.T) {
 		}
 		code.Write(text)
 	}
+	for _, p := range conf.Table() { // a default that refers to a property reads it
+		code.WriteString(strings.NewReplacer("${", `"`, "}", `"`).Replace(p.Default))
+	}
 	read := code.String()
 	for _, p := range conf.Table() {
 		if p.Ignored == "" && !p.Template && !strings.Contains(read, `"`+p.Name+`"`) && !byPrefix(p.Name) {

@@ -19,7 +19,7 @@
 //
 // # A failing under file system
 //
-// Each mount has its own limit of concurrent calls, timeouts and circuit breaker (internal/sources). A failure is EIO, never
+// Each mount has its own link to its source (internal/sources). A failure is EIO, never
 // "not found": the namespace drops a path only if its under file system says that the path is gone.
 //
 // # Reads and changes

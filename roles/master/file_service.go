@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"goosefs/internal/link"
 	"goosefs/internal/namesonly"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -59,9 +60,6 @@ func (s *fileService) status(ctx context.Context, p string, o *pb.GetStatusPOpti
 	return s.core.FileInfo(r.Inode, r.Path, r.Mount, r.UFSPath), nil
 }
 
-// batchAtOnce is how many paths of one batch are looked up at the same time.
-const batchAtOnce = 16
-
 // GetStatusBatch answers what several paths are, in their order. Those that cannot be told are named instead.
 func (s *fileService) GetStatusBatch(ctx context.Context, req *pb.GetStatusBatchPRequest) (*pb.GetStatusBatchPResponse, error) {
 	if wire.AsksForKnown(ctx) {
@@ -72,7 +70,7 @@ func (s *fileService) GetStatusBatch(ctx context.Context, req *pb.GetStatusBatch
 	}
 	infos := make([]*pb.FileInfo, len(req.GetPaths()))
 	lookups := new(errgroup.Group)
-	lookups.SetLimit(batchAtOnce)
+	lookups.SetLimit(link.MaxRequests)
 	for i, p := range req.GetPaths() {
 		lookups.Go(func() error {
 			info, err := s.status(ctx, p, req.GetOptions())

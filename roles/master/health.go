@@ -101,7 +101,7 @@ func (m *Master) newReadThrough() *readthrough.Service {
 			return (&workersService{Master: m}).Source(ctx, &clusterpb.SourceRequest{FileId: file})
 		},
 		Allow: func(ctx context.Context, file int64) error { return m.core.Rights.AllowRead(ctx, file) },
-		Use: func(id int64, work func(ufs.UFS) error) error {
+		Call: func(ctx context.Context, id int64, call func(context.Context, ufs.UFS) error) error {
 			mounts := m.core.Store.Mounts()
 			i := slices.IndexFunc(mounts, func(mount metastore.Mount) bool { return mount.ID == id })
 			if i < 0 {
@@ -111,7 +111,7 @@ func (m *Master) newReadThrough() *readthrough.Service {
 			if err != nil {
 				return err
 			}
-			return src.Use(work)
+			return src.Call(ctx, call)
 		},
 	}, m.options.ReadThroughRate, m.log)
 }

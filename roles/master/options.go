@@ -40,9 +40,9 @@ type Options struct {
 	ReadOnly     bool // no call changes anything in any mount
 
 	UFSOptions   map[string]string // for all under file systems; a mount's own options go before
-	UFSTimeout   time.Duration     // the longest call about one object; its property's default
+	UFSTimeout   time.Duration     // the longest silence of a request about one object; its property's default
 	OutageWait   time.Duration     // how long a source may be out of reach before lookups no longer wait for it; 0: they do not wait
-	UFSCalls     int               // at once, to one under file system; 16 by default
+	UFSCalls     int               // at once, to one under file system; 0: as many as its link admits
 	OpenUFS      OpenUFS           // by the URI's scheme by default
 	SyncInterval time.Duration     // how old what is known of the under file system may be; negative: any age
 	SyncAtStart  bool              // with a SyncInterval above 0, nothing from before the start is fresh
@@ -135,7 +135,6 @@ func (o Options) WithDefaults() Options {
 	d := fromProperties(conf.Defaults(), nil)
 	o.Limits = cmp.Or(o.Limits, d.Limits)
 	o.UFSTimeout = cmp.Or(o.UFSTimeout, d.UFSTimeout)
-	o.UFSCalls = cmp.Or(o.UFSCalls, d.UFSCalls)
 	o.NamesMax = cmp.Or(o.NamesMax, d.NamesMax)
 	o.NamesUnused = cmp.Or(o.NamesUnused, d.NamesUnused)
 	o.BlockSize = cmp.Or(o.BlockSize, d.BlockSize)

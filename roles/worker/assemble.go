@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"syscall"
-	"time"
 
 	"goosefs/client"
 	"goosefs/roles/worker/internal/fill"
@@ -17,7 +16,7 @@ func (s *source) patched() bool { return len(s.GetPatched()) > 0 }
 
 // assemble fetches the bytes of a flight from the parts of a patched version, for readers that do not know of those. ESTALE says that the
 // version is gone, or is plain by now.
-func (f *fetcher) assemble(ctx context.Context, src *source, fl *fill.Flight, silence *time.Timer) error {
+func (f *fetcher) assemble(ctx context.Context, src *source, fl *fill.Flight) error {
 	info, err := client.InfoOfPatched(src.FileSource)
 	if err != nil {
 		return err
@@ -25,7 +24,7 @@ func (f *fetcher) assemble(ctx context.Context, src *source, fl *fill.Flight, si
 	file := f.assembler.OpenChecked(info)
 	defer file.Close()
 	for off, n := fl.Rest(); n > 0; off, n = fl.Rest() {
-		buf, err := f.buffer(ctx, fl, silence)
+		buf, err := fl.Buffer(ctx)
 		if err == nil {
 			err = file.ReadParts(ctx, buf, off)
 		}

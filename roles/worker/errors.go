@@ -1,24 +1,17 @@
 package worker
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"syscall"
-	"time"
 
 	"goosefs/roles/worker/internal/fill"
-	"goosefs/secrets"
-	"goosefs/ufs"
-	"goosefs/ufs/limit"
 )
 
 // Reasons why a flight ends, other than an error of the source.
 var (
 	errStopping = fill.ErrStopping
-	errSilent   = errors.New("the under file system stopped responding")
 	errRetired  = errors.New("its mount point was changed")
 )
 
@@ -54,21 +47,6 @@ func sourceFailed(err error) error {
 		errno = syscall.EIO
 	}
 	return sourceErrorf(err, placeOf(err, "the under file system"), errno, "cannot read from the under file system: %v", err)
-}
-
-// sourceLeftAlone: the under file system has answered nothing but failures, of which cause is the last.
-func sourceLeftAlone(src *source, cause error) error {
-	errno := cmp.Or(errnoOf(cause), syscall.EIO)
-	where := strings.TrimSuffix(secrets.MaskURI(src.uri), "/") + "/" + src.GetName()
-	return &fs.PathError{Op: "read", Path: where, Err: &ufs.Reason{
-		Errno: errno, Text: fmt.Sprintf("the source keeps failing, and is tried again every %v: %s", src.breaker.Pause, strings.TrimSuffix(limit.WithoutPath(cause).Error(), ": "+errno.Error())),
-	}}
-}
-
-// sourceSilent: the under file system sent no data in time.
-func sourceSilent(src *source, err error, patience time.Duration) error {
-	where := placeOf(err, src.GetPath())
-	return sourceErrorf(syscall.ETIMEDOUT, where, syscall.EIO, "cannot read from the under file system: %s: no data for %v", where, patience)
 }
 
 // placeOf returns the URL or path that an error names.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"syscall"
-	"time"
 
 	"goosefs/blockcache"
 	"goosefs/client"
@@ -24,9 +23,8 @@ type fetcher struct {
 	cache     *blockcache.Cache
 	sources   *sources
 	counts    *counts
-	shares    *cacheShares  // nil: there are none
-	assembler *client.FS    // reads the parts of patched versions
-	patience  time.Duration // for a silent source
+	shares    *cacheShares // nil: there are none
+	assembler *client.FS   // reads the parts of patched versions
 	log       *slog.Logger
 
 	self       int64  // this worker's id
@@ -44,7 +42,7 @@ func newFetcher(ctx context.Context, counts *counts, sources *sources, o Options
 	limits := fill.Options{
 		Range: o.FillRange, Requests: min(o.FillConcurrency, descriptorShare(4)), Memory: o.budget().Fetches, Patience: o.UFSWait,
 	}
-	return &fetcher{Scheduler: fill.New(ctx, counts.cache, limits), cache: counts.cache, counts: counts, sources: sources, patience: o.UFSWait, log: o.Log}
+	return &fetcher{Scheduler: fill.New(ctx, counts.cache, limits), cache: counts.cache, counts: counts, sources: sources, log: o.Log}
 }
 
 // descriptorShare returns a part of the descriptors that the process may have open.
@@ -91,7 +89,7 @@ func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, 
 		return fill.Origin{}, err
 	}
 	owner := f.ownerOf(src, x, off)
-	o := fill.Origin{Link: &src.toSource, Fetch: func(ctx context.Context, fl *fill.Flight) error {
+	o := fill.Origin{Route: &src.toSource, Fetch: func(ctx context.Context, fl *fill.Flight) error {
 		f.shares.assign(src.GetFileId(), src.GetPath())
 		if owner != nil {
 			return f.fetchNear(ctx, src, owner, fl)
@@ -100,9 +98,9 @@ func (f *fetcher) origin(ctx context.Context, x *file, off int64) (fill.Origin, 
 	}}
 	switch sequential, _ := src.UFS().(ufs.Sequential); {
 	case owner != nil:
-		o.Link = &src.toPeers
+		o.Route = &src.toPeers
 	case src.patched(), frozen.Is(src.uri):
-		o.Link = &src.toParts
+		o.Route = &src.toParts
 	case sequential != nil:
 		o.Rangeless = sequential.Sequential()
 	}

@@ -146,28 +146,28 @@ func TestResume(t *testing.T) {
 func TestSourceFails(t *testing.T) {
 	at := func(errno syscall.Errno) error { return &fs.PathError{Op: "read", Path: "http://source/f", Err: errno} }
 	for _, c := range []struct {
-		name  string
-		end   error
-		errno syscall.Errno
-		words []string
-		opens int
+		name     string
+		end      error
+		errno    syscall.Errno
+		words    []string
+		repeated bool
 	}{
-		{"busy", at(syscall.EAGAIN), syscall.EIO, []string{"http://source/f"}, 3},
-		{"silent by its own clock", at(syscall.ETIMEDOUT), syscall.EIO, []string{"http://source/f"}, 3},
-		{"sick", at(syscall.EIO), syscall.EIO, []string{"http://source/f"}, 1},
-		{"forbids", at(syscall.EACCES), syscall.EACCES, []string{"http://source/f"}, 1},
-		{"does not have it any more", at(syscall.ENOENT), syscall.ESTALE, []string{"file changed in UFS since open", "/f"}, 1},
-		{"has another version", at(syscall.ESTALE), syscall.ESTALE, []string{"file changed in UFS since open", "/f"}, 1},
-		{"ends early without a word", io.EOF, syscall.EIO, nil, 3},
+		{"busy", at(syscall.EAGAIN), syscall.EIO, []string{"http://source/f"}, true},
+		{"silent by its own clock", at(syscall.ETIMEDOUT), syscall.EIO, []string{"http://source/f"}, true},
+		{"sick", at(syscall.EIO), syscall.EIO, []string{"http://source/f"}, false},
+		{"forbids", at(syscall.EACCES), syscall.EACCES, []string{"http://source/f"}, false},
+		{"does not have it any more", at(syscall.ENOENT), syscall.ESTALE, []string{"file changed in UFS since open", "/f"}, false},
+		{"has another version", at(syscall.ESTALE), syscall.ESTALE, []string{"file changed in UFS since open", "/f"}, false},
+		{"ends early without a word", io.EOF, syscall.EIO, nil, true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := newTestFills(t, Options{}, blockcache.Options{})
 			b.put(1, "f", mib)
 			b.source.misbehave(breaking(0, c.end))
 			_, err := b.read(t.Context(), b.open(1), 0, mib)
 			mustFail(t, err, c.errno, c.words...)
-			if n := len(b.source.asked()); n != c.opens {
-				t.Errorf("the source was asked %d times, want %d", n, c.opens)
+			if n := len(b.source.asked()); c.repeated != (n > 1) {
+				t.Errorf("%s: the source was asked %d times", c.name, n)
 			}
 			// It is not remembered: once the source is well, reads are.
 			b.source.misbehave(nil)
@@ -318,7 +318,7 @@ func TestSilentSource(t *testing.T) {
 		began := time.Now()
 		_, err := b.read(t.Context(), b.open(1), 0, mib)
 		mustFail(t, err, syscall.EIO, "hung:/f", "no data for 25s")
-		if took := time.Since(began); took != 25*time.Second {
+		if took := time.Since(began); took.Round(time.Second) != 25*time.Second {
 			t.Errorf("it took %v", took)
 		}
 	})

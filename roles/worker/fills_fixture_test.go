@@ -53,7 +53,7 @@ func newTestFills(t testing.TB, o Options, cache blockcache.Options) *testFills 
 	}
 	o = o.WithDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
-	b.sources = newSources(ctx, b.masters, o.OpenUFS)
+	b.sources = newSources(ctx, b.masters, o.OpenUFS, o.UFSWait)
 	b.fills = newFetcher(ctx, &counts{cache: b.cache}, b.sources, o)
 	t.Cleanup(func() {
 		close(b.over)

@@ -100,7 +100,7 @@ func readSource(ctx context.Context, src *source, p []byte, off int64) error {
 		return errRetired
 	}
 	defer src.Release()
-	r, err := src.UFS().Open(ctx, src.GetName(), ufs.Version(src.GetVersion()), off, int64(len(p)))
+	r, _, err := src.openRange(ctx, off, int64(len(p)))
 	if err != nil {
 		return err
 	}

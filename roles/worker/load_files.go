@@ -5,16 +5,17 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/roles/worker/internal/fill"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 )
 
 const (
-	loadBytes  = 256 << 20              // of pieces that are loaded at once; a small one counts as loadLeast
-	loadLeast  = 4 << 20                // so that 64 small files are fetched at a time
-	loadGather = 250 * time.Millisecond // results are told together that come within this time
-	loadBeat   = 3 * time.Second        // how often the masters are told that an order is still obeyed
+	loadLeast  = 4 << 20                      // bytes that a small piece counts as
+	loadBytes  = link.MaxRequests * loadLeast // of the pieces that are open and queued at once: enough to fill a window
+	loadGather = 250 * time.Millisecond       // results are told together that come within this time
+	loadBeat   = 3 * time.Second              // how often the masters are told that an order is still obeyed
 )
 
 // load obeys an order of the masters to cache pieces of files, or to copy or persist files, and tells them what came of each.

@@ -1,11 +1,17 @@
 package worker
 
 import (
-	"math"
+	"context"
+	"io"
+	"io/fs"
+	"strings"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/roles/worker/internal/fill"
-	"goosefs/ufs/limit"
+	"goosefs/secrets"
+	"goosefs/ufs"
+	"goosefs/ufs/frozen"
 	"goosefs/ufs/pool"
 	"goosefs/wire/clusterpb"
 )
@@ -15,36 +21,41 @@ type mounted struct {
 	pool.Source
 	uri     string
 	options map[string]string
-	breaker limit.Breaker
 
-	toSource, toPeers, toParts fill.Link
+	link    *link.Link // nil outside of every mount
+	builtIn bool       // the under file system uses the link by itself
+
+	toSource, toPeers, toParts fill.Route
 }
 
-const (
-	peerFlights  = 32        // of speculation, from other workers: gRPC buffers each stream
-	minReadahead = 4         // flights, however tight the source's limits are
-	readSize     = 256 << 10 // by which a flight of readahead delays others under a limit of bandwidth
-)
-
-func newMounted(reply *clusterpb.FileSource, meters *limit.Meters) *mounted {
-	m, id := &mounted{uri: reply.GetUfs(), options: reply.GetOptions(), breaker: newBreaker()}, reply.GetMountId()
+func newMounted(reply *clusterpb.FileSource) *mounted {
+	m := &mounted{uri: reply.GetUfs(), options: reply.GetOptions()}
 	m.toPeers.Kind, m.toParts.Kind = fill.Peer, fill.Parts
-	m.toPeers.Spare = func(fill.Priority, int64) int { return peerFlights }
-	m.toSource.Refusals = func() int64 { return meters.Throttled(id) }
-	m.toSource.Spare = func(p fill.Priority, size int64) int {
-		switch p {
-		case fill.Readahead:
-			return max(minReadahead, meters.Spare(id, readSize))
-		case fill.Prefetch:
-			return meters.Spare(id, size)
-		}
-		return math.MaxInt // a load may use up the limits
-	}
 	return m
 }
 
-// newBreaker leaves an under file system alone that has failed each of some reads for a moment: an outage of a second or two
-// is bridged by repeated calls.
-func newBreaker() limit.Breaker {
-	return limit.Breaker{Failures: 3, Lasting: 2 * time.Second, Pause: time.Second, Probe: 30 * time.Second}
+// connect gives the mount its under file system. One without a link of its own has no other connection to try, so its requests may be
+// silent until the deadline.
+func (m *mounted) connect(u ufs.UFS, deadline time.Duration) {
+	m.link, m.builtIn = link.Of(u, link.Options{Silence: deadline})
+	m.toSource.Link = m.link
+	m.Open(u)
+}
+
+// openRange opens a range of the file over its mount's link. proven reports whether bytes may be used before the range ends.
+func (s *source) openRange(ctx context.Context, off, n int64) (r io.ReadCloser, proven bool, err error) {
+	open := func(ctx context.Context) (io.ReadCloser, error) {
+		r, err := s.UFS().Open(ctx, s.GetName(), ufs.Version(s.GetVersion()), off, n)
+		proven = err == nil && proves(r)
+		return r, err
+	}
+	if s.builtIn || frozen.Is(s.uri) { // an image is read from the sources of its files
+		r, err = open(ctx)
+	} else {
+		r, err = s.link.Open(ctx, n, open)
+	}
+	if reason, bare := err.(*ufs.Reason); bare {
+		err = &fs.PathError{Op: "open", Path: strings.TrimSuffix(secrets.MaskURI(s.uri), "/") + "/" + s.GetName(), Err: reason}
+	}
+	return r, proven, err
 }

@@ -29,7 +29,7 @@ type Options struct {
 	Cache   blockcache.Options
 	Report  time.Duration // between reports; 1 s by default
 
-	UFSWait         time.Duration // how long a read waits for a silent under file system; its property's default
+	UFSWait         time.Duration // how long a read waits for an under file system that makes no progress; its property's default
 	FillRange       int64         // bytes that one request to an under file system asks for when a file is read in order; 8 MiB by default, less with little Memory
 	FillConcurrency int           // the most requests at once; its property's default
 	OpenUFS         OpenUFS       // scheme.Open by default

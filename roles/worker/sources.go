@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/link"
 	"goosefs/secrets"
 	"goosefs/ufs/limit"
 	"goosefs/wire/clusterpb"
@@ -31,6 +32,8 @@ type sources struct {
 	meters  *limit.Meters
 	health  sourceHealth
 
+	patience link.Patience // of reads and uploads
+
 	mu struct {
 		sync.Mutex
 		files map[int64]*source
@@ -46,8 +49,8 @@ type source struct {
 	asked time.Time // when the masters told it; zero: they told less
 }
 
-func newSources(ctx context.Context, masters masters, open OpenUFS) *sources {
-	s := &sources{ctx: ctx, masters: masters, open: open, meters: limit.NewMeters()}
+func newSources(ctx context.Context, masters masters, open OpenUFS, deadline time.Duration) *sources {
+	s := &sources{ctx: ctx, masters: masters, open: open, meters: limit.NewMeters(), patience: link.Patience{Deadline: deadline}}
 	s.mu.files = make(map[int64]*source)
 	s.mu.ufs = make(map[int64]*mounted)
 	return s
@@ -163,7 +166,7 @@ func (s *sources) mount(reply *clusterpb.FileSource) (*mounted, error) {
 	if m := s.mounted(reply); m != nil {
 		return m, nil
 	}
-	m := newMounted(reply, s.meters)
+	m := newMounted(reply)
 	if reply.GetMountId() == 0 {
 		m.Retire() // the file is outside of every mount: no call may read or write it in an under file system
 		return m, nil
@@ -176,7 +179,7 @@ func (s *sources) mount(reply *clusterpb.FileSource) (*mounted, error) {
 		return nil, err
 	}
 	s.meters.Attach(reply.GetMountId(), u)
-	m.Open(u)
+	m.connect(u, s.patience.Deadline)
 	if other := s.mounted(reply); other != nil { // somebody was quicker
 		m.Retire()
 		return other, nil

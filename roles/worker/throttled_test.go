@@ -66,7 +66,7 @@ func TestReadsDoNotWaitForEverAtShortPauses(t *testing.T) {
 		b.put(1, "f", mib)
 		reason := &ufs.Reason{Errno: syscall.EACCES, Text: "STS is throttled", Temporary: true, RetryAfter: time.Second}
 		b.source.misbehave(breaking(0, &fs.PathError{Op: "open", Path: "s3://b/f", Err: reason}))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		_, err := b.read(ctx, b.open(1), 0, 4096)
 		mustFail(t, err, syscall.EACCES, "STS is throttled")

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/internal/memory"
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
@@ -57,7 +58,7 @@ func (w *Worker) startUpload(order *clusterpb.UploadOrder) {
 		w.cacheContent(&source{FileSource: order.GetSource()})
 		return
 	}
-	ctx, done := w.uploads.start(w.ctx, order.GetTicket()), w.openWrites.add(file)
+	ctx, done := w.uploads.start(link.WithPatience(w.ctx, w.sources.patience), order.GetTicket()), w.openWrites.add(file)
 	w.wg.Go(func() {
 		defer done()
 		defer w.uploads.stop([]uint64{order.GetTicket()})

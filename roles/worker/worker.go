@@ -115,7 +115,7 @@ func (w *Worker) start() (err error) {
 		return err
 	}
 	w.openWrites, w.writtenBlocks = newOpenWrites(), newWrittenBlocks(w.cache)
-	w.sources = newSources(w.ctx, w.masters, w.openUFS)
+	w.sources = newSources(w.ctx, w.masters, w.openUFS, o.UFSWait)
 	w.grants = newGrants(w.masters.CheckFile, w.sources.epoch)
 	w.grants.withoutLeader = o.WithoutLeader
 	w.counts = &counts{cache: w.cache, meters: w.sources.meters}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/internal/ports"
 	"goosefs/ufs"
 	"goosefs/ufs/ufstest"
@@ -20,7 +21,7 @@ import (
 
 // impatient makes a mount give up at once.
 func impatient(u *UFS) *UFS {
-	u.retry = ufs.Retry{Attempts: 2, Base: time.Millisecond}
+	u.link = link.New(link.Options{Retry: ufs.Retry{Attempts: 2, Base: time.Millisecond}})
 	return u
 }
 

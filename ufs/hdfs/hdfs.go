@@ -23,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 
 	"github.com/colinmarc/hdfs/v2"
@@ -35,7 +36,7 @@ type UFS struct {
 	log    *slog.Logger
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 	pool   pool
-	retry  ufs.Retry
+	link   *link.Link // only repeats calls; masters and workers put theirs in front for a window
 }
 
 var (
@@ -62,7 +63,7 @@ func New(uri string, given map[string]string, log *slog.Logger) (*UFS, error) {
 	if err != nil {
 		return nil, &fs.PathError{Op: "mount", Path: uri, Err: err}
 	}
-	u := &UFS{config: c, base: "hdfs://" + c.authority + c.root, log: log, retry: ufs.Retry{Attempts: 6, Max: 4 * time.Second}}
+	u := &UFS{config: c, base: "hdfs://" + c.authority + c.root, log: log, link: link.New(link.Options{Retry: ufs.Retry{Attempts: 6, Base: 200 * time.Millisecond}})}
 	u.pool.config = c
 	return u, nil
 }
@@ -86,7 +87,7 @@ func (u *UFS) Capacity(ctx context.Context) (total, used int64, err error) {
 
 // ask runs f, which changes nothing, and again as long as the trouble may pass.
 func (u *UFS) ask(ctx context.Context, op, name string, f func(*hdfs.Client) error) error {
-	return u.retry.Do(ctx, func() error {
+	return u.link.Do(ctx, func(ctx context.Context) error {
 		s, err := u.pool.get(ctx)
 		if err == nil {
 			err = s.do(ctx, f)
@@ -98,7 +99,7 @@ func (u *UFS) ask(ctx context.Context, op, name string, f func(*hdfs.Client) err
 
 // change runs f, which changes something, and again only if the name node has certainly not done it.
 func (u *UFS) change(ctx context.Context, op, name string, f func(*hdfs.Client) error) (err error) {
-	u.retry.Do(ctx, func() error {
+	u.link.Do(ctx, func(ctx context.Context) error {
 		s, failure := u.pool.get(ctx)
 		if failure == nil {
 			failure = s.do(ctx, f)

@@ -42,7 +42,7 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 
 // hold runs f like ask, and leaves the session to the caller, who gives it back.
 func (u *UFS) hold(ctx context.Context, op, name string, f func(*hdfs.Client) error) (held *session, err error) {
-	err = u.retry.Do(ctx, func() error {
+	err = u.link.Do(ctx, func(ctx context.Context) error {
 		s, err := u.pool.get(ctx)
 		if err != nil {
 			return u.explain(ctx, op, name, err)

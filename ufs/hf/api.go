@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
 
@@ -39,35 +38,17 @@ func followSecure(_ *http.Response, from, to *url.URL) (bool, error) {
 	return err == nil, err
 }
 
-// The hub counts requests in windows of five minutes. A call waits for the end of up to two.
-const (
-	longestWait = 6 * time.Minute
-	mountWait   = 30 * time.Second // somebody at a terminal would rather be told
-	mostWaits   = 2
-)
+// mountWait is how long a new mount waits for the hub: somebody at a terminal would rather be told.
+const mountWait = 30 * time.Second
 
-// ask makes a call of the API, and waits for the hub's limit of requests if the context has time for that. It returns the answer's
-// header, and its body in a new T.
+// ask makes a call of the API. It returns the answer's header, and its body in a new T.
 func ask[T any](ctx context.Context, u *UFS, c call, at *url.URL) (answer T, header http.Header, err error) {
-	longest := longestWait
 	if c.op == "mount" {
-		longest = mountWait
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, mountWait)
+		defer cancel()
 	}
-	for waits := 0; ; waits++ {
-		answer, header, err = askNow[T](ctx, u, c, at)
-		wait := ufs.Throttled(err)
-		deadline, limited := ctx.Deadline()
-		if wait == 0 || wait > longest || waits == mostWaits || limited && time.Until(deadline) < wait || !ufs.Sleep(ctx, wait) {
-			return answer, header, err
-		}
-	}
-}
-
-// askNow is ask with short pauses only.
-func askNow[T any](ctx context.Context, u *UFS, c call, at *url.URL) (answer T, header http.Header, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err = u.client.Line.Do(ctx, u.retry, callTimeout, func() error {
+	err = u.Link().Do(ctx, func(ctx context.Context) error {
 		x, err := u.client.Do(ctx, http.MethodGet, at, nil, followSecure)
 		if err != nil {
 			return fetch.Unanswered(c.op, c.at, err)

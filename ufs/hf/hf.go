@@ -27,25 +27,20 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/address"
 	"goosefs/ufs/internal/fetch"
 	"goosefs/ufs/limit"
 )
 
-const (
-	callTimeout = time.Minute     // one answer of the API, retries included
-	retryBudget = 5 * time.Second // a longer wait is the caller's, who would take it for silence
-	idleTimeout = 20 * time.Second
-	dialTimeout = 5 * time.Second
-)
+const dialTimeout = 5 * time.Second
 
 // UFS is one folder of one commit. Make it with New.
 type UFS struct {
 	settings
 	place
 	client fetch.Client
-	retry  ufs.Retry
 
 	head        atomic.Pointer[commit] // set once, by the first answer
 	listings    listings
@@ -61,7 +56,7 @@ var (
 
 // New opens hf://[datasets/|spaces/]OWNER/NAME[@REVISION][/FOLDER]. It does not connect.
 func New(uri string, options map[string]string, rule address.Rule) (*UFS, error) {
-	u := &UFS{retry: ufs.Retry{Budget: retryBudget}}
+	u := &UFS{}
 	var err error
 	if u.place, err = parsePlace(uri); err == nil {
 		u.settings, err = readSettings(options, os.Getenv)
@@ -77,19 +72,25 @@ func New(uri string, options map[string]string, rule address.Rule) (*UFS, error)
 	}
 	u.listings.room = listingsRoom
 	isListing := func(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, u.endpoint.Path+"/api/") }
-	line := limit.NewLine(fetch.NewTransport(rule, u.endpoint, dialTimeout, u.limits.Connections), u.limits, 0, isListing)
-	u.client = fetch.Client{Line: line, Idle: idleTimeout, Authorize: u.authorize}
+	dialer := link.NewDialer()
+	u.client = fetch.Client{Authorize: u.authorize, Transport: &link.Transport{
+		Link: link.New(link.Options{Limits: link.Limits(u.limits), Retry: ufs.Retry{Budget: link.MaxDeferred}}), Dialer: dialer, Listing: isListing,
+		Base: fetch.NewTransport(dialer, rule, u.endpoint, dialTimeout, u.limits.Connections),
+	}}
 	return u, nil
 }
 
 // Close ends idle connections. Readers that are open go on.
 func (u *UFS) Close() error {
-	u.client.Line.CloseIdleConnections()
+	u.client.CloseIdleConnections()
 	return nil
 }
 
 // CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.client.Line.CountOn(m) }
+func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+
+// Link returns the link that carries all requests of the mount.
+func (u *UFS) Link() *link.Link { return u.client.Link }
 
 // Create fails: a commit cannot be written.
 func (u *UFS) Create(_ context.Context, name string, _ fs.FileMode) (ufs.Writer, error) {

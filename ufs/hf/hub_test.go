@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/address"
 )
@@ -226,7 +227,7 @@ func (h *hub) open(t testing.TB, uri string, more ...string) *UFS {
 	}
 	u, err := New(uri, options, address.Rule{})
 	must(t, err)
-	u.retry.Base, u.client.Line.Base = time.Millisecond, time.Millisecond
+	u.client.Link = link.New(link.Options{Limits: link.Limits(u.limits), Retry: ufs.Retry{Base: time.Millisecond, Budget: link.MaxDeferred}})
 	t.Cleanup(func() { u.Close() })
 	return u
 }

@@ -40,7 +40,6 @@ func wantAllPages(t *testing.T, h *hub, u *UFS) {
 func TestListingWaitsForTheLimit(t *testing.T) {
 	t.Parallel()
 	h, u := limitSecondPage(t, 1)
-	u.retry.Budget = time.Millisecond // so that a second is a long wait
 	wantAllPages(t, h, u)
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
@@ -48,14 +49,9 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 		return io.NopCloser(bytes.NewReader(nil)), nil
 	}
 	at := u.urlOf(strings.Split(u.prefix()+u.repo+"/resolve/"+want.commit+"/"+inRepo, "/")...)
-	return fetch.Open(ctx, off, n, false, func(ctx context.Context, off, n int64) (part *ufs.Exact, err error) {
-		t := transfer{u, c, want, off, n}
-		err = u.client.Line.Do(ctx, u.retry, callTimeout, func() error {
-			part, err = t.begin(ctx, at)
-			return err
-		})
-		return part, err
-	})
+	return u.Link().Resume(ctx, link.Range{Off: off, N: n, Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) {
+		return transfer{u, c, want, off, n}.begin(ctx, at)
+	}})
 }
 
 // transfer is a range of a file, of at least one byte.

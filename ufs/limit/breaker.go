@@ -13,6 +13,8 @@ import (
 
 // Breaker leaves a source alone that answers nothing but failures. One call at a time finds out whether it is back. Each call
 // begins with Allow or Await, and ends with Note. A breaker belongs to one mount.
+//
+// Deprecated: the sources of this module notice an outage by themselves.
 type Breaker struct {
 	Failures int           // in a row that open it
 	Lasting  time.Duration // and for how long there must have been nothing else

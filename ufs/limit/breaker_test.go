@@ -39,7 +39,7 @@ func TestBreaker(t *testing.T) {
 		{"refused objects", func(int) error { return at("s3://b/f", &ufs.Reason{Errno: syscall.EACCES}) }, false},
 		{"callers who leave", func(int) error { return ufs.Ended("open", "s3://b/f", context.Canceled) }, false},
 		{"limits of the mount", func(int) error {
-			return at("s3://b/f", &ufs.Reason{Errno: syscall.ETIMEDOUT, Temporary: true, Cause: &turnError{context.DeadlineExceeded}})
+			return at("s3://b/f", &ufs.Reason{Errno: syscall.ETIMEDOUT, Temporary: true, Cause: ErrTurn})
 		}, false},
 		{"an answer in between", func(i int) error {
 			if i%3 == 2 {

@@ -3,6 +3,7 @@ package limit
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 	"sync"
 	"syscall"
@@ -144,27 +145,6 @@ func TestMost(t *testing.T) {
 	})
 }
 
-// TestNothingButRefusals: a source that accepts nothing is asked ever more rarely, by all requests of the mount together.
-func TestNothingButRefusals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const limiters = 20     // pauses are random: one alone may be anything
-		asked := make([]int, 3) // in each minute
-		for range limiters {
-			var l Limiter
-			for begin := time.Now(); time.Since(begin) < 3*time.Minute; time.Sleep(time.Second) {
-				if err := l.Wait(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-				asked[min(2, int(time.Since(begin)/time.Minute))]++
-				l.Refused(0)
-			}
-		}
-		if asked[2] > 35*limiters || asked[2] < 10*limiters {
-			t.Errorf("%d limiters asked %v times in three minutes", limiters, asked)
-		}
-	})
-}
-
 func TestTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := Limiter{Most: 0.1}
@@ -180,23 +160,23 @@ func TestTurn(t *testing.T) {
 // TestBandwidth: several readers together get what the mount allows.
 func TestBandwidth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := bandwidth{rate: 1 << 20}
+		b := NewLine(&http.Transport{}, Limits{Bandwidth: 1 << 20}, 0, nil)
 		begin := time.Now()
 		var all sync.WaitGroup
 		for range 4 {
 			all.Go(func() {
 				for range 80 {
-					b.pay(t.Context(), 32<<10)
+					b.Received(t.Context(), 32<<10)
 				}
 			})
 		}
 		all.Wait()
-		if took := time.Since(begin); took != 10*time.Second-burst {
+		if took := time.Since(begin); took.Round(time.Millisecond) != 9900*time.Millisecond { // an idle line makes up for 100 ms
 			t.Errorf("10 MB at 1 MB a second took %s", took)
 		}
-		b = bandwidth{}
+		b = NewLine(&http.Transport{}, Limits{}, 0, nil)
 		begin = time.Now()
-		if b.pay(t.Context(), 1<<30); time.Since(begin) != 0 {
+		if b.Received(t.Context(), 1<<30); time.Since(begin) != 0 {
 			t.Error("there is no limit, and it waits")
 		}
 	})

@@ -1,171 +1,94 @@
-// Package limit keeps the requests to one source below what it and its user allow, counts
-// them, and tells a source that is slow from one that is stuck or down.
+// Package limit reads the [Limits] that a mount's options set, and counts its requests on a [Meter].
 //
-// A [Limiter] belongs to one mount. As long as the source accepts everything it does
-// nothing. When the source says that it gets too many requests (429, 503, SlowDown),
-// all requests of the mount slow down together, and speed up again step by step. A [Line]
-// does that for requests over HTTP, with the [Limits] that the mount's options set, and
-// counts on a [Meter]. A [Breaker] leaves a source alone that answers nothing but failures.
+// The sources of this module keep to those limits by a link of their own (internal/link). [Limiter] and [Line] adapt one for other
+// implementations of ufs.UFS.
 package limit
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
+	"fmt"
 	"sync"
 	"time"
+
+	"goosefs/internal/link"
+	"goosefs/ufs"
 )
+
+// ErrTurn is why a request was not made: its time was over before the limits of the mount allowed it.
+var ErrTurn = link.ErrTurn
 
 // Limiter spaces the requests of one mount. Its zero value is ready.
 type Limiter struct {
 	Most float64       // requests a second, whatever the source accepts; 0: no limit
-	Base time.Duration // bound of the first pause when the source refuses everything, doubled for each next; default 200 ms
+	Base time.Duration // the pause after a refusal that names none; default 250 ms
 
-	mu struct {
-		sync.Mutex
-		rate     float64       // requests a second that the source accepts; 0: it sets no limit
-		next     time.Time     // when the next request may begin
-		slowed   time.Time     // when rate was lowered last, or a pause began
-		refusals int           // pauses since the source accepted a request
-		spread   time.Duration // over which requests are spread that waited for the end of a pause
+	limits Limits // of a [Line]
 
-		second   time.Time // the current second, for accepted
-		accepted int       // requests that the source accepted in it
-		before   int       // and in the second before
-	}
+	mu       sync.Mutex
+	link     *link.Link
+	resume   time.Time // no request begins earlier
+	accepted time.Time // the last request
 }
 
 const (
-	leastRate = 0.5  // requests a second, however often the source refuses
-	freeRate  = 1000 // from here on the source has shown that it sets no limit
-
-	defaultBase  = 200 * time.Millisecond
-	longestPause = 5 * time.Second
+	defaultBase = 250 * time.Millisecond
+	servingFor  = 2 * time.Second
 )
 
-// ErrTurn is why a request was not made: its time was over before the limits of the mount allowed it.
-var ErrTurn = errors.New("the limits of the mount did not allow the request in time")
+func (l *Limiter) linked() *link.Link {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.link == nil {
+		l.link = link.New(link.Options{Limits: link.Limits{Requests: l.Most, Connections: l.limits.Connections, Bandwidth: l.limits.Bandwidth}})
+	}
+	return l.link
+}
 
 // Wait returns when the next request may begin, or with ctx's error. If it waited, the error is an [ErrTurn], too.
 func (l *Limiter) Wait(ctx context.Context) error {
-	pause := l.reserve(time.Now())
-	if pause <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return &turnError{context.Cause(ctx)}
-	}
-}
-
-// turnError is the end of a context while a request waited for its turn.
-type turnError struct{ cause error }
-
-func (e *turnError) Error() string   { return ErrTurn.Error() + ": " + e.cause.Error() }
-func (e *turnError) Unwrap() []error { return []error{ErrTurn, e.cause} }
-
-// reserve takes the next place in the queue and says how far away it is.
-func (l *Limiter) reserve(now time.Time) time.Duration {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	at := l.mu.next
-	if at.Before(now) {
-		at = now
+	pause := time.Until(l.resume)
+	l.mu.Unlock()
+	if pause > 0 && !ufs.Sleep(ctx, pause) {
+		return fmt.Errorf("%w: %w", ErrTurn, context.Cause(ctx))
 	}
-	pause := at.Sub(now)
-	switch rate := l.rateLocked(); {
-	case rate > 0:
-		l.mu.next = at.Add(time.Duration(float64(time.Second) / rate))
-	case pause > 0:
-		pause += time.Duration(rand.Float64() * float64(l.mu.spread))
-	}
-	return pause
-}
-
-// rateLocked is how many requests a second may begin; 0: as many as are asked for.
-func (l *Limiter) rateLocked() float64 {
-	if l.mu.rate > 0 && (l.Most <= 0 || l.mu.rate < l.Most) {
-		return l.mu.rate
-	}
-	return l.Most
+	return l.linked().Request(ctx, link.Lookup, context.Context.Err)
 }
 
 // Refused notes that the source asked for fewer requests, and for none before wait has passed.
-func (l *Limiter) Refused(wait time.Duration) { l.refused(time.Now(), wait) }
-
-func (l *Limiter) refused(now time.Time, wait time.Duration) {
+func (l *Limiter) Refused(wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if until := now.Add(wait); l.mu.next.Before(until) {
-		l.mu.next = until
-	}
-	if now.Sub(l.mu.slowed) < time.Second {
-		return // the same burst, refused one by one
-	}
-	l.mu.slowed = now
-	l.turn(now)
-	switch served := max(l.mu.accepted, l.mu.before); {
-	case l.mu.rate > 0:
-		l.mu.rate = max(l.mu.rate*0.7, leastRate)
-	case served > 0:
-		l.mu.rate = float64(served)
-	default:
-		l.pauseLocked(now)
-	}
-}
-
-// pauseLocked has all requests wait for a source that accepts none: a random share of a bound that grows.
-func (l *Limiter) pauseLocked(now time.Time) {
-	bound := l.Base
-	if bound <= 0 {
-		bound = defaultBase
-	}
-	bound = min(bound<<min(l.mu.refusals, 10), longestPause)
-	l.mu.refusals++
-	l.mu.spread = bound
-	if until := now.Add(time.Duration(rand.Float64() * float64(bound))); l.mu.next.Before(until) {
-		l.mu.next = until
+	if until := time.Now().Add(cmp.Or(max(wait, 0), max(l.Base, 0), defaultBase)); until.After(l.resume) {
+		l.resume = until
 	}
 }
 
 // Accepted notes that the source answered a request.
-func (l *Limiter) Accepted() { l.acceptedAt(time.Now()) }
-
-func (l *Limiter) acceptedAt(now time.Time) {
+func (l *Limiter) Accepted() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.turn(now)
-	l.mu.accepted++
-	l.mu.refusals = 0
-	if l.mu.rate == 0 {
-		return
-	}
-	l.mu.rate += max(1, l.mu.rate/10) / l.mu.rate // a tenth, or one more, each second
-	if l.mu.rate >= freeRate || l.Most > 0 && l.mu.rate >= l.Most {
-		l.mu.rate = 0
-	}
+	l.accepted = time.Now()
 }
 
 // Serving reports whether the source accepts requests at times: then a refusal means "later", and not that it is down.
 func (l *Limiter) Serving() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.turn(time.Now())
-	return l.mu.accepted+l.mu.before > 0
+	return time.Since(l.accepted) < servingFor
 }
 
-// turn begins a new second where one has passed.
-func (l *Limiter) turn(now time.Time) {
-	switch since := now.Sub(l.mu.second); {
-	case since >= 2*span:
-		l.mu.before, l.mu.accepted, l.mu.second = 0, 0, now
-	case since >= span:
-		l.mu.before, l.mu.accepted, l.mu.second = l.mu.accepted, 0, now
+// Do is [ufs.Retry.Do] for a source that may limit requests: while it accepts some, a refusal means "later", and costs no
+// attempt. That ends with ctx, or after the time most.
+func (l *Limiter) Do(ctx context.Context, r ufs.Retry, most time.Duration, f func() error) error {
+	for end := time.Now().Add(most); ; {
+		served := l.Serving() // the limiter's own pauses can make that seem long ago
+		err := r.Do(ctx, f)
+		var reason *ufs.Reason
+		if !errors.As(err, &reason) || !reason.Busy || reason.RetryAfter > link.MaxHoldOff || !served && !l.Serving() || ctx.Err() != nil || time.Now().After(end) {
+			return err
+		}
 	}
 }
-
-const span = time.Second

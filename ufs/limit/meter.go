@@ -2,9 +2,9 @@ package limit
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 )
 
@@ -17,21 +17,10 @@ type Counts struct {
 }
 
 // Meter counts the requests of one mount.
-type Meter struct {
-	get, list, head, put, other atomic.Int64
-	received, sent              atomic.Int64
-	errors, throttled           atomic.Int64
-
-	line atomic.Pointer[Line] // that counts here now
-}
+type Meter link.Meter
 
 // Counts are what was counted so far.
-func (m *Meter) Counts() Counts {
-	return Counts{
-		Get: m.get.Load(), List: m.list.Load(), Head: m.head.Load(), Put: m.put.Load(), Other: m.other.Load(),
-		Received: m.received.Load(), Sent: m.sent.Load(), Errors: m.errors.Load(), Throttled: m.throttled.Load(),
-	}
-}
+func (m *Meter) Counts() Counts { return Counts((*link.Meter)(m).Counts()) }
 
 // Metered is an ability of a UFS that counts its requests.
 type Metered interface {
@@ -85,7 +74,7 @@ func (m *Meters) Throttled(mount int64) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if meter := m.mu.byMount[mount]; meter != nil {
-		return meter.throttled.Load()
+		return meter.Counts().Throttled
 	}
 	return 0
 }

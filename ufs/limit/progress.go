@@ -5,6 +5,8 @@ import "time"
 // Progress finds a transfer that goes on, but so slowly that a new one is worth a try:
 // a proxy that is ill, or a connection whose window is lost, can bring one byte a second
 // for days.
+//
+// Deprecated: the sources of this module repeat such a transfer by themselves.
 type Progress struct {
 	Window time.Duration // over which progress is measured
 

@@ -11,12 +11,9 @@ import (
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 const (
-	readsAtOnce   = 32   // of attributes, in one call
 	longestTarget = 4095 // of a link, in bytes
 	marksPage     = 64   // keys at the start of a directory, which nearly always include its marks
 
@@ -42,8 +39,7 @@ func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, bega
 	if err != nil || since == never {
 		return err
 	}
-	group, inner := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
+	group, inner := u.Link().Group(ctx)
 	for i := range entries {
 		e := &entries[i]
 		if e.Omitted != nil || !e.Dir && e.ModTime.Unix() < since || !wanted(*e) {

@@ -8,8 +8,6 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns
@@ -70,14 +68,10 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object,
 	return errs
 }
 
-// singleRemovals is how many keys are removed at once where each takes a request.
-const singleRemovals = 16
-
 // removeEach is removeBatch for a store without that call.
 func (u *UFS) removeEach(ctx context.Context, op string, keys []store.Object) []error {
 	errs := make([]error, len(keys))
-	var group errgroup.Group
-	group.SetLimit(singleRemovals)
+	group, ctx := u.Link().Group(ctx)
 	for i, o := range keys {
 		group.Go(func() error {
 			errs[i] = u.remove(ctx, op, strings.TrimPrefix(o.Key, u.prefix))

@@ -89,7 +89,7 @@ func (u *UFS) apply(ctx context.Context, ch change) (store.Object, error) {
 		}
 	}
 	a := &attempts{want: first, doubt: known && ch.inherits}
-	if err := u.retry(ctx, func() error { return u.attempt(ctx, ch, a) }); err != nil {
+	if err := u.Link().Do(ctx, func(ctx context.Context) error { return u.attempt(ctx, ch, a) }); err != nil {
 		return store.Object{}, err
 	}
 	if end != nil && !a.sent.IsZero() && a.want.taken == first.taken {

@@ -64,7 +64,7 @@
 // At COS, TIME is rounded down to five minutes. A mark stays until its directory is removed, so the one in the mount's root stays for good.
 // SeaweedFS keeps no metadata of a marker: there each directory gets a mark, and has the time at which it was stored.
 //
-// A link also costs a GET. The leader makes 32 of these requests at once for a directory, and repeats them only for objects that a listing
+// A link also costs a GET. The leader makes these requests concurrently, and repeats them only for objects that a listing
 // shows to be newer. The first lookup in a directory reads its first 1,000 names, which show the mark. It takes one more request if the
 // name is not among them.
 //

@@ -7,8 +7,6 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // clockError bounds the error of comparing a time of this host with an object's. Stores give their own time, and some the times of their
@@ -47,8 +45,7 @@ func (u *UFS) ExistedAround(ctx context.Context, names []string, at time.Time) (
 // testEach runs a test for several files concurrently. The result is false for a name that no object can have.
 func (u *UFS) testEach(ctx context.Context, names []string, test func(context.Context, string) (bool, error)) ([]bool, error) {
 	results := make([]bool, len(names))
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
+	group, ctx := u.Link().Group(ctx)
 	for i, name := range names {
 		if u.CheckName("stat", name) != nil {
 			continue

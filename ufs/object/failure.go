@@ -4,28 +4,22 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-	"goosefs/ufs/limit"
 )
 
 // do runs one operation on the store until it succeeds, fails for good, or takes too long.
 func (u *UFS) do(ctx context.Context, op, name string, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
+	ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
 	return u.doLong(ctx, op, name, f)
 }
 
 // doLong is do for an operation that takes as long as it has bytes. Only silence ends it.
 func (u *UFS) doLong(ctx context.Context, op, name string, f func(context.Context) error) error {
-	return u.retry(ctx, func() error { return u.once(ctx, op, name, f) })
-}
-
-// retry repeats a request as the mount's options and the store's wishes say.
-func (u *UFS) retry(ctx context.Context, f func() error) error {
-	return u.link.line.Do(ctx, u.opt.Retry, u.opt.CallTimeout, f)
+	return u.Link().Do(ctx, func(ctx context.Context) error { return u.once(ctx, op, name, f) })
 }
 
 // once makes one attempt.
@@ -43,10 +37,7 @@ func (u *UFS) explain(ctx context.Context, op, name string, err error) error {
 		return err
 	}
 	path := u.path(name)
-	if errors.Is(err, limit.ErrTurn) {
-		return &fs.PathError{Op: op, Path: path, Err: &ufs.Reason{Errno: syscall.ETIMEDOUT, Text: limit.ErrTurn.Error(), Temporary: true, Cause: err}}
-	}
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !errors.Is(err, link.ErrTurn) {
 		return ufs.Ended(op, path, context.Cause(ctx))
 	}
 	var reason *ufs.Reason

@@ -10,8 +10,6 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 var _ ufs.Versioner = (*UFS)(nil)
@@ -20,8 +18,7 @@ const (
 	// nullID is the id of a version that was written while its bucket had no versioning. It lasts only while versioning is on.
 	nullID = "null"
 
-	rangeKeys    = 20 * mostKeys // files of one range of keys, which has a listing of its own
-	rangesAtOnce = 16
+	rangeKeys = 20 * mostKeys // files of one range of keys, which has a listing of its own
 )
 
 // FindVersions implements [ufs.Versioner]. A file is found by its ETag and length, so the mount need not read by version ids.
@@ -83,8 +80,7 @@ func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sou
 	if u.keeps(byKey) == 0 {
 		size = max(1, len(files))
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(rangesAtOnce)
+	group, ctx := u.Link().Group(ctx)
 	for from := 0; from < max(1, len(files)); from += size {
 		to := min(from+size, len(files))
 		list, last := store.Query{Prefix: u.folder(dir), Flat: true}, ""
@@ -130,7 +126,7 @@ func (u *UFS) CheckReadByID(ctx context.Context, o ufs.Object) error {
 	if p.id == "" || p.size == 0 {
 		return nil
 	}
-	r := &reader{u: u, ctx: ctx, name: o.Name, pin: p, left: 1}
+	r := &reader{u: u, ctx: ctx, name: o.Name, pin: p, n: 1}
 	err := r.open()
 	switch {
 	case err == nil:
@@ -205,8 +201,7 @@ func (m *matcher) keep(f *ufs.Sought, p pin) {
 
 // findMoved finds the files that got another ETag when their directory was moved. Only their metadata tells.
 func (m *matcher) findMoved(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
+	group, ctx := m.u.Link().Group(ctx)
 	for i, have := range m.others {
 		f := &m.files[i]
 		if f.Readable || f.Lasting != "" {

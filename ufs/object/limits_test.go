@@ -59,9 +59,6 @@ func TestBusyStore(t *testing.T) {
 		w.Header().Set("Last-Modified", "Sat, 03 Feb 2024 04:05:16 GMT")
 		w.Write(data)
 	}, Options{Retry: ufs.Retry{Attempts: 2, Base: time.Millisecond}})
-	for range 500 { // else the first refusal would leave one request a second
-		u.link.line.Accepted()
-	}
 	for range 2 {
 		if got, err := ufstest.Read(t.Context(), u, "f", pin{size: 10, etag: "e"}.version(), 0, 10); err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("%d bytes, %v, after %d requests", len(got), err, asked.Load())

@@ -90,7 +90,7 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 	whole := source.Size <= u.opt.MostCopy && !inParts
 	if !whole || u.unmatched.Load() {
 		a, done := &attempts{}, false
-		if err := u.retry(ctx, func() (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
+		if err := u.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
 			return a.made, err
 		}
 	}

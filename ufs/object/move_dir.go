@@ -12,8 +12,6 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // pair is a key of a directory that is moved, and what is under the same key in the other one.
@@ -76,8 +74,7 @@ func (u *UFS) eachPair(ctx context.Context, op, from, to string, confirmed side,
 
 // inParallel calls f for all items, for several at a time, until the first error.
 func inParallel[T any](ctx context.Context, u *UFS, items []T, f func(context.Context, T) error) error {
-	group, inner := errgroup.WithContext(ctx)
-	group.SetLimit(max(u.opt.Parallel, copiesAtOnce))
+	group, inner := u.Link().Group(ctx)
 	for _, item := range items {
 		group.Go(func() error { return f(inner, item) })
 	}

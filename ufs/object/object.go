@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3store"
 	"goosefs/ufs/internal/store"
@@ -18,11 +19,11 @@ import (
 
 // UFS is one mounted prefix of a bucket. Make it with New.
 type UFS struct {
-	opt    Options
-	log    *slog.Logger
-	prefix string // of all keys: empty, or with a slash at its end
-	store  store.Store
-	link   *transport
+	opt       Options
+	log       *slog.Logger
+	prefix    string // of all keys: empty, or with a slash at its end
+	store     store.Store
+	transport *link.Transport
 
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
@@ -56,7 +57,7 @@ type UFS struct {
 // New mounts a prefix of a bucket. It does not connect.
 func New(opt Options) (*UFS, error) {
 	opt = opt.withDefaults()
-	u := &UFS{opt: opt, log: opt.Logger, link: newTransport(opt)}
+	u := &UFS{opt: opt, log: opt.Logger, transport: newTransport(opt)}
 	refuse := func(text string) (*UFS, error) {
 		return nil, &fs.PathError{Op: "mount", Path: opt.URI, Err: &ufs.Reason{Errno: syscall.EINVAL, Text: text}}
 	}
@@ -66,7 +67,7 @@ func New(opt Options) (*UFS, error) {
 		u.prefix = prefix + "/"
 	}
 	var err error
-	if u.store, err = s3store.New(opt.s3Config(u.link)); err != nil {
+	if u.store, err = s3store.New(opt.s3Config(u.transport)); err != nil {
 		return refuse(err.Error())
 	}
 	if opt.WholeCopies || opt.PlainPartCopies {
@@ -77,12 +78,15 @@ func New(opt Options) (*UFS, error) {
 
 // Close ends idle connections. Readers that are open go on.
 func (u *UFS) Close() error {
-	u.link.line.CloseIdleConnections()
+	u.transport.CloseIdleConnections()
 	return nil
 }
 
 // CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.link.line.CountOn(m) }
+func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+
+// Link returns the link that carries all requests of the mount.
+func (u *UFS) Link() *link.Link { return u.transport.Link }
 
 // key is the object's key for a clean name.
 func (u *UFS) key(name string) string { return u.prefix + name }

@@ -10,12 +10,12 @@ import (
 	"net/http"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
 )
 
-// Open reads n bytes from off of version v. An answer that breaks off is taken up where it broke, by a range pinned to
-// the same version; one that falls silent is not, so that a sick store costs one idle timeout.
+// Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a range that is pinned to the same version.
 func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
 	name, err := u.enterRange(ctx, "open", name, v, off, n)
 	if err != nil {
@@ -51,7 +51,7 @@ func (u *UFS) enterRange(ctx context.Context, op, name string, v ufs.Version, of
 func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n int64) (*reader, error) {
 	const op = "open"
 	want, _ := parsePin(v)
-	r := &reader{u: u, ctx: ctx, name: name, pin: want, off: off, left: n}
+	r := &reader{u: u, ctx: ctx, name: name, pin: want, off: off, n: n}
 	err := r.open()
 	if want.id != "" && err != nil && !ufs.Retryable(err) {
 		// The version may have expired, or the keys may not read by id. The current object serves if it has the same ETag and length.
@@ -76,75 +76,26 @@ func (u *UFS) openRange(ctx context.Context, name string, v ufs.Version, off, n 
 	return r, nil
 }
 
-const (
-	maxResumes = 5 // how often one reader takes a broken answer up again
-	maxSlow    = 2 // from then on it reads a stuck one as it is
-)
-
-// reader is the bytes of one Open: one answer, or several that continue each other.
+// reader is a range of a pinned version.
 type reader struct {
-	u       *UFS
-	ctx     context.Context
-	name    string
-	pin     pin
-	off     int64 // of the next byte
-	left    int64 // bytes still to come
-	resumes int
-	part    *ufs.Exact // the answer being read: all that is left, checked
-	end     error
+	io.ReadCloser // nil until it is open
+	u             *UFS
+	ctx           context.Context
+	name          string
+	pin           pin
+	off, n        int64
 }
 
-// open asks for what is left.
-func (r *reader) open() error {
-	return r.u.doLong(r.ctx, "open", r.name, func(ctx context.Context) error {
-		if r.resumes < maxSlow {
-			ctx = hurried(ctx)
-		}
-		part, err := r.u.transfer(ctx, r.name, r.pin, r.off, r.left)
-		if err == nil {
-			r.part = part
-		}
-		return err
-	})
-}
-
-// Read implements io.Reader.
-func (r *reader) Read(p []byte) (int, error) {
-	for r.end == nil {
-		n, err := r.part.Read(p)
-		r.off += int64(n)
-		r.left -= int64(n)
-		if err == nil || err == io.EOF {
-			r.end = err
-			return n, err
-		}
-		if r.end = r.resume(err); n > 0 {
-			return n, r.end
-		}
-	}
-	return 0, r.end
-}
-
-// resume opens the rest after a failure; it returns the failure if that is not allowed.
-func (r *reader) resume(failure error) error {
-	if !ufs.Retryable(failure) || ufs.Errno(failure) == syscall.ETIMEDOUT || r.resumes == maxResumes {
-		return failure
-	}
-	r.resumes++
-	r.part.Close()
-	return r.open()
+func (r *reader) open() (err error) {
+	r.ReadCloser, err = r.u.Link().Resume(r.ctx, link.Range{Off: r.off, N: r.n, Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) {
+		part, err := r.u.transfer(ctx, r.name, r.pin, off, n)
+		return part, r.u.explain(ctx, "open", r.name, err)
+	}})
+	return err
 }
 
 // Proven says that bytes are proven to be of the version as they come.
 func (r *reader) Proven() bool { return true }
-
-// Close implements io.Closer.
-func (r *reader) Close() error {
-	if r.end == nil {
-		r.end = &fs.PathError{Op: "read", Path: r.u.path(r.name), Err: fs.ErrClosed}
-	}
-	return r.part.Close()
-}
 
 // transfer makes one attempt to read [off, off+n) of a pinned version, n > 0.
 func (u *UFS) transfer(ctx context.Context, name string, want pin, off, n int64) (*ufs.Exact, error) {

@@ -60,7 +60,7 @@ type Options struct {
 	LongestKey int // in bytes; default 1,024
 
 	PartSize int64         // of an upload; default 8 MiB. See partPlan for files that need more
-	Parallel int           // parts of one file, or objects of one directory, at once; default 4
+	Parallel int           // parts of one file at once; default 4
 	CleanAge time.Duration // of uploads that Sweep gives up; default: none
 	MostCopy int64         // bytes that the store copies in one request; default 5 GiB
 

@@ -12,8 +12,6 @@ import (
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // past is the keys of a bucket at an instant, as its versions and delete markers show them. It takes them in any order, except that of
@@ -172,8 +170,7 @@ func (u *UFS) describePast(ctx context.Context, dir string, then past, entries [
 	}
 	own := make([]bool, len(entries))
 	for _, dirs := range []bool{true, false} {
-		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(readsAtOnce)
+		group, ctx := u.Link().Group(ctx)
 		for i := range entries {
 			e, name := &entries[i], path.Join(dir, entries[i].Name)
 			key := u.key(name)

@@ -9,12 +9,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
-
-	"golang.org/x/sync/errgroup"
 )
-
-// copiesAtOnce is how many objects of a directory the store copies at a time, at least. No byte passes through here.
-const copiesAtOnce = 16
 
 // CopyTree copies a directory within the store. See [ufs.Trees].
 func (u *UFS) CopyTree(ctx context.Context, from, to string, next func(done int) error) (newest time.Time, err error) {
@@ -26,8 +21,7 @@ func (u *UFS) CopyTree(ctx context.Context, from, to string, next func(done int)
 		return newest, err
 	}
 	old, fresh := u.folder(from), u.folder(to)
-	group, inner := errgroup.WithContext(ctx)
-	group.SetLimit(max(u.opt.Parallel, copiesAtOnce))
+	group, inner := u.Link().Group(ctx)
 	copies, stop := iter.Pull2(u.keys(inner, op, to, fresh))
 	defer stop()
 	copied, err, more := copies()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 )
 
@@ -86,7 +87,7 @@ func (u *UFS) Unchanged(ctx context.Context, name string, old, now ufs.Info) boo
 		f, err := u.probe(ctx, "stat", u.urlOf(name, false))
 		return err == nil && isStrong(was.validator) && f.header.Get("ETag") == "W/"+was.validator
 	case was.kind == byETag && is.kind == byETag:
-		ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
+		ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 		defer cancel()
 		return u.learnSiblings(ctx, u.urlOf(name, false), was)
 	}

@@ -69,6 +69,9 @@ func (d *direct) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, http.ErrSkipAltProtocol
 	}
 	ctx := r.Context()
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.GetConn != nil {
+		trace.GetConn(r.URL.Host)
+	}
 	select {
 	case d.places <- struct{}{}:
 	case <-ctx.Done():

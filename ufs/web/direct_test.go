@@ -70,7 +70,8 @@ func say(w net.Conn, text string) {
 func client(t *testing.T, most int) (*http.Transport, *direct) {
 	o := Options{}.withDefaults()
 	o.Limits.Connections = most
-	transport, d := newTransport(&url.URL{}, o)
+	both := newTransport(&url.URL{}, o).Base.(pools)
+	transport, d := both.Transport, both.direct
 	t.Cleanup(func() {
 		d.closeIdle(0)
 		if len(d.places) > 0 {

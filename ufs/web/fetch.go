@@ -8,16 +8,31 @@ import (
 	"slices"
 	"strings"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/address"
 	"goosefs/ufs/internal/fetch"
 )
 
-// newTransport makes the connection pools of one mount.
-func newTransport(base *url.URL, opt Options) (*http.Transport, *direct) {
-	t := fetch.NewTransport(address.Rule{Allow: opt.Allow, Deny: opt.Deny}, base, opt.DialTimeout, opt.Limits.Connections)
+// newTransport makes the link and the connection pools of one mount.
+func newTransport(base *url.URL, opt Options) *link.Transport {
+	dialer := link.NewDialer()
+	t := fetch.NewTransport(dialer, address.Rule{Allow: opt.Allow, Deny: opt.Deny}, base, opt.DialTimeout, opt.Limits.Connections)
 	d := newDirect(t, opt.Limits.Connections)
 	t.RegisterProtocol("http", d)
-	return t, d
+	l := link.New(link.Options{Limits: link.Limits(opt.Limits), Silence: min(opt.IdleTimeout, opt.CallTimeout), Retry: opt.Retry})
+	return &link.Transport{Link: l, Base: pools{t, d}, Dialer: dialer, Listing: isListing}
+}
+
+// pools is a transport, and the pool that it passes plain requests to.
+type pools struct {
+	*http.Transport
+	direct *direct
+}
+
+// CloseIdleConnections closes those of both.
+func (p pools) CloseIdleConnections() {
+	p.Transport.CloseIdleConnections()
+	p.direct.closeIdle(0)
 }
 
 // isListing tells the requests for index pages.
@@ -66,11 +81,6 @@ func (u *UFS) authorize(r *http.Request) {
 		password, _ := u.user.Password()
 		r.SetBasicAuth(u.user.Username(), password)
 	}
-}
-
-// retry repeats a request as the mount's options and the server's wishes say.
-func (u *UFS) retry(ctx context.Context, f func() error) error {
-	return u.line.Do(ctx, u.opt.Retry, u.opt.CallTimeout, f)
 }
 
 // encoded reports an answer that the server compressed on its way, whose bytes are not the object's. Many servers call the

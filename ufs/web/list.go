@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
@@ -32,7 +33,7 @@ func (u *UFS) List(ctx context.Context, name string) iter.Seq2[ufs.Info, error] 
 			return
 		}
 		at := u.urlOf(name, true)
-		pageCtx, cancelPage := context.WithTimeout(ctx, u.opt.CallTimeout)
+		pageCtx, cancelPage := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 		page, err := u.page(pageCtx, op, at)
 		cancelPage()
 		if err != nil {
@@ -115,9 +116,7 @@ func (u *UFS) describe(ctx context.Context, name string, entries []entry, parall
 				continue
 			}
 			go func() {
-				ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
-				defer cancel()
-				f, err := u.probe(ctx, "list", u.urlOf(prefix+e.name, false))
+				f, err := u.probeEntry(ctx, u.urlOf(prefix+e.name, false))
 				answer <- described{f.info(e.name), err}
 			}()
 		}
@@ -125,9 +124,20 @@ func (u *UFS) describe(ctx context.Context, name string, entries []entry, parall
 	return pending
 }
 
+// probeEntry is probe for an entry of a listing. One broken file must not hold up the others, so only a failure of the server is waited out.
+func (u *UFS) probeEntry(ctx context.Context, at *url.URL) (facts, error) {
+	ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
+	defer cancel()
+	f, err := u.probe(link.WithPatience(ctx, link.Patience{}), "list", at)
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Temporary && !reason.Object && link.PatienceOf(ctx).Deadline > 0 {
+		return u.probe(ctx, "list", at)
+	}
+	return f, err
+}
+
 // page fetches and reads the index page of a directory, with retries.
 func (u *UFS) page(ctx context.Context, op string, at *url.URL) (l listing, err error) {
-	err = u.retry(ctx, func() error {
+	err = u.Link().Do(ctx, func(ctx context.Context) error {
 		l, err = u.pageOnce(ctx, op, at, false)
 		return err
 	})
@@ -136,7 +146,7 @@ func (u *UFS) page(ctx context.Context, op string, at *url.URL) (l listing, err 
 
 // isDirectory reads as much of the page at a URL as shows that it is an index page: it may be long.
 func (u *UFS) isDirectory(ctx context.Context, op string, at *url.URL) error {
-	return u.retry(ctx, func() error {
+	return u.Link().Do(ctx, func(ctx context.Context) error {
 		_, err := u.pageOnce(ctx, op, at, true)
 		return err
 	})

@@ -151,7 +151,7 @@ func TestBackends(t *testing.T) {
 	u := serve(t, backends(), impatient())
 	data := ufstest.Bytes(size)
 	for at := int64(0); at < size; at += 500 {
-		u.line.CloseIdleConnections() // the next range may reach any server
+		u.client.CloseIdleConnections() // the next range may reach any server
 		got, err := ufstest.Read(t.Context(), u, "f", tagged.version(), at, 500)
 		if err != nil || !bytes.Equal(got, data[at:at+500]) {
 			t.Fatalf("bytes %d to %d: %d bytes, %v", at, at+500, len(got), err)
@@ -361,7 +361,7 @@ func TestMisbehavingServers(t *testing.T) {
 	}
 }
 
-// A server that does not answer costs one idle timeout; nothing hangs, nothing is left behind.
+// A server that never sends a byte fails the read; nothing hangs, nothing is left behind.
 func TestStall(t *testing.T) {
 	opt := impatient()
 	opt.IdleTimeout = 30 * time.Millisecond
@@ -375,7 +375,7 @@ func TestStall(t *testing.T) {
 			}
 		},
 		"in the body": func(w http.ResponseWriter, r *http.Request) {
-			cutOff(700)(w, r)
+			cutOff(0)(w, r)
 			w.(http.Flusher).Flush()
 			select {
 			case <-stall:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
@@ -22,7 +23,7 @@ func (u *UFS) Pin(ctx context.Context) (map[string]string, error) {
 	if u.bare == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
+	ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
 	if _, err := u.pageOnce(ctx, "mount", u.base, true); err == nil || ufs.Retryable(err) {
 		return nil, nil
@@ -35,7 +36,7 @@ func (u *UFS) Pin(ctx context.Context) (map[string]string, error) {
 
 // probeBare asks for the URL as it was given. As a file, it may be redirected within its directory.
 func (u *UFS) probeBare(ctx context.Context) (facts, error) {
-	above := &UFS{opt: u.opt, log: u.log, base: directoryOf(u.bare), line: u.line, client: u.client}
+	above := &UFS{opt: u.opt, log: u.log, base: directoryOf(u.bare), client: u.client}
 	return above.probe(ctx, "stat", u.bare)
 }
 
@@ -88,7 +89,7 @@ func (u *UFS) listOnly(ctx context.Context, op, name string) (ufs.Info, error) {
 	if name == "" {
 		name = u.only
 	}
-	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
+	ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
 	return u.statOnly(ctx, op, name)
 }

@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
 
-// Open reads n bytes from off of version v. An answer that breaks off is taken
-// up where it broke, by a new range pinned to the same version, a few times; one
-// that falls silent is not, so that a sick server costs one idle timeout.
+// Open reads n bytes from off of version v. An answer that breaks off or stalls is continued by a new range that is
+// pinned to the same version.
 func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
 	const op = "open"
 	name, err := u.clean(op, name)
@@ -37,11 +37,8 @@ func (u *UFS) Open(ctx context.Context, name string, v ufs.Version, off, n int64
 	if n == 0 {
 		return io.NopCloser(bytes.NewReader(nil)), nil
 	}
-	return fetch.Open(ctx, off, n, want.weak(), func(ctx context.Context, off, n int64) (part *ufs.Exact, err error) {
-		err = u.retry(ctx, func() error {
-			part, err = u.transfer(ctx, at, want, off, n)
-			return err
-		})
-		return part, err
+	return u.Link().Resume(ctx, link.Range{
+		Off: off, N: n, Weak: want.weak(), Costly: u.Sequential(),
+		Open: func(ctx context.Context, off, n int64) (*ufs.Exact, error) { return u.transfer(ctx, at, want, off, n) },
 	})
 }

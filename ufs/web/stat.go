@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 )
@@ -20,7 +21,7 @@ func (u *UFS) Stat(ctx context.Context, name string) (ufs.Info, error) {
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, u.opt.CallTimeout)
+	ctx, cancel := link.WithDefaultTimeout(ctx, u.opt.CallTimeout)
 	defer cancel()
 	if u.only != "" {
 		return u.statOnly(ctx, op, name)
@@ -75,7 +76,7 @@ func (f facts) info(name string) ufs.Info {
 
 // probe asks for the facts of a file's URL, with retries.
 func (u *UFS) probe(ctx context.Context, op string, at *url.URL) (f facts, err error) {
-	err = u.retry(ctx, func() error {
+	err = u.Link().Do(ctx, func(ctx context.Context) error {
 		f, err = u.probeOnce(ctx, op, at)
 		return err
 	})

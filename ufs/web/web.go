@@ -53,6 +53,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/internal/fetch"
 	"goosefs/ufs/limit"
@@ -93,9 +94,7 @@ type UFS struct {
 	bare     *url.URL // the URL as it was given, if that has no slash at its end
 	only     string   // the name of the file, with Options.File; base is its directory then
 	user     *url.Userinfo
-	line     *limit.Line
 	client   fetch.Client
-	direct   *direct
 	parked   parking
 	siblings siblings
 
@@ -164,10 +163,7 @@ func New(base string, opt Options) (*UFS, error) {
 			m.base.RawPath += "/"
 		}
 	}
-	transport, direct := newTransport(m.base, opt)
-	m.direct = direct
-	m.line = limit.NewLine(transport, opt.Limits, opt.Retry.Base, isListing)
-	m.client = fetch.Client{Line: m.line, Idle: opt.IdleTimeout, Authorize: m.authorize}
+	m.client = fetch.Client{Transport: newTransport(m.base, opt), Authorize: m.authorize}
 	m.parked.max = min(opt.Limits.Connections/4, maxParked)
 	return m, nil
 }
@@ -175,13 +171,15 @@ func New(base string, opt Options) (*UFS, error) {
 // Close ends idle connections and parked transfers. Readers that are open go on.
 func (u *UFS) Close() error {
 	u.parked.close()
-	u.line.CloseIdleConnections()
-	u.direct.closeIdle(0)
+	u.client.CloseIdleConnections()
 	return nil
 }
 
 // CountOn implements [limit.Metered].
-func (u *UFS) CountOn(m *limit.Meter) { u.line.CountOn(m) }
+func (u *UFS) CountOn(m *limit.Meter) { u.Link().CountOn((*link.Meter)(m)) }
+
+// Link returns the link that carries all requests of the mount.
+func (u *UFS) Link() *link.Link { return u.client.Link }
 
 // Sequential reports whether the server answered the last ranged request with the whole file.
 func (u *UFS) Sequential() bool { return u.rangeless.Load() }

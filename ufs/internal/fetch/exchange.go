@@ -1,5 +1,5 @@
-// Package fetch is what under file systems share that read files by plain HTTP requests: an exchange that follows redirects and
-// ends when the server falls silent, a reader that takes a broken answer up again, and the errors of both.
+// Package fetch is what under file systems share that read files by plain HTTP requests: an exchange that follows redirects,
+// and its errors.
 package fetch
 
 import (
@@ -9,14 +9,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/address"
-	"goosefs/ufs/limit"
 )
 
 // Bounds of connections.
@@ -31,23 +30,20 @@ const (
 	userAgent    = "goosefs"
 )
 
-var (
-	errSilent    = errors.New("the server fell silent")
-	errStuck     = errors.New("the server sends almost nothing")
-	errRedirects = errors.New("more than 5 redirects")
-)
+var errRedirects = errors.New("more than 5 redirects")
 
 // NewTransport makes the connection pool of one mount. endpoint is the URL that the mount names.
-func NewTransport(rule address.Rule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
+func NewTransport(addresses *link.Dialer, rule address.Rule, endpoint *url.URL, dial time.Duration, connections int) *http.Transport {
 	connect := func(ctx context.Context, network, to string) (net.Conn, error) {
 		dialer := net.Dialer{Timeout: dial, Control: ruleFor(rule, endpoint, to).Control}
-		return dialer.DialContext(ctx, network, to)
+		return addresses.Dial(ctx, &dialer, network, to)
 	}
 	return &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
 		DialContext:            connect,
 		TLSHandshakeTimeout:    dial,
 		MaxResponseHeaderBytes: MaxHeader,
+		MaxConnsPerHost:        connections,
 		MaxIdleConnsPerHost:    connections,
 		IdleConnTimeout:        IdleFor,
 		DisableCompression:     true, // what is asked for is what is counted
@@ -64,8 +60,7 @@ func ruleFor(rule address.Rule, endpoint *url.URL, to string) address.Rule {
 
 // Client sends the requests of one mount.
 type Client struct {
-	Line *limit.Line
-	Idle time.Duration // the longest silence before an answer or within it
+	*link.Transport
 
 	// Authorize adds credentials to a request, if they are for its host. It is called anew after each redirect.
 	Authorize func(*http.Request)
@@ -74,22 +69,13 @@ type Client struct {
 // A Redirect decides about an answer that leads from one URL to another. If follow is false, it is the exchange's answer.
 type Redirect func(answer *http.Response, from, to *url.URL) (follow bool, err error)
 
-// Exchange is one request and its answer, redirects followed. Its body is read
-// through Read, which gives up when the server is silent for the idle timeout;
-// the time between two Reads is the caller's own.
+// Exchange is one request and its answer, redirects followed.
 type Exchange struct {
 	*http.Response
 	URL *url.URL // where the answer came from
 
-	line   *limit.Line
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	idle   time.Duration
-	timer  *time.Timer
-
-	hurried bool  // give up when the answer is stuck: another one may be quicker
-	got     int64 // bytes
-	pace    limit.Progress
 
 	mu struct { // the caller's context, which may change while the transfer is parked
 		sync.Mutex
@@ -97,24 +83,17 @@ type Exchange struct {
 	}
 }
 
-// hurriedKey is the context's key for Exchange.hurried.
-type hurriedKey struct{}
-
 // Do sends a request and waits for the answer's header. The caller closes the exchange. Errors are for [Unanswered].
 func (c *Client) Do(ctx context.Context, method string, to *url.URL, header http.Header, redirect Redirect) (*Exchange, error) {
 	if ctx.Err() != nil { // the link below is heard a moment later, and a quick answer would be faster
 		return nil, context.Cause(ctx)
 	}
 	inner, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	x := &Exchange{line: c.Line, ctx: inner, cancel: cancel, idle: c.Idle, URL: to, pace: limit.Progress{Window: c.Idle / 2}}
-	x.timer = time.AfterFunc(x.idle, func() { cancel(errSilent) })
-	x.timer.Stop()
+	x := &Exchange{ctx: inner, cancel: cancel, URL: to}
 	x.Link(ctx)
-	err := c.follow(x, method, header, redirect)
-	x.timer.Stop()
-	if err != nil {
-		if cause := context.Cause(inner); cause != nil && !errors.Is(err, limit.ErrTurn) {
-			err = cause
+	if err := c.follow(x, method, header, redirect); err != nil {
+		if !errors.Is(err, link.ErrTurn) {
+			err = cmp.Or(context.Cause(inner), err)
 		}
 		x.Unlink()
 		cancel(nil)
@@ -125,10 +104,8 @@ func (c *Client) Do(ctx context.Context, method string, to *url.URL, header http
 
 // follow sends requests until one is answered with something else than a redirect to follow.
 func (c *Client) follow(x *Exchange, method string, header http.Header, redirect Redirect) error {
-	// The server is silent from when it has the request: waiting for a connection is our own affair.
-	ctx := httptrace.WithClientTrace(x.ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { x.timer.Reset(x.idle) }})
 	for range maxRedirects + 1 {
-		request, err := http.NewRequestWithContext(ctx, method, x.URL.String(), nil)
+		request, err := http.NewRequestWithContext(x.ctx, method, x.URL.String(), nil)
 		if err != nil {
 			return err
 		}
@@ -138,8 +115,7 @@ func (c *Client) follow(x *Exchange, method string, header http.Header, redirect
 		request.Header.Set("Accept-Encoding", "identity")
 		request.Header.Set("User-Agent", userAgent)
 		c.Authorize(request)
-		response, err := c.Line.RoundTrip(request)
-		x.timer.Stop()
+		response, err := c.RoundTrip(request)
 		if err != nil {
 			return err
 		}
@@ -179,7 +155,6 @@ func redirection(from *url.URL, r *http.Response) (to *url.URL, redirect bool, e
 func (x *Exchange) Link(ctx context.Context) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.hurried, _ = ctx.Value(hurriedKey{}).(bool)
 	x.mu.stop = context.AfterFunc(ctx, func() { x.cancel(context.Cause(ctx)) })
 }
 
@@ -195,30 +170,18 @@ func (x *Exchange) Unlink() {
 
 // Read reads the body.
 func (x *Exchange) Read(p []byte) (int, error) {
-	begin := time.Now()
-	x.timer.Reset(x.idle)
 	n, err := x.Body.Read(p)
-	x.timer.Stop()
-	stuck := x.pace.Stuck(n, time.Since(begin))
-	x.line.Received(x.ctx, n)
-	x.got += int64(n)
-	switch {
-	case err == nil && stuck && x.hurried && x.got != x.ContentLength:
-		err = errStuck
-	case err != nil && err != io.EOF:
-		if cause := context.Cause(x.ctx); cause != nil {
-			err = cause
-		}
+	if err != nil && err != io.EOF {
+		err = cmp.Or(context.Cause(x.ctx), err)
 	}
 	return n, err
 }
 
 // Close ends the exchange. A connection whose answer was read to its end is used again.
 func (x *Exchange) Close() error {
-	x.timer.Stop()
 	x.Unlink()
 	if x.isShort() {
-		enough := time.AfterFunc(time.Second, func() { x.cancel(errSilent) })
+		enough := time.AfterFunc(time.Second, func() { x.cancel(nil) })
 		io.CopyN(io.Discard, x, maxDrain) // a failure costs the connection only
 		enough.Stop()
 	}
@@ -227,13 +190,10 @@ func (x *Exchange) Close() error {
 	return err
 }
 
-// skipBody closes the body of a redirect. It reads a short one, so that the connection is kept. That does not wait for the
-// mount's bandwidth: the exchange goes on.
+// skipBody closes the body of a redirect. It reads a short one, so that the connection is kept.
 func (x *Exchange) skipBody() {
 	if x.isShort() {
-		x.timer.Reset(x.idle)
 		io.CopyN(io.Discard, x.Body, maxDrain) // a failure costs the connection only
-		x.timer.Stop()
 	}
 	x.Body.Close()
 }

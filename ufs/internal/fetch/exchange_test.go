@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/address"
-	"goosefs/ufs/limit"
 )
 
-// The body of a redirect costs neither the connection nor bandwidth.
+// The body of a redirect does not cost the connection.
 func TestRedirectKeepsConnection(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
@@ -25,9 +25,11 @@ func TestRedirectKeepsConnection(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	line := limit.NewLine(NewTransport(address.Rule{}, &url.URL{}, time.Minute, 1), limit.Limits{Connections: 1, Bandwidth: 1}, 0, func(*http.Request) bool { return false })
-	defer line.CloseIdleConnections()
-	c := Client{Line: line, Idle: time.Minute, Authorize: func(*http.Request) {}}
+	c := Client{Authorize: func(*http.Request) {}, Transport: &link.Transport{
+		Link: link.New(link.Options{Limits: link.Limits{Connections: 1}}), Listing: func(*http.Request) bool { return false },
+		Base: NewTransport(link.NewDialer(), address.Rule{}, &url.URL{}, time.Minute, 1),
+	}}
+	defer c.CloseIdleConnections()
 	at, _ := url.Parse(s.URL + "/a")
 	x, err := c.Do(t.Context(), http.MethodGet, at, nil, func(*http.Response, *url.URL, *url.URL) (bool, error) { return true, nil })
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/ufs/address"
-	"goosefs/ufs/limit"
 )
 
 // This file is the table from what servers and networks do to what callers see.
@@ -48,7 +48,7 @@ func Status(x *Exchange) *ufs.Reason {
 		reason.Temporary = true
 	}
 	if reason.Temporary {
-		reason.RetryAfter = limit.RetryAfter(x.Header, time.Now())
+		reason.RetryAfter = link.RetryAfter(x.Header, time.Now())
 	}
 	return reason
 }
@@ -64,8 +64,8 @@ func Unanswered(op string, at *url.URL, err error) error {
 		return err
 	}
 	path := Mask(at.String())
-	if errors.Is(err, limit.ErrTurn) {
-		return &fs.PathError{Op: op, Path: path, Err: &ufs.Reason{Errno: syscall.ETIMEDOUT, Text: limit.ErrTurn.Error(), Temporary: true, Cause: err}}
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok {
+		return &fs.PathError{Op: op, Path: path, Err: reason}
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return ufs.Ended(op, path, err)
@@ -81,7 +81,7 @@ func Unanswered(op string, at *url.URL, err error) error {
 		reason = &ufs.Reason{Errno: syscall.EACCES, Text: closed.Error(), Source: true}
 	case errors.As(err, &away):
 		reason = &ufs.Reason{Errno: syscall.EACCES, Text: away.Error(), Object: true}
-	case errors.Is(err, errSilent), errors.As(err, &timeout) && timeout.Timeout():
+	case errors.As(err, &timeout) && timeout.Timeout():
 		reason.Errno = syscall.ETIMEDOUT
 	case errors.Is(err, errRedirects):
 		reason.Temporary, reason.Object = false, true

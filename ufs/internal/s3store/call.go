@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/ufs/internal/store"
-	"goosefs/ufs/limit"
 )
 
 // call is what a method and the round trippers tell each other about one request.
@@ -40,7 +40,7 @@ func callOf(r *http.Request) *call {
 // record notes what the library does not tell of a response.
 func (c *call) record(r *http.Request, answer *http.Response) {
 	h := answer.Header
-	c.status, c.header, c.retryAfter = answer.StatusCode, h, limit.RetryAfter(h, time.Now())
+	c.status, c.header, c.retryAfter = answer.StatusCode, h, link.RetryAfter(h, time.Now())
 	c.temporaryKeys = r.Header.Get("X-Amz-Security-Token") != "" || strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ")
 	c.foreign = h.Get("X-Amz-Request-Id") == "" && h.Get("X-Amzn-Requestid") == "" && h.Get("X-Cos-Request-Id") == "" &&
 		!strings.Contains(h.Get("Content-Type"), "xml")

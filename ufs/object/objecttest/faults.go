@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -50,8 +51,10 @@ func Faults(t *testing.T, opt object.Options, f ufstest.Fixture, p *Proxy) {
 		{"404 from a proxy", Page(404), syscall.EIO, syscall.EIO},
 		{"403", Status(403, "AccessDenied"), syscall.EACCES, syscall.EACCES},
 		{"archived", Status(403, "InvalidObjectState"), syscall.EACCES, syscall.EACCES},
-		{"silence within the body", Stall(10_000), syscall.ETIMEDOUT, syscall.ETIMEDOUT},
-		{"a body cut short", Cut(5_000), 0, syscall.EIO},
+		{"silence within the body", Stall(30_000), 0, 0}, // each answer brings some bytes
+		{"silence before the body", Stall(0), 0, syscall.ETIMEDOUT},
+		{"a body cut short", Cut(5_000), 0, 0},
+		{"no body", Cut(0), 0, syscall.EIO},
 		{"another range", Header("Content-Range", "bytes 0-49999/100000"), 0, syscall.EIO},
 		{"another length", Header("Content-Range", "bytes 20000-69999/100001"), 0, syscall.EIO},
 		{"no range", Header("Content-Range", ""), 0, syscall.EIO},
@@ -67,7 +70,7 @@ func Faults(t *testing.T, opt object.Options, f ufstest.Fixture, p *Proxy) {
 				p.Plan(times, On(http.MethodGet, Object, test.spoil))
 				defer p.Plan(0, nil)
 				u := mount(time.Minute) // a refusal slows a whole mount down
-				if test.once == syscall.ETIMEDOUT {
+				if strings.HasPrefix(test.name, "silence") {
 					u = impatient
 				}
 				got, err := ufstest.Read(t.Context(), u, "f", info.Version, 20_000, 50_000)

@@ -14,7 +14,7 @@ import (
 
 const (
 	mostHints   = 100_000
-	looksAtOnce = 8 // leaves half of a source's calls to its users
+	looksAtOnce = 8 // the budget of work that nobody waits for; a look may list a whole directory
 	busyPause   = 100 * time.Millisecond
 	mostTries   = 10 // of a look that fails, with pauses that double from a second on
 )

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/internal/pathlist"
 	"goosefs/metastore"
 	"goosefs/roles/master/access"
@@ -19,8 +20,7 @@ import (
 )
 
 const (
-	lookupsAtOnce = 16
-	listFrom      = 32 // listed paths of one page in a directory, for which that is listed and they are not looked up one by one
+	listFrom = 32 // listed paths of one page in a directory, for which that is listed and they are not looked up one by one
 )
 
 // selectedHosts are those that the job is for.
@@ -94,7 +94,7 @@ func (w fileWalk) listedPage(ctx context.Context, paths []string, cursor string,
 // lookUp finds paths, many at once.
 func (w fileWalk) lookUp(ctx context.Context, paths []string) []foundFile {
 	var group errgroup.Group
-	group.SetLimit(lookupsAtOnce)
+	group.SetLimit(link.MaxRequests)
 	siblings := make(map[string]int)
 	for _, p := range paths {
 		dir := path.Dir(p)

@@ -5,6 +5,7 @@ import (
 	"path"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/refresh"
 	"goosefs/ufs"
@@ -66,7 +67,7 @@ func (r refreshLoader) Read(ctx context.Context, m metastore.Mount, read func(co
 	if err != nil {
 		return err
 	}
-	return src.CallFor(ctx, TreeLimit, read)
+	return src.CallFor(link.WithPriority(ctx, link.Prefetch), TreeLimit, read)
 }
 
 func (r refreshLoader) Flat(m metastore.Mount) bool {

@@ -32,7 +32,6 @@ import (
 const (
 	pieceSize    = 4 << 20 // bytes of one request to a source
 	piecesAtOnce = 16
-	pieceWithin  = time.Minute
 	heartbeat    = time.Second // between empty messages to a client that waits
 	logEvery     = time.Minute
 )
@@ -43,8 +42,8 @@ type Leader struct {
 	Source func(ctx context.Context, file int64) (*clusterpb.FileSource, error)
 	// Allow fails unless the caller may read it.
 	Allow func(ctx context.Context, file int64) error
-	// Use runs work on the under file system of a mount.
-	Use func(mount int64, work func(ufs.UFS) error) error
+	// Call makes a call on the under file system of a mount, and repeats it after passing errors.
+	Call func(ctx context.Context, mount int64, call func(context.Context, ufs.UFS) error) error
 }
 
 // Service serves the reads. Other calls of a worker are not implemented.
@@ -192,7 +191,7 @@ func (s *Service) fetch(ctx context.Context, src *clusterpb.FileSource, p []byte
 	}
 	gone := func(err error) bool { return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ESTALE) }
 	err := s.read(ctx, src, p, off)
-	if gone(err) || ufs.Retryable(err) {
+	if gone(err) {
 		if src, err = s.describe(ctx, src.GetFileId()); err != nil {
 			return err
 		}
@@ -214,9 +213,7 @@ func (s *Service) read(ctx context.Context, src *clusterpb.FileSource, p []byte,
 		copy(p, content[off:])
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, pieceWithin)
-	defer cancel()
-	return s.leader.Use(src.GetMountId(), func(u ufs.UFS) error {
+	return s.leader.Call(ctx, src.GetMountId(), func(ctx context.Context, u ufs.UFS) error {
 		r, err := u.Open(ctx, src.GetName(), ufs.Version(src.GetVersion()), off, int64(len(p)))
 		if err != nil {
 			return err

@@ -5,12 +5,11 @@ import (
 	"path"
 	"slices"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/wire/clusterpb"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // VerifySnapshot says which files of a snapshot cannot be read from its source now.
@@ -50,16 +49,15 @@ func (s *Service) VerifySnapshot(ctx context.Context, req *clusterpb.SnapshotNam
 }
 
 const (
-	probeBatch   = 10_000 // files within one time limit
-	probesAtOnce = 64
+	probeBatch = 10_000 // files within one time limit
 )
 
 // probe reads one byte of each file, and returns why each cannot be read, or nil. No listing shows policies, keys and archive tiers.
 func (s *Service) probe(ctx context.Context, source metastore.Mount, dir string, files []*item) (failures []error, err error) {
 	failures = make([]error, len(files))
 	return failures, s.Leader.Read(ctx, source, func(ctx context.Context, u ufs.UFS) error {
-		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(probesAtOnce)
+		l, _ := link.Of(u, link.Options{})
+		group, ctx := l.Group(ctx)
 		for i, it := range files {
 			group.Go(func() error {
 				if failures[i] = readByte(ctx, u, it.object(dir)); gone(failures[i]) || ufs.Refused(failures[i]) {

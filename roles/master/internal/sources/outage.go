@@ -3,91 +3,82 @@ package sources
 import (
 	"context"
 	"errors"
-	"sync"
+	"fmt"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
-	"goosefs/roles/master/internal/sleep"
+	"goosefs/ufs/limit"
 )
-
-// outagePause is the time between two tries of a lookup that waits for its source.
-const outagePause = 200 * time.Millisecond
 
 const (
-	failingWait = time.Second // how long a lookup that can do with what is known waits for a source that is failing
-	failingFor  = time.Minute // how long a source counts as failing after its last call has failed
+	optionalOutage = time.Second            // after which a lookup that can do with what is known no longer waits
+	outagePoll     = 100 * time.Millisecond // of such a lookup
 )
 
-// outageClock measures for how long a source has been out of reach. Lookups that need the source wait while that is less than the
-// limit. All share the clock, so during a long outage they fail at once.
-type outageClock struct {
-	limit time.Duration
-
-	mu          sync.Mutex
-	first, last time.Time // when the first failed call began and the last one ended; zero: the source answers
-}
-
-// note records the outcome of a call to the source.
-func (c *outageClock) note(began time.Time, failed bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !failed {
-		c.first, c.last = time.Time{}, time.Time{}
-		return
+// Await runs a lookup in the source of a mount. One that is optional is given up when the source fails, so that cached files stay fast.
+func (s *Pool) Await(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
+	src := s.Entry(m)
+	if optional {
+		return src.unlessFailing(ctx, lookUp)
 	}
-	if began.Sub(c.last) > c.limit+tripFor { // after so long without a call, this may be another outage
-		c.first = began
-	}
-	c.last = time.Now()
-}
-
-// failing reports whether the last call has failed, not long ago.
-func (c *outageClock) failing() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.last.IsZero() && time.Since(c.last) < failingFor
-}
-
-// mark returns err, as a [shortOutageError] if the source has been failing for less than the limit.
-func (c *outageClock) mark(err error) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.first.IsZero() || c.last.Sub(c.first) >= c.limit {
+	err := lookUp(ctx)
+	l := src.link.Load()
+	if _, passing := errors.AsType[*passingError](err); !passing || l == nil || src.builtIn || l.Status().Outage >= src.patience.Deadline {
 		return err
 	}
-	return shortOutageError{err}
+	// A source without a link of its own does not continue a listing, so that begins anew.
+	_ = l.Do(link.WithPatience(ctx, src.patience), func(context.Context) error {
+		err = lookUp(ctx)
+		if passing, ok := errors.AsType[*passingError](err); ok {
+			return passing.cause
+		}
+		return nil
+	})
+	return err
 }
 
-// shortOutageError is the failure of a source that is worth waiting for.
-type shortOutageError struct{ error }
-
-func (e shortOutageError) Unwrap() error { return e.error }
-
-// waitOutOutage repeats a lookup while it fails for a short outage, and the caller needs its answer.
-func waitOutOutage(ctx context.Context, needed func() bool, lookUp func() error) error {
-	for {
-		err := lookUp()
-		if !errors.As(err, new(shortOutageError)) || !needed() || !sleep.For(ctx, outagePause) {
+// unlessFailing runs a lookup until the source is known to fail. During an outage one such lookup a second is begun, which finds its end.
+func (src *Source) unlessFailing(ctx context.Context, lookUp func(context.Context) error) error {
+	if err := src.outage(); err != nil {
+		last, now := src.probed.Load(), time.Now().UnixNano()
+		if now-last < int64(optionalOutage) || !src.probed.CompareAndSwap(last, now) {
 			return err
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done, poll := make(chan error, 1), time.NewTicker(outagePoll)
+	defer poll.Stop()
+	go func() { done <- lookUp(ctx) }()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-poll.C:
+			if err := src.outage(); err != nil {
+				cancel()
+				<-done
+				return err
+			}
 		}
 	}
 }
 
-// Await runs a lookup in the source of a mount. One that is optional is given up soon if the source is failing, so that cached files
-// stay fast while it is silent.
-func (s *Pool) Await(ctx context.Context, m metastore.Mount, optional bool, lookUp func(context.Context) error) error {
-	src := s.Entry(m)
-	if !optional || !src.outage.failing() {
-		return waitOutOutage(ctx, func() bool { return !optional }, func() error { return lookUp(ctx) })
+// outage returns the failure of a source that has had nothing else for a while.
+func (src *Source) outage() error {
+	if status := src.status(); status.Outage >= optionalOutage {
+		return src.Failure(fmt.Errorf("the under file system of %s keeps failing: %w", src.mount.Path, limit.WithoutPath(status.Err)))
 	}
-	brief, cancel := context.WithTimeout(ctx, failingWait)
-	defer cancel()
-	err := lookUp(brief)
-	if err != nil && brief.Err() != nil && ctx.Err() == nil {
-		return src.Failure(err)
+	return nil
+}
+
+func (src *Source) status() link.Status {
+	if l := src.link.Load(); l != nil {
+		return l.Status()
 	}
-	return err
+	return link.Status{}
 }
 
 // Failing reports whether the last call to the source of a mount has failed, not long ago.
-func (s *Pool) Failing(m metastore.Mount) bool { return s.Entry(m).outage.failing() }
+func (s *Pool) Failing(m metastore.Mount) bool { return s.Entry(m).status().Err != nil }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// listingSlots bound the listings of a source. Nobody knows in advance which are long, so each begins in a slot for short ones, and
+// listingSlots bound the listings of a source, if the user has set a limit. Nobody knows in advance which are long, so each begins in a slot for short ones, and
 // leaves that after longAfter if there is a slot for long ones.
 type listingSlots struct{ short, long chan struct{} }
 
@@ -20,6 +20,9 @@ func newListingSlots(calls int) listingSlots {
 
 // take waits for a slot. release is nil if ctx ends first.
 func take(ctx context.Context, slots chan struct{}) (release func()) {
+	if slots == nil {
+		return func() {}
+	}
 	select {
 	case slots <- struct{}{}:
 		return func() { <-slots }
@@ -27,8 +30,6 @@ func take(ctx context.Context, slots chan struct{}) (release func()) {
 		return nil
 	}
 }
-
-func (src *Source) takeSlot(ctx context.Context) (release func()) { return take(ctx, src.slots) }
 
 func (src *Source) takeListingSlot(ctx context.Context) (release func()) {
 	releaseShort := take(ctx, src.listings.short)

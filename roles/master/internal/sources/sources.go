@@ -1,4 +1,4 @@
-// Package sources keeps the under file systems of the mounts open for a master, each with its own limits and circuit breaker.
+// Package sources keeps the under file systems of the mounts open for a master, each with its own link.
 package sources
 
 import (
@@ -14,17 +14,13 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
 	"goosefs/ufs/pool"
-)
-
-const (
-	tripAfter = 5               // failures in a row
-	tripFor   = 5 * time.Second // how long a failing under file system is left alone
 )
 
 // Options are the master's options of the same names.
@@ -37,12 +33,11 @@ type Options struct {
 	KeyFile    string
 }
 
-// Pool keeps the under file systems of the mounts open, each apart from the others: a sick one has its own bounded
-// pool of calls, and is left alone for a while when it keeps failing.
+// Pool keeps the under file systems of the mounts open, each apart from the others: a sick one holds up only its own calls.
 type Pool struct {
 	open   func(uri string, options map[string]string) (u ufs.UFS, kind string, err error)
 	keys   *sealing.Keyring
-	calls  int           // at once, to one under file system
+	calls  int           // at once, to one under file system; 0: as many as its link admits
 	limit  time.Duration // of a call about one object
 	wait   time.Duration // see [Options.OutageWait]
 	Meters *limit.Meters
@@ -59,15 +54,16 @@ type Source struct {
 	mount    metastore.Mount // with its secrets in clear
 	stored   metastore.Mount // as the namespace has it; guarded by the lock of sources
 	Locked   error           // not nil: a secret does not open
-	limit    time.Duration
-	slots    chan struct{} // for calls about one object
+	patience link.Patience
+	slots    chan struct{} // for calls about one object; nil: no limit
 	listings listingSlots
 	Connect  func() error // opens it, once
 	Kind     string       // web, local; once connected
 	Shared   pool.Source
-	breaker  limit.Breaker
-	outage   outageClock
-	next     atomic.Pointer[Source] // took its place with other options; nil while it is in use, or if its mount has gone
+	link     atomic.Pointer[link.Link] // once connected
+	builtIn  bool                      // the under file system uses the link by itself; set before link
+	probed   atomic.Int64              // when an optional lookup was last made during an outage, in Unix nanoseconds
+	next     atomic.Pointer[Source]    // took its place with other options; nil while it is in use, or if its mount has gone
 }
 
 func NewPool(o Options) *Pool {
@@ -120,9 +116,13 @@ func (s *Pool) ForWorkers(m metastore.Mount) (uri string, options map[string]str
 // Unpooled makes a source for m without keeping or opening it.
 func (s *Pool) Unpooled(stored metastore.Mount) *Source {
 	m, locked := s.keys.Open(stored)
-	src := &Source{mount: m, stored: stored, Locked: locked, limit: s.limit, slots: make(chan struct{}, s.calls), breaker: limit.Breaker{Failures: tripAfter, Pause: tripFor}}
-	src.outage.limit = s.wait
-	src.listings = newListingSlots(s.calls)
+	src := &Source{mount: m, stored: stored, Locked: locked, patience: link.Patience{Silence: s.limit}}
+	if m.ID != 0 { // one that is only tried may have a wrong address, and fails quickly
+		src.patience.Deadline = s.wait
+	}
+	if s.calls > 0 {
+		src.slots, src.listings = make(chan struct{}, s.calls), newListingSlots(s.calls)
+	}
 	src.Connect = sync.OnceValue(func() error {
 		if err := cmp.Or(locked, limit.Allowed(secrets.MaskURI(m.UFS), m.Options)); err != nil {
 			return err
@@ -134,6 +134,9 @@ func (s *Pool) Unpooled(stored metastore.Mount) *Source {
 		if src.Kind = kind; m.ID != 0 { // else it is only tried
 			s.Meters.Attach(m.ID, u)
 		}
+		l, builtIn := link.Of(u, link.Options{Silence: s.limit})
+		src.builtIn = builtIn
+		src.link.Store(l)
 		src.Shared.Open(u)
 		return nil
 	})
@@ -187,49 +190,6 @@ func (s *Pool) KindOf(m metastore.Mount) string {
 // Close closes the under file system when nobody uses it any more.
 func (src *Source) Close() { src.Shared.Retire() }
 
-// Call runs one call on the under file system, about one object.
-func (src *Source) Call(ctx context.Context, call func(context.Context, ufs.UFS) error) error {
-	return src.run(ctx, src.limit, (*Source).takeSlot, call)
-}
-
-// CallFor runs a listing, or another call with a time limit of its own. Such calls never hold up a [Source.Call].
-func (src *Source) CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error {
-	return src.run(ctx, limit, (*Source).takeListingSlot, call)
-}
-
-// run runs one call of at most limit on the under file system. When that fails for reasons of the under file
-// system itself, the error is EIO: it must not look like a busy or slow master.
-func (src *Source) run(ctx context.Context, limit time.Duration, take func(*Source, context.Context) func(), call func(context.Context, ufs.UFS) error) error {
-	src, err := src.acquire()
-	if err != nil {
-		return err
-	}
-	defer src.Shared.Release()
-	said := context.Canceled // nothing, if the caller left, or the namespace refused
-	defer func() { src.breaker.Note(said) }()
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	release := take(src, limited)
-	if release == nil {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		return src.Failure(fmt.Errorf("%d calls to %s are running and none finished within %s", cap(src.slots), secrets.MaskURI(src.mount.UFS), limit))
-	}
-	defer release()
-	began := time.Now()
-	err = call(limited, src.Shared.UFS())
-	if refused := (*metastore.Error)(nil); ctx.Err() != nil || errors.As(err, &refused) {
-		return err // the caller left, or the namespace refused: that says nothing about the source
-	}
-	said = err
-	src.outage.note(began, ufs.Retryable(err) && !refusesKeys(err))
-	if ufs.Retryable(err) {
-		return src.outage.mark(src.Failure(err))
-	}
-	return err
-}
-
 // Use runs work of the write-back log, which may take hours and has its own bounds and pauses. It keeps no other call waiting.
 func (src *Source) Use(work func(ufs.UFS) error) error {
 	src, err := src.present()
@@ -240,22 +200,7 @@ func (src *Source) Use(work func(ufs.UFS) error) error {
 	return work(src.Shared.UFS())
 }
 
-// acquire begins a call, unless the source is left alone or its mount has just gone. It returns the source to call: this one, or
-// the one that took its place.
-func (src *Source) acquire() (*Source, error) {
-	src, err := src.present()
-	if err != nil {
-		return nil, err
-	}
-	if cause := src.breaker.Allow(); cause != nil {
-		src.Shared.Release()
-		return nil, src.outage.mark(src.Failure(fmt.Errorf("the under file system of %s keeps failing; no calls for %s: %s: %w",
-			src.mount.Path, tripFor, secrets.MaskURI(src.mount.UFS), limit.WithoutPath(cause))))
-	}
-	return src, nil
-}
-
-// present is acquire without the breaker.
+// present begins a call, unless the mount has just gone. It returns the source to call: this one, or the one that took its place.
 func (src *Source) present() (*Source, error) {
 	for !src.Shared.Acquire() {
 		next := src.next.Load()

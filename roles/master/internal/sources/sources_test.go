@@ -61,37 +61,19 @@ func mustSource(t *testing.T, s *Pool, m metastore.Mount) *Source {
 	return src
 }
 
-// A source that keeps failing is left alone for a while, with an error that says so, is EIO and names its URL; then it
-// is asked again. Another mount never notices.
-func TestSickMountIsLeftAlone(t *testing.T) {
+// The error of a source that keeps failing is EIO and names its URL. Another mount never notices.
+func TestSickMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sick := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "stat", Err: outage("http://sick/")})
 		s := sourcesOver(map[string]ufs.UFS{"http://sick/": sick, "http://well/": mem.New()})
 		bad := mustSource(t, s, metastore.Mount{ID: 1, Path: "/sick", UFS: "http://sick/"})
 		good := mustSource(t, s, metastore.Mount{ID: 2, Path: "/well", UFS: "http://well/"})
-		for range tripAfter {
-			err := bad.Call(t.Context(), statRoot)
-			if !errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOENT) || !strings.Contains(err.Error(), "http://sick/") {
-				t.Errorf("fails with %v", err)
-			}
+		if err := bad.Call(t.Context(), statRoot); !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), "http://sick/") || !s.Failing(bad.mount) {
+			t.Errorf("fails with %v", err)
 		}
-		if err := bad.Call(t.Context(), statRoot); !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), "keeps failing") {
-			t.Errorf("then with %v", err)
-		}
-		if got := sick.Calls("stat"); got != tripAfter {
-			t.Errorf("asked %d times", got)
-		}
-		if err := good.Call(t.Context(), statRoot); err != nil {
+		if err := good.Call(t.Context(), statRoot); err != nil || s.Failing(good.mount) {
 			t.Errorf("the other mount: %v", err)
 		}
-		time.Sleep(tripFor)
-		if err := bad.Call(t.Context(), statRoot); strings.Contains(err.Error(), "keeps failing") {
-			t.Errorf("not asked again: %v", err)
-		}
-		if err := bad.Call(t.Context(), statRoot); !strings.Contains(err.Error(), "keeps failing") {
-			t.Errorf("one more failure must do: %v", err)
-		}
-		time.Sleep(tripFor)
 		sick.SetPlan()
 		for range 2 {
 			if err := bad.Call(t.Context(), statRoot); err != nil {
@@ -102,10 +84,10 @@ func TestSickMountIsLeftAlone(t *testing.T) {
 }
 
 // Answers, and callers who leave, are no failures of the source.
-func TestAnswersDoNotTrip(t *testing.T) {
+func TestAnswersAreNoFailures(t *testing.T) {
 	s := sourcesOver(map[string]ufs.UFS{"u": mem.New()})
 	src := mustSource(t, s, metastore.Mount{ID: 1, UFS: "u"})
-	for range 2 * tripAfter {
+	for range 10 {
 		err := src.Call(t.Context(), func(ctx context.Context, u ufs.UFS) error {
 			_, err := u.Stat(ctx, "nothing")
 			return err
@@ -116,14 +98,14 @@ func TestAnswersDoNotTrip(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	for range 2 * tripAfter {
+	for range 10 {
 		src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
 			cancel()
 			return outage("u")
 		})
 	}
-	if err := src.Call(t.Context(), statRoot); err != nil {
-		t.Errorf("left alone: %v", err)
+	if s.Failing(src.mount) {
+		t.Error("the source counts as failing")
 	}
 }
 
@@ -266,16 +248,3 @@ func TestSetOptions(t *testing.T) {
 	}
 }
 
-// The failure that has a source left alone is told to all callers, so it has no name of a file in it.
-func TestSickMountNamesNoFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		sick := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "stat", Err: outage("http://sick/SECRET")})
-		bad := mustSource(t, sourcesOver(map[string]ufs.UFS{"http://sick/": sick}), metastore.Mount{ID: 1, Path: "/sick", UFS: "http://sick/"})
-		for range tripAfter {
-			bad.Call(t.Context(), statRoot)
-		}
-		if text := bad.Call(t.Context(), statRoot).Error(); !strings.Contains(text, "keeps failing") || strings.Contains(text, "SECRET") {
-			t.Error(text)
-		}
-	})
-}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/link"
 )
 
 const mib = 1 << 20
@@ -18,7 +19,7 @@ type bench struct {
 	*Scheduler
 	t     *testing.T
 	dir   string // of the cache
-	link  Link
+	route Route
 	delay time.Duration // of each request
 
 	mu            sync.Mutex
@@ -45,7 +46,7 @@ func simulate(t *testing.T, requests int, test func(*testing.T, *bench)) {
 func (b *bench) open(id, length int64) *File {
 	x := &File{Info: blockcache.FileInfo{ID: id, Length: length, BlockSize: 4 * mib}, Opened: b.Clock(), Store: true}
 	x.Cached, _ = b.cache.Acquire(x.Info)
-	x.Origin = func(context.Context, int64) (Origin, error) { return Origin{Link: &b.link, Fetch: b.fetch}, nil }
+	x.Origin = func(context.Context, int64) (Origin, error) { return Origin{Route: &b.route, Fetch: b.fetch}, nil }
 	return x
 }
 
@@ -110,9 +111,11 @@ func TestPriorities(t *testing.T) {
 }
 
 func TestSpeculationLeavesRoomForDemand(t *testing.T) {
-	for spare, want := range map[int]int{100: 6, 2: 2, 0: 0} {
+	for connections, want := range map[int]int{0: 6, 4: 2, 2: 1} {
 		simulate(t, 16, func(t *testing.T, b *bench) {
-			b.link.Spare = func(Priority, int64) int { return spare }
+			if connections > 0 {
+				b.route.Link = link.New(link.Options{Limits: link.Limits{Connections: connections}})
+			}
 			b.speculate(b.open(1, 16*mib), false)
 			began := time.Now()
 			if b.read(b.open(2, 1), 0, 1); time.Since(began) != b.delay {
@@ -198,6 +201,31 @@ func TestReleaseDropsWhatIsQueued(t *testing.T) {
 	})
 }
 
+// A flight that has started is canceled soon after the last one who wanted it has left, even if its source is silent.
+func TestUnwantedFlightsAreCanceled(t *testing.T) {
+	for name, c := range map[string]struct {
+		use  func(*bench, *File)
+		runs bool
+	}{
+		"readahead":         {func(b *bench, x *File) { b.speculate(x, false) }, true},
+		"released":          {func(b *bench, x *File) { b.speculate(x, false); b.Release(1) }, false},
+		"hinted again":      {func(b *bench, x *File) { b.speculate(x, false); b.Release(1); b.speculate(x, false) }, true},
+		"of another reader": {func(b *bench, x *File) { b.speculate(x, false); b.start(x); b.Release(1) }, true},
+		"a killed reader":   {func(b *bench, x *File) { b.start(x)() }, false},
+	} {
+		simulate(t, 1024, func(t *testing.T, b *bench) {
+			x := b.open(1, 8*mib)
+			x.Origin = func(context.Context, int64) (Origin, error) {
+				return Origin{Route: &b.route, Fetch: func(ctx context.Context, _ *Flight) error { <-ctx.Done(); return ctx.Err() }}, nil
+			}
+			c.use(b, x)
+			if time.Sleep(linger + time.Millisecond); c.runs != (b.Flights() > 0) {
+				t.Errorf("%s: %d flights are left", name, b.Flights())
+			}
+		})
+	}
+}
+
 // While too much waits for the disks, reads go on uncached and nothing is speculated. A load waits for the disk.
 func TestDisksBehind(t *testing.T) {
 	simulate(t, 1024, func(t *testing.T, b *bench) {
@@ -236,7 +264,7 @@ func TestRefusedPieceIsOfferedAgain(t *testing.T) {
 // A flight of readahead goes no faster than the disk, until a reader waits for it.
 func TestReadaheadTakesLittleMemory(t *testing.T) {
 	simulate(t, 1024, func(t *testing.T, b *bench) {
-		fl := newFlight(b.Scheduler, b.open(1, 2*mib), Origin{Link: &b.link}, blockcache.Range{Len: 2 * mib}) // nothing stores it
+		fl := newFlight(b.Scheduler, b.open(1, 2*mib), Origin{Route: &b.route}, blockcache.Range{Len: 2 * mib}) // nothing stores it
 		fl.priority, fl.speculative = Readahead, true
 		go fl.Append(t.Context(), make([]byte, 2*mib))
 		if synctest.Wait(); len(fl.pieces) != unstoredPieces {
@@ -255,9 +283,9 @@ func TestReadaheadTakesLittleMemory(t *testing.T) {
 // A queue that moves is no failure, however long it is. Nor do copies from other workers hold up a source.
 func TestLongQueue(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, b *bench) {
-		near, peers := b.open(2, 1), &Link{Kind: Peer}
+		near, peers := b.open(2, 1), &Route{Kind: Peer}
 		near.Origin = func(context.Context, int64) (Origin, error) {
-			return Origin{Link: peers, Fetch: func(ctx context.Context, _ *Flight) error { <-ctx.Done(); return ErrStopping }}, nil
+			return Origin{Route: peers, Fetch: func(ctx context.Context, _ *Flight) error { <-ctx.Done(); return ErrStopping }}, nil
 		}
 		b.delay = 4 * time.Second
 		x := b.open(1, 16*mib)
@@ -310,28 +338,6 @@ func TestRangeOf(t *testing.T) {
 	} {
 		if off, end := rangeOf(want{off: c.off, end: c.end, size: 8 * mib}, file, c.rangeless); [2]int64{off, end} != c.want {
 			t.Errorf("%s: %d to %d", name, off, end)
-		}
-	}
-}
-
-// A link carries so many requests a second, each of which takes a second.
-func TestWidthFollowsTheThroughput(t *testing.T) {
-	for _, carries := range []int{4, 40, 150, 1000} {
-		var w width
-		now, need := sample{at: time.Unix(1, 0)}, min(max(carries, minWidth), 384)
-		for i := range 20_000 {
-			now.at, now.received = now.at.Add(time.Second/time.Duration(min(w.limit(), carries))), now.received+mib
-			if w.observe(now, true, 384); i > 2000 && (w.limit() < need/2 || w.limit() > 4*need) {
-				t.Fatalf("%d requests on a link that carries %d", w.limit(), carries)
-			}
-		}
-		before := w.limit()
-		for range 10 {
-			now.refusals++
-			w.observe(now, false, 384)
-		}
-		if w.limit() != before/2 {
-			t.Errorf("a burst of refusals took the width from %d to %d", before, w.limit())
 		}
 	}
 }

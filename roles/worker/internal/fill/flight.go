@@ -7,12 +7,17 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/link"
 )
 
 const (
 	pieceSize      = 256 << 10        // of a buffer
 	unstoredPieces = 1                // that a flight holds if no reader waits for it; one is stored while the processor has it cached
-	abandonAfter   = 30 * time.Second // how long a flight goes on after its last reader, or waits for a disk
+	diskPatience   = 30 * time.Second // of speculation
+
+	// How long a flight goes on after its last interest. A reader has none between two reads, and the next reader may be about to come.
+	linger          = 2 * time.Second
+	rangelessLinger = 30 * time.Second // where a new request would begin at the object's start
 )
 
 // interest is why a caller joins a flight.
@@ -42,6 +47,8 @@ type Flight struct {
 	priority Priority
 	due      int64
 	memory   int64
+	ticket   *link.Ticket // nil if its route has no link
+	cancel   context.CancelCauseFunc
 	freed    uint64 // the clock when its file was freed; 0: it was not
 
 	putting   sync.Mutex // held while the cache takes a piece
@@ -53,7 +60,8 @@ type Flight struct {
 	served                              int64 // bytes that readers have copied
 	storing, speculative, discarded     bool
 	readers, loaders, expecters         int
-	demanded                            time.Time     // last
+	lingers                             time.Time     // until when it is wanted without an interest
+	expiry                              *time.Timer   // at that time
 	err                                 error         // why no more bytes come
 	changed                             chan struct{} // nil: nobody waits
 }
@@ -69,8 +77,9 @@ func newFlight(s *Scheduler, x *File, origin Origin, r blockcache.Range) *Flight
 	return fl
 }
 
-func (fl *Flight) size() int64 { return fl.end - fl.off }
-func (fl *Flight) near() bool  { return fl.origin.Link.Kind == Peer }
+func (fl *Flight) size() int64       { return fl.end - fl.off }
+func (fl *Flight) near() bool        { return fl.origin.Route.Kind == Peer }
+func (fl *Flight) class() link.Class { return link.ClassOf(fl.priority, fl.size()) }
 
 // Rest forgets the bytes that were not verified, and returns the range of the file that is still to be fetched.
 func (fl *Flight) Rest() (off, n int64) {
@@ -89,7 +98,7 @@ func (fl *Flight) Buffer(ctx context.Context) ([]byte, error) {
 		fl.mu.Unlock()
 		select {
 		case <-changed:
-		case <-time.After(abandonAfter):
+		case <-time.After(diskPatience):
 			hung = true
 		case <-ctx.Done():
 		}
@@ -110,12 +119,12 @@ func (fl *Flight) Buffer(ctx context.Context) ([]byte, error) {
 
 // Advance notes that n bytes were written to the buffer. verified reports whether all so far are known to be of the file's version.
 func (fl *Flight) Advance(n int, verified bool) {
-	link := fl.origin.Link
-	link.received.Add(int64(n))
+	route := fl.origin.Route
+	route.received.Add(int64(n))
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	if fl.written += int64(n); fl.written < fl.size() {
-		link.streams.Store(verified)
+		route.streams.Store(verified)
 	}
 	if !verified {
 		return
@@ -149,7 +158,20 @@ func (fl *Flight) Wanted() bool {
 }
 
 func (fl *Flight) wantedLocked() bool {
-	return fl.readers > 0 || fl.storing && (fl.loaders > 0 || fl.speculative) || time.Since(fl.demanded) <= abandonAfter
+	return fl.readers+fl.expecters > 0 || fl.storing && (fl.loaders > 0 || fl.speculative) || time.Now().Before(fl.lingers)
+}
+
+// lingerLocked keeps the flight wanted for a while, and has it abandoned if it is not after that.
+func (fl *Flight) lingerLocked() {
+	d := linger
+	if fl.origin.Rangeless {
+		d = rangelessLinger
+	}
+	if fl.lingers = time.Now().Add(d); fl.expiry == nil {
+		fl.expiry = time.AfterFunc(d, func() { fl.scheduler.abandon(fl) })
+	} else {
+		fl.expiry.Reset(d)
+	}
 }
 
 // spent reports whether the cache has taken all bytes, and no stream is about to read them. A small cache may evict them first.
@@ -177,9 +199,6 @@ func (fl *Flight) enter(w want) bool {
 	case speculating:
 		fl.speculative = true
 	}
-	if w.priority == Demand {
-		fl.demanded = time.Now()
-	}
 	return true
 }
 
@@ -188,13 +207,15 @@ func (fl *Flight) leave(i interest) {
 	switch i {
 	case reading:
 		fl.readers--
-		fl.demanded = time.Now()
 	case loading:
 		fl.loaders--
 	case expecting:
 		fl.expecters--
 	case speculating:
 		fl.speculative = false
+	}
+	if fl.verified < fl.size() && fl.err == nil && (i == reading || i == expecting || fl.started.Load()) {
+		fl.lingerLocked()
 	}
 	fl.releaseLocked()
 	fl.mu.Unlock()

@@ -43,12 +43,12 @@ func (s *Scheduler) Read(ctx context.Context, x *File, p []byte, off, end int64,
 	}
 }
 
-// await copies from a flight once it has the byte at off. A long queue is no failure as long as its link brings a range in each period
+// await copies from a flight once it has the byte at off. A long queue is no failure as long as its route brings a range in each period
 // of patience, or waits as its source has asked.
 func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, beat func() error) (int, error) {
-	link, tick := fl.origin.Link, time.NewTicker(Heartbeat)
+	route, tick := fl.origin.Route, time.NewTicker(Heartbeat)
 	defer tick.Stop()
-	moved, received := time.Now(), link.received.Load()
+	moved, received := time.Now(), route.received.Load()
 	for {
 		n, changed, err := fl.copyAt(p, off)
 		if changed == nil {
@@ -59,8 +59,8 @@ func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, 
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case now := <-tick.C:
-			if fl.started.Load() || link.Paused.Load() > 0 || link.received.Load() >= received+s.options.Range {
-				moved, received = now, link.received.Load()
+			if fl.started.Load() || route.paused() || route.received.Load() >= received+s.options.Range {
+				moved, received = now, route.received.Load()
 			}
 			if now.Sub(moved) >= s.options.Patience {
 				return 0, fmt.Errorf("%w, this one waited %v", ErrCrowded, s.options.Patience)
@@ -117,12 +117,7 @@ func (s *Scheduler) Queue(ctx context.Context, x *File, off, n int64, p Priority
 
 // leave ends an interest. A flight that nobody wants any more leaves its queue.
 func (s *Scheduler) leave(fl *Flight, i interest) {
-	if fl.leave(i); fl.started.Load() {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !fl.Wanted() {
-		s.dequeueLocked(fl, ErrAbandoned)
+	if fl.leave(i); !fl.started.Load() {
+		s.abandon(fl)
 	}
 }

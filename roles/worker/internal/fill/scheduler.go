@@ -1,7 +1,8 @@
 // Package fill schedules the fetches of bytes that a worker's cache lacks.
 //
-// A flight is the fetch of one range of a file, shared by all who want its bytes. A link is the way to one source, or to other workers;
-// flights wait in its queue by priority. Readers take bytes from a flight as they arrive, and the cache stores them meanwhile: a slow or
+// A flight is the fetch of one range of a file, shared by all who want its bytes. A route is the way to one source, or to other workers;
+// flights wait in its queues until there is memory for them, and room in the window of its link.
+// Readers take bytes from a flight as they arrive, and the cache stores them meanwhile: a slow or
 // full disk costs the cached copy, not the read.
 package fill
 
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"goosefs/blockcache"
+	"goosefs/internal/link"
 	"goosefs/wire"
 
 	"google.golang.org/grpc/codes"
@@ -34,16 +36,15 @@ const (
 	refusalMemo = time.Second     // how long nothing is speculated after the cache refused bytes
 )
 
-// Priority orders the flights of a link.
-type Priority int
+// Priority orders the flights of a route.
+type Priority = link.Priority
 
 // The priorities, highest first.
 const (
-	Demand    Priority = iota // a program waits
-	Readahead                 // a sequential reader is about to
-	Prefetch                  // a program is expected to read the bytes at some time
-	Load                      // a user has asked for them to be cached
-	priorities
+	Demand    = link.Demand
+	Readahead = link.Readahead
+	Prefetch  = link.Prefetch
+	Load      = link.Bulk // a user has asked for the bytes to be cached
 )
 
 // Options are the limits of a scheduler.
@@ -56,7 +57,7 @@ type Options struct {
 
 // Origin says how a range is fetched.
 type Origin struct {
-	Link      *Link
+	Route     *Route
 	Fetch     func(context.Context, *Flight) error
 	Rangeless bool // each request sends the object from its start
 }
@@ -75,7 +76,7 @@ type File struct {
 
 // Scheduler owns all flights of a worker. A flight stays listed until its bytes are cached, so no byte is fetched twice at a time.
 //
-// Locks, in order: mu, then Flight.mu or reservations.mu. None is held during I/O, and a hit takes only the last.
+// Locks, in order: mu, then a link's, Flight.mu or reservations.mu. None is held during I/O, and a hit takes only the last.
 type Scheduler struct {
 	cache   *blockcache.Cache
 	options Options
@@ -93,7 +94,6 @@ type Scheduler struct {
 	since    uint64              // the clock at the last restart
 	flights  map[int64][]*Flight // by file id
 	pools    [kinds]pool
-	polling  bool      // a timer will dispatch
 	retained []*Flight // complete but not spent, oldest first
 	held     int64     // their bytes
 }
@@ -236,13 +236,16 @@ func (s *Scheduler) joinAll(ctx context.Context, x *File, w want) (flights []*Fl
 	return flights, nil
 }
 
-// run fetches and stores an admitted flight.
-func (s *Scheduler) run(ctx context.Context, fl *Flight) {
+// run fetches and stores an admitted flight. The context of the fetch also ends when nobody wants it any more.
+func (s *Scheduler) run(ctx, fetching context.Context, fl *Flight) {
 	defer close(fl.done)
 	awaitStored := fl.startStoring(ctx)
-	err := fl.origin.Fetch(ctx, fl)
+	err := fl.origin.Fetch(fetching, fl)
+	if err != nil && context.Cause(fetching) == ErrAbandoned {
+		err = ErrAbandoned
+	}
 	s.mu.Lock()
-	s.finishLocked(fl, err == nil)
+	s.finishLocked(fl)
 	if err != nil {
 		s.unlistLocked(fl) // later readers start another
 		fl.fail(err)

@@ -85,15 +85,14 @@ func allowance(u usage, room, behind, length int64, whole bool) int64 {
 // Consume notes that a reader got a range of a file, and returns how many of its bytes were fetched ahead of it.
 func (s *Scheduler) Consume(file, off, n int64) int64 { return s.unread.take(file, off, off+n) }
 
-// Release ends the reservation of a file whose reader has left, and drops its speculation that has not started. It returns how many
+// Release ends the reservation of a file whose reader has left, and with it its speculation. It returns how many
 // bytes were fetched in vain.
 func (s *Scheduler) Release(file int64) (wasted int64) {
 	s.mu.Lock()
 	flights := slices.Clone(s.flights[file])
 	s.mu.Unlock()
 	for _, fl := range flights {
-		if !fl.started.Load() {
-			s.leave(fl, speculating)
+		if s.leave(fl, speculating); !fl.started.Load() {
 			s.Consume(file, fl.off, fl.size())
 		}
 	}

@@ -32,8 +32,7 @@ func (o *outage) Open(ctx context.Context, name string, v ufs.Version, off, n in
 	return nil, &fs.PathError{Op: "open", Path: "s3://b/" + name, Err: &ufs.Reason{Errno: syscall.EIO, Text: "connection refused", Temporary: true}}
 }
 
-// TestOutage: while a source answers nothing but failures, reads fail at once, with the cause, and one at a time asks whether
-// it is back. Other mounts do not notice.
+// Reads wait out an outage. After its deadline they fail soon, with the cause, and few ask whether the source is back. Other mounts do not notice.
 func TestOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestFills(t, Options{}, blockcache.Options{})
@@ -59,6 +58,13 @@ func TestOutage(t *testing.T) {
 			}
 			all.Wait()
 		}
+		time.AfterFunc(55*time.Second, func() { source.down.Store(false) })
+		if _, err := b.read(t.Context(), f, 31*mib, 4096); err != nil {
+			t.Errorf("a short outage: %v", err)
+		}
+		source.down.Store(true)
+		b.read(t.Context(), f, 0, 4096)
+		source.asked.Store(0)
 		for range 8 { // as clients do
 			_, err := b.read(t.Context(), f, 0, 4096)
 			mustFail(t, err, syscall.EIO, "s3://b/f", "connection refused")
@@ -67,7 +73,7 @@ func TestOutage(t *testing.T) {
 			t.Errorf("8 reads of 4 KiB, one after the other, asked the source %d times", n)
 		}
 		source.asked.Store(0)
-		if readAll(); failed.Load() != 20 || source.asked.Load() != 1 {
+		if readAll(); failed.Load() != 20 || source.asked.Load() > 2 {
 			t.Errorf("%d of 20 reads failed, the source was asked %d times to find out whether it is back", failed.Load(), source.asked.Load())
 		}
 		var others sync.WaitGroup
@@ -88,7 +94,7 @@ func TestOutage(t *testing.T) {
 	})
 }
 
-// TestNewCredentialsEndAnOutage: credentials that are refused are looked up again even while the source is left alone.
+// TestNewCredentialsEndAnOutage: credentials that are refused are looked up again.
 func TestNewCredentialsEndAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestFills(t, Options{}, blockcache.Options{})
@@ -99,9 +105,6 @@ func TestNewCredentialsEndAnOutage(t *testing.T) {
 			_, err := b.read(t.Context(), x, 0, 4096)
 			mustFail(t, err, syscall.EACCES, "InvalidAccessKeyId")
 			time.Sleep(time.Second)
-		}
-		if !x.src.breaker.Resting() {
-			t.Error("the source is not left alone")
 		}
 		b.source.misbehave(nil)
 		b.masters.change(1, func(f *clusterpb.FileSource) { f.Options = map[string]string{"aws.secretKey": "new"} })

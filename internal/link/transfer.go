@@ -1,0 +1,282 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"time"
+
+	"goosefs/ufs"
+)
+
+const (
+	warmUp = 256 << 10 // bytes of a body that say nothing of its speed: they come out of buffers, or in TCP's slow start
+
+	// MaxHoldOff is the longest that one Retry-After stops all requests.
+	MaxHoldOff = 10 * time.Second
+)
+
+// state says whom a transfer waits for.
+type state int
+
+const (
+	listening state = iota // the source
+	held                   // a connection, or the limit on bandwidth
+	idle                   // its caller
+	ended
+)
+
+// Transfer is one request and its answer. The link's lock guards all that changes.
+type Transfer struct {
+	candidate
+	link   *Link
+	who    caller
+	kind   Kind
+	size   int64 // expected bytes
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	turn          chan error
+	queued, began time.Time
+	placed        bool
+	accepted      bool // by the source, so its body is a sign of life
+
+	state         state
+	silence, idle time.Duration
+	longest       time.Duration // silence
+	stalls        int           // of its call so far
+	stalled       bool
+
+	moved, heard    int64 // bytes in all, and up to the last sign of life
+	deliveredBefore int64 // by the window
+	timed           int64 // bytes whose speed is not reported yet
+	waited          time.Duration
+}
+
+// Begin waits for a place in the window. The request is made with the returned context, which ends if it stalls. The caller reports
+// [Transfer.Answered] if the source answers, and always calls [Transfer.End].
+func (l *Link) Begin(ctx context.Context, kind Kind, size int64) (context.Context, *Transfer, error) {
+	t := &Transfer{link: l, who: callerOf(ctx), kind: kind, size: size}
+	t.ctx, t.cancel = context.WithCancelCause(ctx)
+	if !t.enter() {
+		if err := l.await(ctx, t); err != nil {
+			t.cancel(nil)
+			return nil, nil, err
+		}
+	}
+	return t.ctx, t, nil
+}
+
+// enter starts the transfer, or queues it and returns false.
+func (t *Transfer) enter() bool {
+	l, who := t.link, &t.who
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if who.call == nil || who.call.link != l {
+		who.call = &call{link: l}
+	}
+	ticketed := who.ticket != nil && who.ticket.link == l
+	if ticketed {
+		who.priority = who.ticket.priority
+	}
+	t.candidate = candidate{direction: t.kind.direction(), class: ClassOf(who.priority, t.size), repeated: who.call.failures > 0, patient: who.Deadline > 0}
+	t.overdue = t.patient && l.health.outage(now) >= who.Deadline
+	switch {
+	case ticketed && t.direction == down && who.ticket.redeemLocked() && !t.overdue:
+		t.began = now
+		t.limitSilenceLocked(now)
+		l.occupyLocked(t)
+	case !l.tryLocked(now, t):
+		t.turn, t.queued = make(chan error, 1), now
+		l.enqueueLocked(t)
+		return false
+	}
+	return true
+}
+
+// limitSilenceLocked keeps a request that changes nothing within its caller's patience. A call that has too few attempts to raise
+// its limit step by step gets the longest at once.
+func (t *Transfer) limitSilenceLocked(now time.Time) {
+	who := t.who
+	if t.longest, t.stalls = t.link.options.Silence, who.call.stalls; t.direction == up {
+		return
+	}
+	left := who.Deadline
+	if t.patient && t.repeated {
+		left = max(readSilence, left-max(now.Sub(who.call.since), t.link.health.outage(now)))
+	}
+	t.longest = min(t.longest, positiveOr(who.Silence, t.longest), positiveOr(left, t.longest))
+	if !t.patient && (t.repeated || t.kind != Read) {
+		t.stalls = maxDoublings
+	}
+}
+
+// Answered reports the head of the answer: nil, or the source's refusal.
+func (t *Transfer) Answered(err error) {
+	l := t.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, w := time.Now(), &l.windows[t.direction]
+	if t.state == ended {
+		return
+	}
+	t.state, t.silence, t.accepted = idle, 0, verdictOf(err) == answered
+	if reason, ok := errors.AsType[*ufs.Reason](err); ok && reason.Busy {
+		w.throttle.refused(now, t.began, w.requests())
+		if t.class.demand() {
+			t.who.call.refused = &w.throttle
+		}
+		l.next = latest(l.next, now.Add(min(reason.RetryAfter, MaxHoldOff)))
+	}
+	if t.accepted {
+		w.throttle.accepted()
+		t.measureAnswerLocked(now)
+	}
+}
+
+// measureAnswerLocked takes the delay from an answer. Bytes that were sent count only now, since they may have been in a socket's buffer.
+func (t *Transfer) measureAnswerLocked(now time.Time) {
+	w, took := &t.link.windows[t.direction], now.Sub(t.began)
+	s := w.capacity.sampleAt(now, w.requests())
+	if t.moved > warmUp {
+		s.bytes, s.waits = s.bytes+t.moved, s.waits+took
+	} else {
+		s.answers, s.delays = s.answers+1, s.delays+took
+	}
+	if t.direction == up {
+		w.delivered += t.moved + overhead
+		s.rate = max(s.rate, float64(w.delivered-t.deliveredBefore)/max(took, time.Millisecond).Seconds())
+		return
+	}
+	s.rate += overhead / tick.Seconds()
+	t.link.gaps[t.kind].observe(took)
+}
+
+// receive reads from the body of the answer. The time between two calls is the caller's own.
+func (t *Transfer) receive(body io.Reader, p []byte) (int, error) {
+	t.setState(listening)
+	began := time.Now()
+	n, err := body.Read(p)
+	wait := time.Since(began)
+	t.pay(down, n)
+	t.received(int64(n), wait)
+	if err != io.EOF {
+		err = t.explainStall(err)
+	}
+	return n, err
+}
+
+func (t *Transfer) received(n int64, wait time.Duration) {
+	l := t.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t.state == ended {
+		return
+	}
+	now, w := time.Now(), &l.windows[down]
+	warm := t.moved >= warmUp
+	t.state = idle
+	if t.advanceLocked(n); n == 0 || !t.accepted || t.direction == up {
+		return
+	}
+	l.gaps[t.kind].observe(wait)
+	if t.kind != Lookup { // whose answer is of use only as a whole
+		l.recoverLocked(now)
+	}
+	s := w.capacity.sampleAt(now, w.requests())
+	if s.rate += float64(n) / tick.Seconds(); s.rate > w.capacity.best {
+		l.dispatchLocked(now)
+	}
+	if warm {
+		t.timed, t.waited = t.timed+n, t.waited+wait
+	}
+	if t.waited >= 2*tick || t.moved == t.size && t.timed >= warmUp {
+		s.bytes, s.waits, t.timed, t.waited = s.bytes+t.timed, s.waits+t.waited, 0, 0
+	}
+}
+
+// send reads from the body of the request. Each call shows that the source has taken the bytes before.
+func (t *Transfer) send(body io.Reader, p []byte) (int, error) {
+	n, err := body.Read(p)
+	t.pay(up, n)
+	t.link.mu.Lock()
+	defer t.link.mu.Unlock()
+	if t.advanceLocked(int64(n)); t.state == held {
+		t.state = listening
+	}
+	return n, err
+}
+
+func (t *Transfer) advanceLocked(n int64) {
+	if t.moved += n; t.moved-t.heard >= trickle || n > 0 && (t.kind != Read || t.who.call.stalls >= trickleStalls) {
+		t.heard, t.silence = t.moved, 0
+	}
+}
+
+func (t *Transfer) pay(d direction, n int) {
+	if t.link.bandwidth[d] != nil {
+		t.setState(held)
+	}
+	t.link.pay(t.ctx, d, n)
+}
+
+func (t *Transfer) setState(s state) {
+	t.link.mu.Lock()
+	defer t.link.mu.Unlock()
+	if t.state != ended {
+		t.state, t.idle = s, 0
+		t.link.occupyLocked(t)
+	}
+}
+
+// stallLocked cancels the request. It keeps its place until it has ended: a call into a hung file system may never return.
+func (t *Transfer) stallLocked(cause error) {
+	if c := t.who.call; !t.stalled {
+		if t.stalled, c.stalls, c.silence = true, c.stalls+1, t.silence; t.link.health.down(time.Now()) {
+			c.stalls = 0 // an outage says nothing of how slow the source is
+		}
+		t.cancel(cause)
+	}
+}
+
+func (t *Transfer) hasStalled() bool {
+	t.link.mu.Lock()
+	defer t.link.mu.Unlock()
+	return t.stalled
+}
+
+// explainStall replaces the error of a request that was canceled for its silence. It keeps the path.
+func (t *Transfer) explainStall(err error) error {
+	if err == nil || !t.hasStalled() {
+		return err
+	}
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		return &fs.PathError{Op: at.Op, Path: at.Path, Err: context.Cause(t.ctx)}
+	}
+	return context.Cause(t.ctx)
+}
+
+// End frees the place. It may be called more than once.
+func (t *Transfer) End() {
+	t.finish()
+	t.cancel(nil)
+}
+
+func (t *Transfer) finish() {
+	l := t.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t.state == ended {
+		return
+	}
+	now := time.Now()
+	if !t.stalled {
+		l.windows[t.direction].throttle.finished(now, t.class, now.Sub(t.began))
+		l.gaps[t.kind].age()
+	}
+	t.state = ended
+	l.vacateLocked(t)
+	l.dispatchLocked(now)
+}

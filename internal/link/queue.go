@@ -70,7 +70,7 @@ func (l *Link) startLocked(now time.Time, t *Transfer) {
 	if t.probes() && l.health.down(now) {
 		t.stalls = l.health.probe(now)
 	}
-	t.began, t.deliveredBefore = now, l.windows[t.direction].delivered
+	t.began, t.crowd, t.deliveredBefore = now, l.windows[t.direction].requests()+1, l.windows[t.direction].delivered
 	l.occupyLocked(t)
 }
 

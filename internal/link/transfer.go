@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	warmUp = 256 << 10 // bytes of a body that say nothing of its speed: they come out of buffers, or in TCP's slow start
+	warmUp = 256 << 10 // bytes of a body that may come at once, out of buffers
 
 	// MaxHoldOff is the longest that one Retry-After stops all requests.
 	MaxHoldOff = 10 * time.Second
@@ -48,10 +49,10 @@ type Transfer struct {
 	stalls        int           // of its call so far
 	stalled       bool
 
-	moved, heard    int64 // bytes in all, and up to the last sign of life
-	deliveredBefore int64 // by the window
-	timed           int64 // bytes whose speed is not reported yet
-	waited          time.Duration
+	moved, heard    int64         // bytes in all, and up to the last sign of life
+	deliveredBefore int64         // by the window
+	crowd           int           // the most requests that it has shared the line with
+	delay           time.Duration // until its answer
 }
 
 // Begin waits for a place in the window. The request is made with the returned context, which ends if it stalls. The caller reports
@@ -139,8 +140,8 @@ func (t *Transfer) Answered(err error) {
 // measureAnswerLocked takes the delay from an answer. Bytes that were sent count only now, since they may have been in a socket's buffer.
 func (t *Transfer) measureAnswerLocked(now time.Time) {
 	w, took := &t.link.windows[t.direction], now.Sub(t.began)
-	s := w.capacity.sampleAt(now, w.requests())
-	if t.moved > warmUp {
+	s := t.sampleLocked(now)
+	if t.delay = took; t.moved >= 2*warmUp {
 		s.bytes, s.waits = s.bytes+t.moved, s.waits+took
 	} else {
 		s.answers, s.delays = s.answers+1, s.delays+took
@@ -176,7 +177,6 @@ func (t *Transfer) received(n int64, wait time.Duration) {
 		return
 	}
 	now, w := time.Now(), &l.windows[down]
-	warm := t.moved >= warmUp
 	t.state = idle
 	if t.advanceLocked(n); n == 0 || !t.accepted || t.direction == up {
 		return
@@ -185,16 +185,20 @@ func (t *Transfer) received(n int64, wait time.Duration) {
 	if t.kind != Lookup { // whose answer is of use only as a whole
 		l.recoverLocked(now)
 	}
-	s := w.capacity.sampleAt(now, w.requests())
+	s := t.sampleLocked(now)
 	if s.rate += float64(n) / tick.Seconds(); s.rate > w.capacity.best {
 		l.dispatchLocked(now)
 	}
-	if warm {
-		t.timed, t.waited = t.timed+n, t.waited+wait
+	if t.moved >= 2*warmUp { // from its start, so that bytes which waited for this process do not look fast
+		s.bytes, s.waits = s.bytes+t.moved-warmUp/2, s.waits+now.Sub(t.began)-min(t.delay, cmp.Or(w.capacity.delay, t.delay))
 	}
-	if t.waited >= 2*tick || t.moved == t.size && t.timed >= warmUp {
-		s.bytes, s.waits, t.timed, t.waited = s.bytes+t.timed, s.waits+t.waited, 0, 0
-	}
+}
+
+// sampleLocked returns the sample that takes the transfer's measurements.
+func (t *Transfer) sampleLocked(now time.Time) *sample {
+	w := &t.link.windows[t.direction]
+	t.crowd = max(t.crowd, w.requests())
+	return w.capacity.sampleAt(now, t.crowd)
 }
 
 // send reads from the body of the request. Each call shows that the source has taken the bytes before.

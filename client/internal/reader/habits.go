@@ -16,6 +16,7 @@ type habit struct {
 	parts    bool  // readers take small parts, such as footers, so speculation from the start of a file was wasted
 	streamed int64 // the length of the last file in this very directory, if it was read from start to end
 	score    int   // below 0: parts
+	earned   int   // opens that may start readahead: one for each file of the latest series that was streamed
 }
 
 // habits are those of all trees. The zero value expects whole files everywhere. Files up to the size of a header do not count: they are
@@ -44,8 +45,25 @@ func (h *habits) note(dir string, length, taken, fromStart int64) {
 	}
 	for below := ""; dir != below; below, dir, streamed = dir, path.Dir(dir), 0 {
 		score := min(max(h.byDir[dir].score+step, -habitSure), habitSure-1)
-		h.byDir[dir] = habit{parts: score < 0, streamed: streamed, score: score}
+		next := habit{parts: score < 0, streamed: streamed, score: score}
+		if streamed > 0 {
+			next.earned = h.byDir[dir].earned + 1
+		}
+		h.byDir[dir] = next
 	}
+}
+
+// spend returns how many bytes of a file may be fetched while it is being opened, which saves the next shard a round trip.
+func (h *habits) spend(dir string) int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	found := h.byDir[dir]
+	if found.earned == 0 {
+		return 0
+	}
+	found.earned--
+	h.byDir[dir] = found
+	return found.streamed
 }
 
 // of returns the habit of the nearest directory in or below which files were read.

@@ -35,3 +35,24 @@ func TestHabits(t *testing.T) {
 	}
 	want("/table/day=2", false)
 }
+
+// Programs that only open files, or read their headers, waste no more than was streamed before.
+func TestOpensSpendWhatStreamsEarned(t *testing.T) {
+	const shard = 64 << 20
+	var h habits
+	spendAll := func(dir string) (bytes int64) {
+		for range 100 {
+			bytes += h.spend(dir)
+		}
+		return bytes
+	}
+	h.note("/a/b", shard, shard, shard)
+	h.note("/a/b", shard, shard, shard)
+	if elsewhere, here := spendAll("/a")+spendAll("/a/c"), spendAll("/a/b"); elsewhere != 0 || here != 2*shard {
+		t.Errorf("%d bytes in other directories, %d in this one", elsewhere, here)
+	}
+	h.note("/a/b", shard, shard, shard)
+	if h.note("/a/b", shard, 4096, 4096); spendAll("/a/b") != 0 {
+		t.Error("a reader of headers does not end the series")
+	}
+}

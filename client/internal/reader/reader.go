@@ -105,11 +105,19 @@ func (r *Reader) Expect(off, n int64) {
 	r.pattern.expect(off, min(n, r.file.Length-off))
 }
 
-// Prepare reads the first byte. A small file comes whole and stays in the buffer, unless only parts of such files are read.
+// Prepare reads the first byte. A small file comes whole and stays in the buffer, unless only parts of such files are read. A large
+// one gets the readahead that the files before it have earned.
 func (r *Reader) Prepare(ctx context.Context) error {
 	var first plan
 	if r.file.Length <= smallFile && !r.pattern.habit.parts {
 		first = plan{buffer: r.file.Length, inline: true}
+	}
+	if r.file.Length > smallFile && r.file.Cached {
+		r.mu.Lock()
+		if !r.closed {
+			r.hintLocked(new(hint), 1, min(r.group.habits.spend(r.file.Dir), r.pattern.limit, r.file.Length), false)
+		}
+		r.mu.Unlock()
 	}
 	_, err := r.read(ctx, make([]byte, 1), 0, first)
 	return err

@@ -150,3 +150,15 @@ func TestGuardRunsAfterTheWait(t *testing.T) {
 		}
 	})
 }
+
+func TestBriefCallReportsAChangeThatHung(t *testing.T) {
+	for delay, want := range map[time.Duration]int{ms: 4, 15 * time.Second: 1} {
+		simulate(t, link.Limits{}, func(t *testing.T, r *rig) {
+			r.line.Delay = delay
+			r.line.Store.Set(linktest.Refusing)
+			if err := r.Put(t.Context(), "f", 1); err == nil || r.line.Store.Counts().All != want {
+				t.Errorf("failures after %v: %d requests, %v", delay, r.line.Store.Counts().All, err)
+			}
+		})
+	}
+}

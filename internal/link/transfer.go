@@ -280,6 +280,10 @@ func (t *Transfer) finish() {
 		l.windows[t.direction].throttle.finished(now, t.class, now.Sub(t.began))
 		l.gaps[t.kind].age()
 	}
+	// A request that has hung uses up a brief call's time, however it ends. So write-back learns of a removal that may still take effect.
+	if !t.patient && !t.accepted {
+		t.who.call.silence = now.Sub(t.began)
+	}
 	t.state = ended
 	l.vacateLocked(t)
 	l.dispatchLocked(now)

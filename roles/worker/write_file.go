@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -25,6 +26,7 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 	}
 	defer src.Release()
 	defer s.openWrites.add(src.GetFileId())()
+	ctx = link.WithPatience(ctx, s.sources.patience)
 	if src.GetUpload() != "" {
 		return s.receiveUpload(ctx, stream, src)
 	}

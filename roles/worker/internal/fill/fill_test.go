@@ -292,6 +292,10 @@ func TestLongQueue(t *testing.T) {
 		defer b.start(near)()
 		defer b.start(x)()
 		b.read(x, 15*mib, mib)
+		for id := range int64(8) { // nor if its files are tiny
+			defer b.start(b.open(10+id, 1))()
+		}
+		b.read(b.open(20, 1), 0, 1)
 	})
 }
 

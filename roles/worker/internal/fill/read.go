@@ -43,12 +43,12 @@ func (s *Scheduler) Read(ctx context.Context, x *File, p []byte, off, end int64,
 	}
 }
 
-// await copies from a flight once it has the byte at off. A long queue is no failure as long as its route brings a range in each period
+// await copies from a flight once it has the byte at off. A long queue is no failure as long as its route makes progress in each period
 // of patience, or waits as its source has asked.
 func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, beat func() error) (int, error) {
 	route, tick := fl.origin.Route, time.NewTicker(Heartbeat)
 	defer tick.Stop()
-	moved, received := time.Now(), route.received.Load()
+	moved, progress := time.Now(), route.progress()
 	for {
 		n, changed, err := fl.copyAt(p, off)
 		if changed == nil {
@@ -59,8 +59,8 @@ func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, 
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case now := <-tick.C:
-			if fl.started.Load() || route.paused() || route.received.Load() >= received+s.options.Range {
-				moved, received = now, route.received.Load()
+			if fl.started.Load() || route.paused() || route.progress() > progress {
+				moved, progress = now, route.progress()
 			}
 			if now.Sub(moved) >= s.options.Patience {
 				return 0, fmt.Errorf("%w, this one waited %v", ErrCrowded, s.options.Patience)

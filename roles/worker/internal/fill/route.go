@@ -30,6 +30,7 @@ type Route struct {
 	Link *link.Link // whose window admits the flights; nil unless they go to a source
 
 	received atomic.Int64 // bytes
+	fetched  atomic.Int64 // flights
 	streams  atomic.Bool  // its bytes are verified as they arrive, not only at the end of a range
 
 	// The scheduler's lock guards the rest.
@@ -83,6 +84,9 @@ func (r *Route) remove(fl *Flight) bool {
 func (r *Route) queued(end link.Class) bool {
 	return slices.ContainsFunc(r.queues[:end], func(q []*Flight) bool { return len(q) > 0 })
 }
+
+// progress rises with each chunk and each whole flight.
+func (r *Route) progress() int64 { return r.received.Load()/chunk + r.fetched.Load() }
 
 // paused reports whether flights wait as long as the source has asked.
 func (r *Route) paused() bool { return r.Link != nil && r.Link.Status().Paused }

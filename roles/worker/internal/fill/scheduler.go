@@ -241,7 +241,9 @@ func (s *Scheduler) run(ctx, fetching context.Context, fl *Flight) {
 	defer close(fl.done)
 	awaitStored := fl.startStoring(ctx)
 	err := fl.origin.Fetch(fetching, fl)
-	if err != nil && context.Cause(fetching) == ErrAbandoned {
+	if err == nil {
+		fl.origin.Route.fetched.Add(1)
+	} else if context.Cause(fetching) == ErrAbandoned {
 		err = ErrAbandoned
 	}
 	s.mu.Lock()

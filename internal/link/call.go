@@ -123,7 +123,10 @@ func (l *Link) noteLocked(now, heard time.Time, err error) {
 	case answered:
 		l.recoverLocked(now)
 	case failed:
-		l.health.fail(now, latest(heard, l.served), err)
+		if l.health.fail(now, latest(heard, l.served), err); l.health.failures == 1 {
+			l.windows[down].throttle.mark(now)
+			l.windows[up].throttle.mark(now)
+		}
 	}
 }
 
@@ -131,7 +134,8 @@ func (l *Link) noteLocked(now, heard time.Time, err error) {
 func (l *Link) recoverLocked(now time.Time) {
 	wasDown := l.health.down(now)
 	if wasDown && l.health.outage(now) > throttledFor {
-		l.windows[down].throttle, l.windows[up].throttle = throttle{}, throttle{}
+		l.windows[down].throttle.rewind(now)
+		l.windows[up].throttle.rewind(now)
 	}
 	if l.health, l.served = (health{}), now; wasDown {
 		for t := range l.running {

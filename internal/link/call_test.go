@@ -162,3 +162,18 @@ func TestBriefCallReportsAChangeThatHung(t *testing.T) {
 		})
 	}
 }
+
+func TestPauseOfTheSourceRepeatsNothing(t *testing.T) {
+	simulate(t, link.Limits{}, func(t *testing.T, r *rig) {
+		if err := r.reads(kib)(r.ctx); err != nil {
+			t.Fatal(err)
+		}
+		r.line.Delay = 4 * time.Second
+		for range 100 {
+			r.callers.Go(func() { r.reads(kib)(r.ctx) })
+		}
+		if r.callers.Wait(); r.line.Store.Counts().All != 101 || r.done.Load() != 101*kib {
+			t.Errorf("%d requests brought %d bytes", r.line.Store.Counts().All, r.done.Load())
+		}
+	})
+}

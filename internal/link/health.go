@@ -16,7 +16,7 @@ const (
 	downAfter    = time.Second            // of nothing else
 	probeEvery   = 500 * time.Millisecond // while the source is down
 	longProbes   = 8                      // one probe in so many gets the longest silence, in case the source is only slow
-	throttledFor = 5 * time.Second        // a source that refuses all requests for longer is down, and says nothing of its capacity
+	throttledFor = 5 * time.Second        // a source that refuses all requests for longer is down
 	outageGap    = time.Minute            // without an attempt; the next failure begins another outage
 )
 

@@ -4,7 +4,7 @@ import "time"
 
 const (
 	readSilence    = time.Second     // the least after which a read has stalled
-	lookupSilence  = 5 * time.Second // the same for a lookup, and for a read before the source has answered any
+	lookupSilence  = 5 * time.Second // the same for a lookup, and for a read that cannot be compared with others
 	unusualGaps    = 3               // times the longest recent silence
 	assembleFactor = 30              // times the longest silence, while the source copies
 	maxDoublings   = 8               // of the limit, which is then beyond any longest silence
@@ -26,15 +26,16 @@ func (g *gaps) age() { g.longest -= g.longest / 16 }
 func (g gaps) unusual(silence time.Duration) bool { return g.known && silence > unusualGaps*g.longest }
 
 // limit returns the silence after which a request has stalled. What is cheap to repeat is given up as soon as its silence is unusual.
-// Each stall of a call doubles that, up to longest, so a source that has become slow is still heard.
-func (g gaps) limit(k Kind, stalls int, longest time.Duration) time.Duration {
+// Each stall of a call doubles that, up to longest, so a source that has become slow is still heard. A silence that many requests share is not
+// isolated: the source or the line has paused, and new connections would only add to its load.
+func (g gaps) limit(k Kind, stalls int, isolated bool, longest time.Duration) time.Duration {
 	least := lookupSilence
 	switch {
 	case k == Assemble:
 		return assembleFactor * longest
 	case k >= Stream:
 		return longest
-	case k == Read && g.known:
+	case k == Read && g.known && isolated:
 		least = readSilence
 	}
 	return min(longest, max(least, unusualGaps*g.longest)<<min(stalls, maxDoublings))

@@ -46,7 +46,8 @@ func (l *Link) inspectLocked(now time.Time, t *Transfer) {
 			l.vacateLocked(t)
 		}
 	case listening:
-		if limit := l.gaps[t.kind].limit(t.kind, t.stalls, t.longest); t.silence >= limit {
+		isolated := len(l.running) <= minRequests || now.Sub(l.served) < t.silence-2*tick || l.health.down(now)
+		if limit := l.gaps[t.kind].limit(t.kind, t.stalls, isolated, t.longest); t.silence >= limit {
 			t.stallLocked(&ufs.Reason{Errno: syscall.ETIMEDOUT, Text: fmt.Sprintf("the source fell silent: no data for %v", limit.Round(time.Millisecond)), Temporary: true})
 			return
 		}

@@ -18,6 +18,7 @@ const (
 // Many processes on one store may each get less than one request. The window then rests between two.
 type throttle struct {
 	limit   float64   // as of the last refusal; 0: none
+	marked  float64   // when the source began to fail
 	refusal time.Time // the last
 	streak  int
 	burst   time.Time          // the first refusal of the latest burst
@@ -58,6 +59,10 @@ func (t *throttle) accepted() {
 		t.limit = 0
 	}
 }
+
+// mark and rewind take the limit past an outage, which says nothing of the source's capacity.
+func (t *throttle) mark(now time.Time)   { t.marked = t.limitAt(now) }
+func (t *throttle) rewind(now time.Time) { t.limit, t.refusal = t.marked, now }
 
 // spare keeps the source free for the next attempt of a call of demand that it has refused several times. One that it refuses even then
 // has another problem.

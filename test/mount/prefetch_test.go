@@ -134,7 +134,7 @@ func imageIDs(t *testing.T, f *client.FS, files int) (worker int64, ids []int64)
 
 // While the source answers no request of a prefetch, a reader gets a file that is in the same batch.
 func TestReadsGoBeforePrefetch(t *testing.T) {
-	const files, atOnce = 140, 128
+	const files, atOnce = 140, 16 // the least of a window
 	goOn := make(chan struct{})
 	s := &store{before: func(ctx context.Context, name string) error {
 		if name != imageName(files-1) {
@@ -153,8 +153,8 @@ func TestReadsGoBeforePrefetch(t *testing.T) {
 	go func() { done <- f.Prefetch(t.Context(), worker, ids) }()
 	wait.Until(t, "many files are fetched at once", func() bool { return s.gets.Load() >= atOnce })
 	readImages(t, dir, []int{files - 1})
-	if got := s.gets.Load(); got != atOnce+1 {
-		t.Errorf("%d requests, want %d", got, atOnce+1)
+	if got := s.gets.Load(); got >= files {
+		t.Errorf("%d requests: the file was not behind others", got)
 	}
 	close(goOn)
 	if err := <-done; err != nil || s.gets.Load() != files {

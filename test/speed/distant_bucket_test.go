@@ -39,6 +39,7 @@ type distantBucket struct {
 
 	gets, asked atomic.Int64 // requests for bytes, and their lengths
 	gate        sync.RWMutex // while it is locked, requests for bytes behind gateOffset wait
+	held        sync.Map     // the ranges that have waited at the gate
 	gated       atomic.Int64 // those that have come to it
 }
 
@@ -152,12 +153,7 @@ func (b *distantBucket) get(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	b.gets.Add(1)
-	if b.asked.Add(last + 1 - first); first >= gateOffset {
-		b.gated.Add(1)
-		b.gate.RLock()
-		defer b.gate.RUnlock()
-	}
+	b.admit(r.URL.Path, first, last)
 	began := time.Now()
 	for at := first; at <= last; {
 		piece := b.pattern.piece(o.span, at)[:min(maxPiece/2, last+1-at)]
@@ -213,4 +209,24 @@ func TestDistantBucket(t *testing.T) {
 			t.Errorf("%s %s: %d, %d bytes", c.path, c.ranges, status, len(got))
 		}
 	}
+}
+
+// admit counts a request, and holds it while the gate is closed. A client takes a long wait for a stall, so its repetition is not counted.
+func (b *distantBucket) admit(name string, first, last int64) {
+	key := fmt.Sprint(name, " ", first, last)
+	_, repeated := b.held.Load(key)
+	if !repeated {
+		b.gets.Add(1)
+		b.asked.Add(last + 1 - first)
+	}
+	if first < gateOffset {
+		return
+	}
+	if !b.gate.TryRLock() {
+		if b.held.Store(key, true); !repeated {
+			b.gated.Add(1)
+		}
+		b.gate.RLock()
+	}
+	b.gate.RUnlock()
 }

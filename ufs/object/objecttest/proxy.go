@@ -180,6 +180,9 @@ func Whole(data []byte) func(*http.Response) {
 // Stall sends some bytes and then nothing, until the client goes away.
 func Stall(after int64) func(*http.Response) {
 	return func(r *http.Response) {
+		if 0 <= r.ContentLength && r.ContentLength < after {
+			return // it ends before
+		}
 		body := r.Body
 		r.Body = struct {
 			io.Reader

@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/sessions":  {"metastore", "wire", "internal/coherence"},
 	"roles/master/internal/health":    {"metastore", "ufs", "wire", "secrets"},
 	"roles/master/workers":            {"metastore", "wire", "internal/shares", "internal/smallmap"},
-	"roles/worker":                    {"internal/link", "internal/memory", "internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane", "internal/pagecache"},
+	"roles/worker":                    {"internal/link", "internal/outage", "internal/memory", "internal/blockcodec", "internal/extent", "roles/usage", "internal/shares", "blockcache", "ufs", "client", "wire", "conf", "roles/inspect", "roles/metrics", "secrets", "internal/pki", "internal/limits", "internal/history", "internal/room", "internal/lane", "internal/pagecache"},
 	"roles/bench":                     {"client", "conf", "diskspace", "fuse/mountinfo", "metastore", "wire", "internal/ports"},
 	"roles/proxy":                     {"internal/memory", "client", "wire", "conf", "latency", "roles/metrics", "internal/pki", "internal/history"},
 	"roles/usage":                     {"ufs", "wire"},
@@ -83,6 +83,7 @@ var mayImport = map[string][]string{
 	"diskspace":                       {},
 	"hostcheck":                       {"conf", "internal/pki", "internal/kernel"},
 	"ufs":                             {"accounts", "internal/hostmode", "internal/link"},
+	"internal/outage":                 {"internal/link", "secrets", "ufs"},
 	"internal/link":                   {"ufs"},
 	"internal/hostmode":               {},
 	"ufs/s3/s3test":                   {"ufs", "test/need", "internal/ports"},
@@ -95,7 +96,7 @@ var mayImport = map[string][]string{
 }
 
 // What every package of the master may import.
-const masterBasics = "internal/link roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
+const masterBasics = "internal/link internal/outage roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{

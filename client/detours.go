@@ -59,7 +59,9 @@ func (o failover) awaitRecovery(ctx context.Context, at Location) {
 	defer cancel()
 	conn, err := f.workers.conn(at)
 	for first := true; err == nil; first = false {
-		if result := o.probe(ctx, conn, false); ctx.Err() != nil || result != probeFailed && result != probeTimedOut {
+		result := o.probe(ctx, conn, false, probeWithin)
+		failing := result == probeFailed || result == probeTimedOut || o.checkSource(ctx, at, false).GetOutage() // the byte may be cached
+		if ctx.Err() != nil || !failing {
 			return
 		}
 		if first {

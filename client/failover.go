@@ -24,6 +24,7 @@ const probeWithin = 5 * time.Second
 // Hosts are probed by a read of the byte that failed, under a short deadline, because a full call would wait out an outage on each.
 // The leader is first: it has found the file. Its result decides how many workers are probed, see [workersToProbe]. The first worker that gets
 // the byte gets the call. If only the leader does, it serves the read. Once any host has it, those that failed get [detours].
+// A call that has not failed yet is moved by [routeWatches].
 type failover struct {
 	file  *File
 	block Block
@@ -60,7 +61,7 @@ func (o failover) run(ctx context.Context, op string, first Location, call func(
 	if w.detours.inOutage(x.routeBy(first)) {
 		return false
 	}
-	leader := o.probeLeader(ctx)
+	leader := o.probeLeader(ctx, probeWithin)
 	good, failed, timedOut := o.probeWorkers(ctx, first, workersToProbe(leader))
 	if good == nil && leader != probeOK {
 		if timedOut || leader == probeTimedOut {
@@ -93,7 +94,7 @@ func (o failover) probeWorkers(ctx context.Context, first Location, n int) (good
 		if n--; n < 0 {
 			break
 		}
-		switch o.probe(ctx, conn, true) {
+		switch o.probe(ctx, conn, true, probeWithin) {
 		case probeOK:
 			return conn, failed, timedOut
 		case probeTimedOut:
@@ -104,22 +105,22 @@ func (o failover) probeWorkers(ctx context.Context, first Location, n int) (good
 	return nil, failed, timedOut
 }
 
-func (o failover) probeLeader(ctx context.Context) probeResult {
+func (o failover) probeLeader(ctx context.Context, within time.Duration) probeResult {
 	masters := o.file.fs.masters
 	if leader := masters.leader(); leader != "" {
 		if conn, err := masters.conn(leader); err == nil {
-			return o.probe(ctx, conn, false)
+			return o.probe(ctx, conn, false, within)
 		}
 	}
 	return probeUnavailable
 }
 
-func (o failover) probe(ctx context.Context, conn *grpc.ClientConn, cache bool) probeResult {
+func (o failover) probe(ctx context.Context, conn *grpc.ClientConn, cache bool, within time.Duration) probeResult {
 	x := o.file
 	ctx, cancel := context.WithCancelCause(history.Pin(ctx, x.info.ClusterID))
 	defer cancel(nil)
-	defer time.AfterFunc(probeWithin, func() { cancel(errSilentWorker) }).Stop()
-	err := x.fs.receive(ctx, conn, x.request(o.block.ID, o.off, 1, cache), &reader.Slice{0}, probeWithin)
+	defer time.AfterFunc(within, func() { cancel(errSilentWorker) }).Stop()
+	err := x.fs.receive(ctx, conn, x.request(o.block.ID, o.off, 1, cache), &reader.Slice{0}, within)
 	switch answer := wire.FromStatus("read", x.info.Path, err); {
 	case err == nil:
 		return probeOK

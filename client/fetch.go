@@ -54,16 +54,23 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, next func
 			return err
 		}
 	}
+	watched := true // until a detour has led nowhere
 	for pause := f.cfg.RetryPause; ; pause = min(2*pause, f.cfg.RetryPauseMax) {
 		var last, answer error // why the last worker was not reached; what one answered
 		var failure error      // of the source, as a worker says that stood in for a suspect
+		var detoured bool
 		for at := range f.workers.candidatesFor(ctx, block.Locations, block.ID) {
-			if failure != nil && !slices.ContainsFunc(block.Locations, at.is) {
+			if failure != nil && !slices.ContainsFunc(block.Locations, at.is) || detoured && f.workers.detours.has(x.routeBy(at)) {
 				continue
 			}
 			conn, err := f.workers.conn(at)
 			if err == nil {
-				err = limits.Wait(ctx, f.cfg.Log, func() error { return call(ctx, conn) }) // another worker would go to the source
+				err = limits.Wait(ctx, f.cfg.Log, func() error { // another worker would go to the source
+					if watched {
+						return failover{x, block, next()}.watch(ctx, at, conn, call)
+					}
+					return call(ctx, conn)
+				})
 			}
 			foreign, ended := f.checkWorkerRefusal(ctx, op, x.info.Path, err)
 			switch {
@@ -75,6 +82,9 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, next func
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: syscall.EBADF}
 			case ctx.Err() != nil:
 				return &fs.PathError{Op: op, Path: x.info.Path, Err: ctx.Err()}
+			case err == errDetoured:
+				detoured = true
+				continue
 			case err == errOvertaken:
 				last = err
 				continue
@@ -96,12 +106,15 @@ func (x *File) callWorker(ctx context.Context, op string, block Block, next func
 			}
 			failure = answer // the suspect may have the bytes
 		}
-		if op == "read" && answer == nil && time.Now().After(alone) {
+		if op == "read" && (detoured || answer == nil && time.Now().After(alone)) {
 			if served, err := x.callMasterInstead(ctx, call); served {
 				return err
 			}
 		}
 		switch {
+		case detoured: // the worker that was left may yet recover
+			watched = false
+			continue
 		case failure != nil:
 			return failure
 		case answer != nil && errors.Is(answer, syscall.ENODATA):

@@ -33,6 +33,7 @@ type workers struct {
 
 	suspects suspects
 	detours  detours
+	watches  routeWatches
 	through  readThrough
 	hedges   *semaphore.Weighted // see [workers.mayHedge]
 

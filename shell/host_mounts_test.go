@@ -155,3 +155,14 @@ func TestStatusNamesDiskErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusNamesAFailingSource(t *testing.T) {
+	var st mountStatus
+	st.addSource([]client.Fault{
+		{Kind: "costly_refresh", Problem: "A hint: none."},
+		{Kind: "source", Problem: "The source of /m (s3://b/) fails the reads of worker h:1: dial: refused."},
+	})
+	if st.Problem != "the source fails: dial: refused" {
+		t.Error(st.Problem)
+	}
+}

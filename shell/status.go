@@ -25,7 +25,7 @@ func statusVerb() verb {
 		name: "status", args: "[--json] [<mount point>]",
 		summary: "show this host's mounts: source, cache, hit ratio, and pending and parked changes",
 		about: "With a path, it shows only the mount that the path is in. The exit code is 1 if a mount needs you: changes are parked or fail, " +
-			"its disk has errors, it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
+			"its disk or source has errors, it is dead or does not answer, or it has ended with changes pending. Changes that are only on their way are no problem; " +
 			"goosefs fs flush MOUNTPOINT waits for them.",
 		examples: []string{"goosefs status", "goosefs status --json /mnt/data"},
 		flags:    onlyJSON,
@@ -198,13 +198,25 @@ func (s *session) askMount(ctx context.Context, m HostMount, st *mountStatus) er
 	st.Usage = usageOfMount(workers, hits.OfClients(metrics))
 	st.addDisks(workers)
 	st.addBacklog(m, pending)
-	health, _ := c.Health(ctx, false) // only for a hint
+	health, _ := c.Health(ctx, false) // the rest is of use without it
+	st.addSource(health.Faults)
 	for _, f := range health.Faults {
 		if f.Kind == "costly_refresh" && st.Note == "" {
 			st.Note = strings.Replace(f.Problem, " of "+f.Subject, "", 1) + " If changes may show later, mount with --refresh 1h, or --refresh never."
 		}
 	}
 	return nil
+}
+
+// addSource says why reads wait or fail, unless there is another problem.
+func (st *mountStatus) addSource(faults []client.Fault) {
+	for _, f := range faults {
+		if f.Kind == "source" && st.Problem == "" {
+			_, cause, _ := strings.Cut(f.Problem, ": ") // what precedes it names the mount's internal path and worker
+			st.Problem = "the source fails: " + oneLine(strings.TrimSuffix(cause, "."))
+			st.Remedy = []string{"check that the source runs, that this host reaches it, and that the credentials are valid"}
+		}
+	}
 }
 
 // addDisks names a cache disk that has had errors, as doctor does in a cluster.

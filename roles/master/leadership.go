@@ -88,7 +88,7 @@ func (m *Master) runLeader(t *core.Term) {
 	m.core.Reap(t)
 }
 
-// watchWorkers declares silent workers lost, and in the end forgets them.
+// watchWorkers declares silent workers lost, and in the end forgets them. It also logs the outages of sources.
 func (m *Master) watchWorkers() {
 	tick, forget := time.NewTicker(m.options.LostCheck), time.NewTicker(m.options.WorkerTimeout)
 	defer tick.Stop()
@@ -101,6 +101,7 @@ func (m *Master) watchWorkers() {
 			for _, host := range m.core.Workers.DropLost(now) {
 				m.log.Warn("worker lost: no report", "worker", host)
 			}
+			m.core.Sources.LogOutages(m.log)
 		case <-m.ctx.Done():
 			return
 		}

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -24,6 +26,7 @@ type hostView struct {
 	ufs.UFS
 	fault atomic.Pointer[hostFault]
 	opens atomic.Int64
+	delay atomic.Int64 // of a read that succeeds
 }
 
 type hostFault struct {
@@ -43,6 +46,7 @@ func (v *hostView) Open(ctx context.Context, name string, version ufs.Version, o
 	if f := v.fault.Load(); f != nil {
 		return nil, f.fail(ctx, name)
 	}
+	ufs.Sleep(ctx, time.Duration(v.delay.Load()))
 	return v.UFS.Open(ctx, name, version, off, n)
 }
 
@@ -65,6 +69,17 @@ type viewCluster struct {
 	*Cluster
 	views []*hostView
 	fs    *client.FS
+	log   outageLines
+}
+
+// outageLines counts the log lines about outages.
+type outageLines struct{ begun, ended, detours atomic.Int64 }
+
+func (l *outageLines) Write(p []byte) (int, error) {
+	l.begun.Add(int64(bytes.Count(p, []byte("source keep failing"))))
+	l.ended.Add(int64(bytes.Count(p, []byte("source no longer fail"))))
+	l.detours.Add(int64(bytes.Count(p, []byte("is avoided")) + bytes.Count(p, []byte("by way of the leading master"))))
+	return len(p), nil
 }
 
 const viewFiles = 60
@@ -79,7 +94,8 @@ func startViews(t *testing.T, workers int, readThrough int64) *viewCluster {
 	for range workers + 1 {
 		c.views = append(c.views, &hostView{UFS: source})
 	}
-	c.Cluster = Start(t, Options{Masters: 1, Workers: workers, Simulated: true, ReadThroughRate: readThrough, OpenUFS: c.views[workers].mount})
+	log := slog.New(slog.NewTextHandler(&c.log, nil))
+	c.Cluster = Start(t, Options{Masters: 1, Workers: workers, Simulated: true, ReadThroughRate: readThrough, OpenUFS: c.views[workers].mount, Log: log})
 	for i := range workers {
 		c.StopWorker(i)
 		c.options.OpenUFS = c.views[i].mount
@@ -236,6 +252,145 @@ func TestNobodyCanReadTheSource(t *testing.T) {
 			if err := c.read(1); !errors.Is(err, syscall.EIO) || time.Since(began) > wait+probes+time.Second {
 				t.Errorf("an outage: %v after %v", err, time.Since(began))
 			}
+		}
+	})
+}
+
+// unreachable is a firewall that rejects requests at once, or drops them so that they time out.
+func unreachable(after time.Duration) *hostFault {
+	errno := syscall.EIO
+	if after > 0 {
+		errno = syscall.ETIMEDOUT
+	}
+	return &hostFault{err: &ufs.Reason{Errno: errno, Text: "no route", Temporary: true}, after: after, onlyReads: true}
+}
+
+func (c *viewCluster) setFault(f *hostFault, hosts ...int) {
+	for _, i := range hosts {
+		c.views[i].fault.Store(f)
+	}
+}
+
+// readAtOnce has many readers read the first files, and returns how long that took.
+func (c *viewCluster) readAtOnce(readers, files int) time.Duration {
+	var all sync.WaitGroup
+	began := time.Now()
+	for i := range readers {
+		all.Go(func() {
+			if err := c.read(i % files); err != nil {
+				c.t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+func TestWaitingReadsLeaveAWorkerThatIsCutOff(t *testing.T) {
+	for name, way := range map[string]struct {
+		workers int
+		cut     []int
+	}{"one of three": {3, []int{0}}, "with the leader": {3, []int{0, 3}}, "the only one": {1, []int{0}}} {
+		for _, after := range []time.Duration{0, 5 * time.Second} {
+			t.Run(fmt.Sprint(name, " ", after), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := startViews(t, way.workers, 1<<30)
+					c.setFault(unreachable(after), way.cut...)
+					if took := c.readAtOnce(500, viewFiles/2); took > 10*time.Second {
+						t.Errorf("the reads took %v", took)
+					}
+					if n := c.views[way.workers].opens.Load(); name == "one of three" && n > 1 {
+						t.Errorf("the leader sent %d requests, want one probe", n)
+					}
+					time.Sleep(2 * time.Minute)
+					if got := c.faults(false); !strings.Contains(got, "worker worker-0:9203: no route") {
+						t.Errorf("faults: %s", got)
+					}
+					c.setFault(nil, way.cut...)
+					time.Sleep(25 * time.Second)
+					c.takeOpens()
+					if c.mustRead(viewFiles/2, viewFiles); c.views[0].opens.Load() == 0 || c.faults(false) != "[]" {
+						t.Errorf("the repaired worker sent %d requests; faults: %s", c.views[0].opens.Load(), c.faults(false))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLoadsWithAWorkerThatIsCutOff(t *testing.T) {
+	for workers, within := range map[int]time.Duration{3: 10 * time.Second, 1: time.Minute} { // the only worker is waited for
+		synctest.Test(t, func(t *testing.T) {
+			c := startViews(t, workers, 1<<30)
+			c.setFault(unreachable(0), 0)
+			defer time.AfterFunc(40*time.Second, func() { c.setFault(nil, 0) }).Stop()
+			began := time.Now()
+			for i := range viewFiles {
+				info, err := c.fs.Stat(t.Context(), fmt.Sprint("/", i), client.StatOptions{})
+				if err = errors.Join(err, c.fs.Load(t.Context(), info, nil)); err != nil || time.Since(began) > within {
+					t.Fatalf("%d workers: %v after %v", workers, err, time.Since(began))
+				}
+			}
+		})
+	}
+}
+
+func TestReadsWaitOutAnOutageOfAllHosts(t *testing.T) {
+	for _, hosts := range [][]int{{0, 1}, {0, 1, 2, 3}} {
+		for _, after := range []time.Duration{0, 5 * time.Second} {
+			for _, ms := range []time.Duration{3100, 5100, 15000, 50000} { // the first two end during a probe
+				t.Run(fmt.Sprint(len(hosts), after, ms*time.Millisecond), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { waitOutOutage(t, hosts, unreachable(after), ms*time.Millisecond) })
+				})
+			}
+		}
+	}
+}
+
+func waitOutOutage(t *testing.T, hosts []int, fault *hostFault, length time.Duration) {
+	c := startViews(t, len(hosts)-1, 1<<30)
+	c.setFault(fault, hosts...)
+	time.AfterFunc(length, func() { c.setFault(nil, hosts...) })
+	c.readAtOnce(24, 12)
+	c.mustRead(12, 24)
+	time.Sleep(15 * time.Second)
+	if n := c.log.detours.Load(); n > 0 || c.faults(false) != "[]" {
+		t.Errorf("%d detours; faults: %s", n, c.faults(false))
+	}
+	if begun, ended := c.log.begun.Load(), c.log.ended.Load(); length == 50*time.Second && (begun != int64(len(hosts)) || ended != begun) {
+		t.Errorf("%d hosts logged the beginning, %d the end", begun, ended)
+	}
+}
+
+func TestASlowSourceGetsNoProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startViews(t, 3, 1<<30)
+		c.views[0].delay.Store(int64(20 * time.Second))
+		c.readAtOnce(viewFiles, viewFiles)
+		if n := c.takeOpens(); n != viewFiles || c.log.begun.Load() > 0 {
+			t.Errorf("%d requests, %d outages", n, c.log.begun.Load())
+		}
+	})
+}
+
+func TestAnOutageEndsWithoutReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startViews(t, 1, 1<<30)
+		c.setFault(unreachable(0), 0, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+		defer cancel()
+		x, err := c.fs.Open(ctx, "/0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = x.ReadAt(ctx, make([]byte, 1), 0)
+		if x.Close(); err == nil || !strings.Contains(c.faults(false), "no route") {
+			t.Errorf("during the outage: %v, faults: %s", err, c.faults(false))
+		}
+		time.Sleep(10 * time.Second)
+		c.setFault(nil, 0, 1)
+		if time.Sleep(8 * time.Second); c.faults(false) != "[]" {
+			t.Errorf("afterwards: %s", c.faults(false))
 		}
 	})
 }

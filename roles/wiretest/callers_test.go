@@ -110,6 +110,7 @@ func admitted() map[string]string {
 		{"Hints", owners, "Hint"},
 		{"Probe", users, "Ping"},
 		{"Failovers", users, "NoteFailover"},
+		{"Failovers", owners, "CheckSource"},
 		{"Health", users, "CheckHealth"},
 		{"Health", workers, "ReportProxy"},
 		{"Process", users, "Describe HotFiles"},

@@ -31,7 +31,8 @@ func needOf(method string) need {
 		pb.BlockWorker_CreateLocalBlock_FullMethodName, pb.BlockWorker_AvoidBlockDeadLock_FullMethodName: // official clients must hear that these two are not built
 		return needNothing
 	case pb.BlockWorker_ReadBlock_FullMethodName, pb.BlockWorker_WriteBlock_FullMethodName, pb.BlockWorker_OpenLocalBlock_FullMethodName,
-		pb.BlockWorker_SyncCache_FullMethodName, pb.BlockWorker_AsyncCache_FullMethodName, clusterpb.Hints_Hint_FullMethodName:
+		pb.BlockWorker_SyncCache_FullMethodName, pb.BlockWorker_AsyncCache_FullMethodName, clusterpb.Hints_Hint_FullMethodName,
+		clusterpb.Failovers_CheckSource_FullMethodName:
 		return needFile
 	case clusterpb.Peers_ChoosePeer_FullMethodName, clusterpb.Peers_TakeBlock_FullMethodName:
 		return needWorker

@@ -67,6 +67,7 @@ func (f *fetcher) fetchFrom(ctx context.Context, src *source, fl *fill.Flight) e
 		return errRetired
 	}
 	defer src.Release()
+	src.lastFetched.Store(src)
 	f.counts.fetches.Add(1)
 	defer f.counts.fetches.Add(-1)
 	return src.link.Do(ctx, func(ctx context.Context) error { return f.readRest(ctx, src, fl) })

@@ -12,7 +12,7 @@ import (
 // health is what the masters are told of disks and sources.
 func (w *Worker) health() *clusterpb.WorkerHealth {
 	h := &clusterpb.WorkerHealth{Unfit: !w.cache.Fit(), ReportIntervalMs: w.options.Report.Milliseconds()}
-	h.Sources, h.ProbeRound = w.sources.health.failing()
+	h.Sources, h.ProbeRound = w.sources.health.failing(w.sources.outages())
 	for _, f := range w.cache.DiskFaults() {
 		h.Disks = append(h.Disks, &clusterpb.WorkerHealth_Disk{Path: f.Path, State: stateOf(f), Detail: f.Detail, Spool: f.Spool})
 	}

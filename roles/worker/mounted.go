@@ -5,15 +5,19 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/outage"
 	"goosefs/roles/worker/internal/fill"
 	"goosefs/secrets"
 	"goosefs/ufs"
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/pool"
 	"goosefs/wire/clusterpb"
+
+	"golang.org/x/sync/singleflight"
 )
 
 // mounted is an open under file system, for as long as its mount stays as it is.
@@ -26,6 +30,13 @@ type mounted struct {
 	builtIn bool       // the under file system uses the link by itself
 
 	toSource, toPeers, toParts fill.Route
+
+	lastFetched atomic.Pointer[source] // a file to probe
+	probes      singleflight.Group
+
+	// Only [Worker.watchOutages] uses these.
+	outageLog outage.Log
+	probed    time.Time
 }
 
 func newMounted(reply *clusterpb.FileSource) *mounted {

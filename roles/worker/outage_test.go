@@ -16,14 +16,14 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// outage is a source whose files fail, but for those called good, as long as it is down.
-type outage struct {
+// downSource is a source whose files fail, but for those called good, as long as it is down.
+type downSource struct {
 	ufs.UFS
 	down  atomic.Bool
 	asked atomic.Int32 // while it was down
 }
 
-func (o *outage) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
+func (o *downSource) Open(ctx context.Context, name string, v ufs.Version, off, n int64) (io.ReadCloser, error) {
 	if !o.down.Load() || name == "good" {
 		return o.UFS.Open(ctx, name, v, off, n)
 	}
@@ -40,7 +40,7 @@ func TestOutage(t *testing.T) {
 			b.put(int64(id+1), name, 32*mib)
 		}
 		b.masters.change(3, func(f *clusterpb.FileSource) { f.MountId = 2 })
-		source := &outage{UFS: b.mem}
+		source := &downSource{UFS: b.mem}
 		source.down.Store(true)
 		b.source.UFS = source
 		f, g, good := b.open(1), b.open(2), b.open(3)

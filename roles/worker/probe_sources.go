@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
@@ -17,22 +18,27 @@ const sourceProbeWithin = 8 * time.Second
 func (w *Worker) probeSources(order *clusterpb.ProbeOrder) {
 	var all sync.WaitGroup
 	for _, m := range order.GetMounts() {
-		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m)) })
+		all.Go(func() { w.sources.health.noteProbe(m.GetMountId(), w.sources.probe(m, sourceProbeWithin, statTop)) })
 	}
 	all.Wait()
 	w.sources.health.endRound(order.GetRound())
 	w.reports.reportNow()
 }
 
-// probe asks a source for its top directory. It opens the source anew, so no cache answers and no counter moves.
-func (s *sources) probe(m *clusterpb.FileSource) error {
-	ctx, cancel := context.WithTimeout(s.ctx, sourceProbeWithin)
+func statTop(ctx context.Context, u ufs.UFS) error {
+	_, err := u.Stat(ctx, "")
+	return err
+}
+
+// probe sends a request to a source. It opens the source anew, so no cache answers and no counter moves.
+func (s *sources) probe(m *clusterpb.FileSource, within time.Duration, request func(context.Context, ufs.UFS) error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, within)
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { // a folder on a hung file system ignores ctx
 		u, _, err := s.open(m.GetUfs(), m.GetOptions())
 		if err == nil {
-			_, err = u.Stat(ctx, "")
+			err = request(ctx, u)
 			if closer, ok := u.(io.Closer); ok {
 				_ = closer.Close() // nothing was written
 			}
@@ -46,5 +52,5 @@ func (s *sources) probe(m *clusterpb.FileSource) error {
 		}
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("no answer within %v", sourceProbeWithin)
+	return fmt.Errorf("no answer within %v", within)
 }

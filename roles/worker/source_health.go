@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"goosefs/internal/outage"
 	"goosefs/ufs"
 	"goosefs/ufs/limit"
 	"goosefs/wire"
@@ -68,7 +69,7 @@ func scopeOf(uri string, err error) failureScope {
 
 // noteRead records the result of a flight, and returns it as its readers are to get it.
 func (h *sourceHealth) noteRead(src *source, err error) error {
-	if !src.GetPersisted() || src.patched() || len(src.GetContent()) > 0 {
+	if !src.fromUFS() {
 		return err
 	}
 	if err == nil {
@@ -85,7 +86,7 @@ func (h *sourceHealth) noteFailure(mount int64, scope failureScope, err, cause e
 		return err
 	}
 	h.update(mount, func(s *sourceState) {
-		if s.lastError = limit.WithoutPath(cause).Error(); scope == scopeSource {
+		if s.lastError = outage.Describe(cause); scope == scopeSource {
 			s.read = sourceFault{s.lastError, time.Now().Add(sourceFailsFor)}
 		}
 	})
@@ -104,7 +105,7 @@ func (h *sourceHealth) noteFailover(mount int64) {
 func (h *sourceHealth) noteProbe(mount int64, err error) {
 	h.update(mount, func(s *sourceState) {
 		if s.probe = (sourceFault{}); err != nil {
-			s.probe = sourceFault{limit.WithoutPath(err).Error(), time.Now().Add(sourceFailsFor)}
+			s.probe = sourceFault{outage.Describe(err), time.Now().Add(sourceFailsFor)}
 		}
 	})
 }
@@ -139,18 +140,20 @@ func (h *sourceHealth) forgetAll() {
 	clear(h.mounts)
 }
 
-// failing lists the sources that fail, and the last round of probes that the list includes.
-func (h *sourceHealth) failing() (found []*clusterpb.WorkerHealth_Source, round *int64) {
+// failing lists the sources that fail, and the last round of probes that the list includes. It adds to causes, which has those
+// that are known already.
+func (h *sourceHealth) failing(causes map[int64]string) (found []*clusterpb.WorkerHealth_Source, round *int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(h.mounts)) {
-		s := h.mounts[id]
+	for id, s := range h.mounts {
 		for _, f := range []sourceFault{s.read, s.probe, s.failover} {
-			if time.Now().Before(f.until) {
-				found = append(found, &clusterpb.WorkerHealth_Source{MountId: id, Failure: f.text})
-				break
+			if time.Now().Before(f.until) && causes[id] == "" {
+				causes[id] = f.text
 			}
 		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(causes)) {
+		found = append(found, &clusterpb.WorkerHealth_Source{MountId: id, Failure: causes[id]})
 	}
 	return found, new(h.round)
 }

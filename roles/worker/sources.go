@@ -68,6 +68,9 @@ func (s *source) info() blockcache.FileInfo {
 	return blockcache.FileInfo{ID: s.GetFileId(), Length: s.GetLength(), BlockSize: s.GetBlockSize()}
 }
 
+// fromUFS reports whether the file is read from one object of its under file system.
+func (s *source) fromUFS() bool { return s.GetPersisted() && !s.patched() && len(s.GetContent()) == 0 }
+
 // peek tells where a file comes from, if nobody need be asked.
 func (s *sources) peek(id int64) *source {
 	s.mu.Lock()

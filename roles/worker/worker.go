@@ -153,6 +153,7 @@ func (w *Worker) start() (err error) {
 	w.shortCircuit = w.startShortCircuit()
 	w.reports.reportTo(w.masters.Masters())
 	w.wg.Go(w.reports.followMasters)
+	w.wg.Go(w.watchOutages)
 	w.wg.Go(func() { w.shares.run(w.ctx) })
 	return nil
 }

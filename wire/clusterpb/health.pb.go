@@ -191,6 +191,110 @@ func (*FailoverNoted) Descriptor() ([]byte, []int) {
 	return file_cluster_health_proto_rawDescGZIP(), []int{3}
 }
 
+type SourceCheck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BlockId       int64                  `protobuf:"varint,1,opt,name=block_id,json=blockId,proto3" json:"block_id,omitempty"`
+	Probe         bool                   `protobuf:"varint,2,opt,name=probe,proto3" json:"probe,omitempty"` // read one byte from the source, on a new connection
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceCheck) Reset() {
+	*x = SourceCheck{}
+	mi := &file_cluster_health_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceCheck) ProtoMessage() {}
+
+func (x *SourceCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_health_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceCheck.ProtoReflect.Descriptor instead.
+func (*SourceCheck) Descriptor() ([]byte, []int) {
+	return file_cluster_health_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SourceCheck) GetBlockId() int64 {
+	if x != nil {
+		return x.BlockId
+	}
+	return 0
+}
+
+func (x *SourceCheck) GetProbe() bool {
+	if x != nil {
+		return x.Probe
+	}
+	return false
+}
+
+type SourceState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Readable      bool                   `protobuf:"varint,1,opt,name=readable,proto3" json:"readable,omitempty"` // the probe has succeeded
+	Outage        bool                   `protobuf:"varint,2,opt,name=outage,proto3" json:"outage,omitempty"`     // all requests have failed for some seconds, and so has the probe, if any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceState) Reset() {
+	*x = SourceState{}
+	mi := &file_cluster_health_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceState) ProtoMessage() {}
+
+func (x *SourceState) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_health_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceState.ProtoReflect.Descriptor instead.
+func (*SourceState) Descriptor() ([]byte, []int) {
+	return file_cluster_health_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SourceState) GetReadable() bool {
+	if x != nil {
+		return x.Readable
+	}
+	return false
+}
+
+func (x *SourceState) GetOutage() bool {
+	if x != nil {
+		return x.Outage
+	}
+	return false
+}
+
 type HealthRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProbeSources  bool                   `protobuf:"varint,1,opt,name=probe_sources,json=probeSources,proto3" json:"probe_sources,omitempty"` // send a request to every source, not only to those that have failed
@@ -200,7 +304,7 @@ type HealthRequest struct {
 
 func (x *HealthRequest) Reset() {
 	*x = HealthRequest{}
-	mi := &file_cluster_health_proto_msgTypes[4]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -212,7 +316,7 @@ func (x *HealthRequest) String() string {
 func (*HealthRequest) ProtoMessage() {}
 
 func (x *HealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[4]
+	mi := &file_cluster_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -225,7 +329,7 @@ func (x *HealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthRequest.ProtoReflect.Descriptor instead.
 func (*HealthRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{4}
+	return file_cluster_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HealthRequest) GetProbeSources() bool {
@@ -246,7 +350,7 @@ type HealthReport struct {
 
 func (x *HealthReport) Reset() {
 	*x = HealthReport{}
-	mi := &file_cluster_health_proto_msgTypes[5]
+	mi := &file_cluster_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -258,7 +362,7 @@ func (x *HealthReport) String() string {
 func (*HealthReport) ProtoMessage() {}
 
 func (x *HealthReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[5]
+	mi := &file_cluster_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -271,7 +375,7 @@ func (x *HealthReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthReport.ProtoReflect.Descriptor instead.
 func (*HealthReport) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{5}
+	return file_cluster_health_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HealthReport) GetFaults() []*Fault {
@@ -307,7 +411,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +423,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[6]
+	mi := &file_cluster_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +436,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{6}
+	return file_cluster_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Fault) GetKind() string {
@@ -374,7 +478,7 @@ type ProxyReport struct {
 
 func (x *ProxyReport) Reset() {
 	*x = ProxyReport{}
-	mi := &file_cluster_health_proto_msgTypes[7]
+	mi := &file_cluster_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +490,7 @@ func (x *ProxyReport) String() string {
 func (*ProxyReport) ProtoMessage() {}
 
 func (x *ProxyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[7]
+	mi := &file_cluster_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +503,7 @@ func (x *ProxyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport.ProtoReflect.Descriptor instead.
 func (*ProxyReport) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{7}
+	return file_cluster_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProxyReport) GetAddress() string {
@@ -431,7 +535,7 @@ type ProxyReply struct {
 
 func (x *ProxyReply) Reset() {
 	*x = ProxyReply{}
-	mi := &file_cluster_health_proto_msgTypes[8]
+	mi := &file_cluster_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +547,7 @@ func (x *ProxyReply) String() string {
 func (*ProxyReply) ProtoMessage() {}
 
 func (x *ProxyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_health_proto_msgTypes[8]
+	mi := &file_cluster_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +560,7 @@ func (x *ProxyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReply.ProtoReflect.Descriptor instead.
 func (*ProxyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_health_proto_rawDescGZIP(), []int{8}
+	return file_cluster_health_proto_rawDescGZIP(), []int{10}
 }
 
 var File_cluster_health_proto protoreflect.FileDescriptor
@@ -470,7 +574,13 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\apadding\x18\x01 \x01(\fR\apadding\"#\n" +
 	"\bFailover\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\"\x0f\n" +
-	"\rFailoverNoted\"4\n" +
+	"\rFailoverNoted\">\n" +
+	"\vSourceCheck\x12\x19\n" +
+	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x14\n" +
+	"\x05probe\x18\x02 \x01(\bR\x05probe\"A\n" +
+	"\vSourceState\x12\x1a\n" +
+	"\breadable\x18\x01 \x01(\bR\breadable\x12\x16\n" +
+	"\x06outage\x18\x02 \x01(\bR\x06outage\"4\n" +
 	"\rHealthRequest\x12#\n" +
 	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\"\x7f\n" +
 	"\fHealthReport\x121\n" +
@@ -489,9 +599,10 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\n" +
 	"ProxyReply2O\n" +
 	"\x05Probe\x12F\n" +
-	"\x04Ping\x12\x1f.goosefs.cluster.v1.PingRequest\x1a\x1d.goosefs.cluster.v1.PingReply2\\\n" +
+	"\x04Ping\x12\x1f.goosefs.cluster.v1.PingRequest\x1a\x1d.goosefs.cluster.v1.PingReply2\xad\x01\n" +
 	"\tFailovers\x12O\n" +
-	"\fNoteFailover\x12\x1c.goosefs.cluster.v1.Failover\x1a!.goosefs.cluster.v1.FailoverNoted2\xac\x01\n" +
+	"\fNoteFailover\x12\x1c.goosefs.cluster.v1.Failover\x1a!.goosefs.cluster.v1.FailoverNoted\x12O\n" +
+	"\vCheckSource\x12\x1f.goosefs.cluster.v1.SourceCheck\x1a\x1f.goosefs.cluster.v1.SourceState2\xac\x01\n" +
 	"\x06Health\x12R\n" +
 	"\vCheckHealth\x12!.goosefs.cluster.v1.HealthRequest\x1a .goosefs.cluster.v1.HealthReport\x12N\n" +
 	"\vReportProxy\x12\x1f.goosefs.cluster.v1.ProxyReport\x1a\x1e.goosefs.cluster.v1.ProxyReplyB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
@@ -508,34 +619,38 @@ func file_cluster_health_proto_rawDescGZIP() []byte {
 	return file_cluster_health_proto_rawDescData
 }
 
-var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_cluster_health_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_cluster_health_proto_goTypes = []any{
 	(*PingRequest)(nil),   // 0: goosefs.cluster.v1.PingRequest
 	(*PingReply)(nil),     // 1: goosefs.cluster.v1.PingReply
 	(*Failover)(nil),      // 2: goosefs.cluster.v1.Failover
 	(*FailoverNoted)(nil), // 3: goosefs.cluster.v1.FailoverNoted
-	(*HealthRequest)(nil), // 4: goosefs.cluster.v1.HealthRequest
-	(*HealthReport)(nil),  // 5: goosefs.cluster.v1.HealthReport
-	(*Fault)(nil),         // 6: goosefs.cluster.v1.Fault
-	(*ProxyReport)(nil),   // 7: goosefs.cluster.v1.ProxyReport
-	(*ProxyReply)(nil),    // 8: goosefs.cluster.v1.ProxyReply
+	(*SourceCheck)(nil),   // 4: goosefs.cluster.v1.SourceCheck
+	(*SourceState)(nil),   // 5: goosefs.cluster.v1.SourceState
+	(*HealthRequest)(nil), // 6: goosefs.cluster.v1.HealthRequest
+	(*HealthReport)(nil),  // 7: goosefs.cluster.v1.HealthReport
+	(*Fault)(nil),         // 8: goosefs.cluster.v1.Fault
+	(*ProxyReport)(nil),   // 9: goosefs.cluster.v1.ProxyReport
+	(*ProxyReply)(nil),    // 10: goosefs.cluster.v1.ProxyReply
 }
 var file_cluster_health_proto_depIdxs = []int32{
-	6, // 0: goosefs.cluster.v1.HealthReport.faults:type_name -> goosefs.cluster.v1.Fault
-	6, // 1: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
-	0, // 2: goosefs.cluster.v1.Probe.Ping:input_type -> goosefs.cluster.v1.PingRequest
-	2, // 3: goosefs.cluster.v1.Failovers.NoteFailover:input_type -> goosefs.cluster.v1.Failover
-	4, // 4: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
-	7, // 5: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
-	1, // 6: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
-	3, // 7: goosefs.cluster.v1.Failovers.NoteFailover:output_type -> goosefs.cluster.v1.FailoverNoted
-	5, // 8: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
-	8, // 9: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
-	6, // [6:10] is the sub-list for method output_type
-	2, // [2:6] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	8,  // 0: goosefs.cluster.v1.HealthReport.faults:type_name -> goosefs.cluster.v1.Fault
+	8,  // 1: goosefs.cluster.v1.ProxyReport.faults:type_name -> goosefs.cluster.v1.Fault
+	0,  // 2: goosefs.cluster.v1.Probe.Ping:input_type -> goosefs.cluster.v1.PingRequest
+	2,  // 3: goosefs.cluster.v1.Failovers.NoteFailover:input_type -> goosefs.cluster.v1.Failover
+	4,  // 4: goosefs.cluster.v1.Failovers.CheckSource:input_type -> goosefs.cluster.v1.SourceCheck
+	6,  // 5: goosefs.cluster.v1.Health.CheckHealth:input_type -> goosefs.cluster.v1.HealthRequest
+	9,  // 6: goosefs.cluster.v1.Health.ReportProxy:input_type -> goosefs.cluster.v1.ProxyReport
+	1,  // 7: goosefs.cluster.v1.Probe.Ping:output_type -> goosefs.cluster.v1.PingReply
+	3,  // 8: goosefs.cluster.v1.Failovers.NoteFailover:output_type -> goosefs.cluster.v1.FailoverNoted
+	5,  // 9: goosefs.cluster.v1.Failovers.CheckSource:output_type -> goosefs.cluster.v1.SourceState
+	7,  // 10: goosefs.cluster.v1.Health.CheckHealth:output_type -> goosefs.cluster.v1.HealthReport
+	10, // 11: goosefs.cluster.v1.Health.ReportProxy:output_type -> goosefs.cluster.v1.ProxyReply
+	7,  // [7:12] is the sub-list for method output_type
+	2,  // [2:7] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_health_proto_init() }
@@ -549,7 +664,7 @@ func file_cluster_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_health_proto_rawDesc), len(file_cluster_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

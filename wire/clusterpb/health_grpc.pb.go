@@ -130,6 +130,7 @@ var Probe_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Failovers_NoteFailover_FullMethodName = "/goosefs.cluster.v1.Failovers/NoteFailover"
+	Failovers_CheckSource_FullMethodName  = "/goosefs.cluster.v1.Failovers/CheckSource"
 )
 
 // FailoversClient is the client API for Failovers service.
@@ -140,6 +141,8 @@ const (
 type FailoversClient interface {
 	// NoteFailover says that another host has read a file from its source after this worker could not.
 	NoteFailover(ctx context.Context, in *Failover, opts ...grpc.CallOption) (*FailoverNoted, error)
+	// CheckSource reports whether this worker reaches the source of a block.
+	CheckSource(ctx context.Context, in *SourceCheck, opts ...grpc.CallOption) (*SourceState, error)
 }
 
 type failoversClient struct {
@@ -160,6 +163,16 @@ func (c *failoversClient) NoteFailover(ctx context.Context, in *Failover, opts .
 	return out, nil
 }
 
+func (c *failoversClient) CheckSource(ctx context.Context, in *SourceCheck, opts ...grpc.CallOption) (*SourceState, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SourceState)
+	err := c.cc.Invoke(ctx, Failovers_CheckSource_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // FailoversServer is the server API for Failovers service.
 // All implementations must embed UnimplementedFailoversServer
 // for forward compatibility.
@@ -168,6 +181,8 @@ func (c *failoversClient) NoteFailover(ctx context.Context, in *Failover, opts .
 type FailoversServer interface {
 	// NoteFailover says that another host has read a file from its source after this worker could not.
 	NoteFailover(context.Context, *Failover) (*FailoverNoted, error)
+	// CheckSource reports whether this worker reaches the source of a block.
+	CheckSource(context.Context, *SourceCheck) (*SourceState, error)
 	mustEmbedUnimplementedFailoversServer()
 }
 
@@ -180,6 +195,9 @@ type UnimplementedFailoversServer struct{}
 
 func (UnimplementedFailoversServer) NoteFailover(context.Context, *Failover) (*FailoverNoted, error) {
 	return nil, status.Error(codes.Unimplemented, "method NoteFailover not implemented")
+}
+func (UnimplementedFailoversServer) CheckSource(context.Context, *SourceCheck) (*SourceState, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckSource not implemented")
 }
 func (UnimplementedFailoversServer) mustEmbedUnimplementedFailoversServer() {}
 func (UnimplementedFailoversServer) testEmbeddedByValue()                   {}
@@ -220,6 +238,24 @@ func _Failovers_NoteFailover_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Failovers_CheckSource_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SourceCheck)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FailoversServer).CheckSource(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Failovers_CheckSource_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FailoversServer).CheckSource(ctx, req.(*SourceCheck))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Failovers_ServiceDesc is the grpc.ServiceDesc for Failovers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -230,6 +266,10 @@ var Failovers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "NoteFailover",
 			Handler:    _Failovers_NoteFailover_Handler,
+		},
+		{
+			MethodName: "CheckSource",
+			Handler:    _Failovers_CheckSource_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

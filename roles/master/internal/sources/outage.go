@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"time"
 
 	"goosefs/internal/link"
@@ -78,6 +80,16 @@ func (src *Source) status() link.Status {
 		return l.Status()
 	}
 	return link.Status{}
+}
+
+// LogOutages logs the outages that have begun or ended since the last call. Only one goroutine may call it.
+func (s *Pool) LogOutages(log *slog.Logger) {
+	s.mu.Lock()
+	all := maps.Clone(s.mu.byMount)
+	s.mu.Unlock()
+	for _, src := range all {
+		src.outageLog.Observe(log, src.mount.UFS, src.status())
+	}
 }
 
 // Failing reports whether the last call to the source of a mount has failed, not long ago.

@@ -34,7 +34,7 @@ func TestLookupsWaitOutShortOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, lookUp := patientSource(t)
 		for _, lasts := range []time.Duration{time.Millisecond, 4 * time.Second, testOutageWait - time.Second} {
-			store.SetPlan(ufstest.Fault{Err: outage("u")})
+			store.SetPlan(ufstest.Fault{Err: downSource("u")})
 			time.AfterFunc(lasts, func() { store.SetPlan() })
 			if err := lookUp(t.Context(), true); err != nil {
 				t.Errorf("an outage of %s: %v", lasts, err)
@@ -47,7 +47,7 @@ func TestLookupsWaitOutShortOutages(t *testing.T) {
 func TestLookupsDoNotWaitInVain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, lookUp := patientSource(t)
-		store.SetPlan(ufstest.Fault{Err: outage("u")})
+		store.SetPlan(ufstest.Fault{Err: downSource("u")})
 		want := func(ctx context.Context, what string, needed, waits bool) {
 			t.Helper()
 			began := time.Now()
@@ -80,7 +80,7 @@ func TestRefusedKeysAreNoOutage(t *testing.T) {
 
 func TestListingOfAPlainSourceBeginsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := ufstest.Faulty(mem.New(), ufstest.Fault{Err: outage("u")})
+		store := ufstest.Faulty(mem.New(), ufstest.Fault{Err: downSource("u")})
 		s := sourcesOver(map[string]ufs.UFS{"u": store})
 		s.wait = testOutageWait
 		src := mustSource(t, s, metastore.Mount{ID: 1, UFS: "u"})
@@ -94,7 +94,7 @@ func TestListingOfAPlainSourceBeginsAnew(t *testing.T) {
 func TestKnownNamesStayFastInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, lookUp := patientSource(t)
-		store.SetPlan(ufstest.Fault{Err: outage("http://sick/SECRET")})
+		store.SetPlan(ufstest.Fault{Err: downSource("http://sick/SECRET")})
 		began := time.Now()
 		for range 1000 {
 			if err := lookUp(t.Context(), false); !OutOfReach(err) || strings.Contains(err.Error(), "SECRET") {

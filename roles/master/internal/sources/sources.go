@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/outage"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sealing"
 	"goosefs/secrets"
@@ -64,6 +65,8 @@ type Source struct {
 	builtIn  bool                      // the under file system uses the link by itself; set before link
 	probed   atomic.Int64              // when an optional lookup was last made during an outage, in Unix nanoseconds
 	next     atomic.Pointer[Source]    // took its place with other options; nil while it is in use, or if its mount has gone
+
+	outageLog outage.Log
 }
 
 func NewPool(o Options) *Pool {

@@ -17,8 +17,8 @@ import (
 	"goosefs/ufs/ufstest"
 )
 
-// outage is an error of a source that is out of reach.
-func outage(url string) error {
+// downSource is an error of a source that is out of reach.
+func downSource(url string) error {
 	return &fs.PathError{Op: "stat", Path: url, Err: &ufs.Reason{Errno: syscall.ETIMEDOUT, Text: "no answer", Temporary: true}}
 }
 
@@ -64,7 +64,7 @@ func mustSource(t *testing.T, s *Pool, m metastore.Mount) *Source {
 // The error of a source that keeps failing is EIO and names its URL. Another mount never notices.
 func TestSickMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sick := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "stat", Err: outage("http://sick/")})
+		sick := ufstest.Faulty(mem.New(), ufstest.Fault{Op: "stat", Err: downSource("http://sick/")})
 		s := sourcesOver(map[string]ufs.UFS{"http://sick/": sick, "http://well/": mem.New()})
 		bad := mustSource(t, s, metastore.Mount{ID: 1, Path: "/sick", UFS: "http://sick/"})
 		good := mustSource(t, s, metastore.Mount{ID: 2, Path: "/well", UFS: "http://well/"})
@@ -101,7 +101,7 @@ func TestAnswersAreNoFailures(t *testing.T) {
 	for range 10 {
 		src.Call(ctx, func(ctx context.Context, u ufs.UFS) error {
 			cancel()
-			return outage("u")
+			return downSource("u")
 		})
 	}
 	if s.Failing(src.mount) {
@@ -247,4 +247,3 @@ func TestSetOptions(t *testing.T) {
 		t.Errorf("after the mount has gone: %v", err)
 	}
 }
-

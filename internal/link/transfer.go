@@ -281,7 +281,8 @@ func (t *Transfer) finish() {
 		l.gaps[t.kind].age()
 	}
 	// A request that has hung uses up a brief call's time, however it ends. So write-back learns of a removal that may still take effect.
-	if !t.patient && !t.accepted {
+	// The wait for a connection that never came is part of an outage, too.
+	if !t.accepted && (!t.patient || t.state == held && t.moved == 0) {
 		t.who.call.silence = now.Sub(t.began)
 	}
 	t.state = ended

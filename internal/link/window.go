@@ -5,7 +5,7 @@ import "time"
 const (
 	queueSeconds = 0.7      // of work that waits for the line, beyond what keeps it busy
 	minRequests  = 2        // so that the line is not idle between two
-	minShort = 16 // the same for requests that are too short for their speed to be measured
+	minShort     = 16       // the same for requests that are too short for their speed to be measured
 	overhead     = 2 << 10  // bytes of a request and its answer beside their bodies
 	maxCharge    = 64 << 20 // bytes; a longer request takes no more of the line
 	lateAfter    = 0.3      // seconds that other requests may add to a small one before they yield to it

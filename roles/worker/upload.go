@@ -8,8 +8,8 @@ import (
 	"syscall"
 
 	"goosefs/client"
-	"goosefs/internal/memory"
 	"goosefs/internal/link"
+	"goosefs/internal/memory"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"goosefs/ufs"
+	"goosefs/ufs/limit"
 	"goosefs/ufs/ufstest"
 
 	"github.com/minio/minio-go/v7"
@@ -105,6 +106,17 @@ func TestRefusedCredentials(t *testing.T) {
 		var reason *ufs.Reason
 		if !errors.As(err, &reason) || reason.Source != source {
 			t.Errorf("%s: %v", code, err)
+		}
+	}
+}
+
+func TestCauseOfAnOutageNamesNoKey(t *testing.T) {
+	u := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, Options{Retry: ufs.Retry{Attempts: 1}})
+	_, lookup := u.Stat(t.Context(), "SECRET")
+	_, read := ufstest.Read(t.Context(), u, "SECRET", pin{size: 10, etag: "e"}.version(), 0, 10)
+	for _, err := range []error{lookup, read} {
+		if cause := limit.WithoutPath(err); cause == nil || strings.Contains(cause.Error(), "SECRET") || !strings.Contains(cause.Error(), u.Endpoint()) {
+			t.Error(cause)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"net/url"
+	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -51,7 +53,7 @@ func Details(err error) Error {
 
 // Unanswered is the reason of a request that brought no answer, or one that makes no sense.
 func Unanswered(err error) *ufs.Reason {
-	reason := &ufs.Reason{Errno: syscall.EIO, Text: err.Error(), Temporary: true}
+	reason := &ufs.Reason{Errno: syscall.EIO, Text: withoutKey(err), Temporary: true}
 	var (
 		closed  *address.Denied
 		timeout net.Error
@@ -76,4 +78,15 @@ func isCertificate(err error) bool {
 		record       tls.RecordHeaderError
 	)
 	return errors.As(err, &verification) || errors.As(err, &unknown) || errors.As(err, &host) || errors.As(err, &record)
+}
+
+// withoutKey returns the text of an error with only the store's address in place of the request's URL. The cause of an outage is shown to
+// all users of a source, who may not know of that key.
+func withoutKey(err error) string {
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		if at, invalid := url.Parse(request.URL); invalid == nil {
+			return strings.ReplaceAll(err.Error(), request.URL, at.Scheme+"://"+at.Host)
+		}
+	}
+	return err.Error()
 }

@@ -64,7 +64,7 @@ func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Inf
 		}
 		var err error
 		// One of many goes to any master, and to the leader if that one cannot tell all of it.
-		done, busy := false, f.listings.Add(1) > maxInFlight
+		done, busy := false, f.listings.Add(1) > maxAlone
 		defer f.listings.Add(-1)
 		if busy && o.acceptsCached() {
 			_, done, err = followerRead(ctx, f, "list", path, read)

@@ -10,8 +10,10 @@ import (
 )
 
 const (
+	// maxAlone is how many calls may go straight to the leader, where they may wait for a source.
+	maxAlone = 2
 	// maxInFlight is how many messages about paths are under way at the same time; more calls wait for the next.
-	maxInFlight = 2
+	maxInFlight = maxAlone + 1
 	// maxBatchPaths is how many paths go into one message.
 	maxBatchPaths = 128
 )
@@ -22,7 +24,7 @@ const (
 //
 // Shared messages are spread over all masters, for any can tell what is known. A path of which more than that must be
 // found out, because it is not known or its answer is too old, is then asked for alone: so what is slow there holds up
-// nobody else.
+// nobody else. The last slot is only for shared messages, so the queue moves while the others wait for a source.
 type statBatcher struct {
 	fs *FS
 	mu struct {
@@ -57,16 +59,20 @@ func (s *statBatcher) do(ctx context.Context, path string) (Info, error) {
 	}
 }
 
-// startOrQueue returns nil if the caller may ask by itself, and must land then; else a call that somebody will answer.
+// startOrQueue returns nil if the caller may ask by itself, and must call finish then; else a call that somebody will answer.
 func (s *statBatcher) startOrQueue(ctx context.Context, path string) *statCall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.inFlight < maxInFlight {
+	if s.mu.inFlight < maxAlone {
 		s.mu.inFlight++
 		return nil
 	}
 	call := &statCall{ctx: ctx, path: path, done: make(chan struct{})}
 	s.mu.waiting = append(s.mu.waiting, call)
+	if s.mu.inFlight < maxInFlight {
+		s.mu.inFlight++
+		s.sendLocked()
+	}
 	return call
 }
 
@@ -78,6 +84,11 @@ func (s *statBatcher) finish() {
 		s.mu.inFlight--
 		return
 	}
+	s.sendLocked()
+}
+
+// sendLocked sends the first waiting calls in one message, for which the caller has a slot.
+func (s *statBatcher) sendLocked() {
 	n := min(maxBatchPaths, len(s.mu.waiting))
 	calls := s.mu.waiting[:n:n]
 	s.mu.waiting = s.mu.waiting[n:]
@@ -96,9 +107,6 @@ func (s *statBatcher) finish() {
 
 // callBatch asks for all calls in one message and answers those that it can. It returns the others.
 func (s *statBatcher) callBatch(ctx context.Context, calls []*statCall) (alone []*statCall) {
-	if len(calls) == 1 {
-		return calls
-	}
 	paths := make([]string, len(calls))
 	for i, c := range calls {
 		paths[i] = c.path

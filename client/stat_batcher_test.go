@@ -17,7 +17,7 @@ import (
 	"goosefs/wire/pb"
 )
 
-// gate holds messages of f about one path at the leader until n calls wait for the next, and lets all pass from then on.
+// gate holds messages of f until n calls wait for the next, and lets all pass from then on.
 type gate struct {
 	f    *FS
 	n    int
@@ -26,7 +26,7 @@ type gate struct {
 
 // answer is an actor's. It runs on the goroutine of a call, which must end with an answer whatever happens.
 func (g *gate) answer(op string, _ any) error {
-	if op != "stat" {
+	if op != "stat" && op != "batch" {
 		return nil
 	}
 	for end := time.Now().Add(wait.Limit); !g.open.Load(); time.Sleep(time.Millisecond) {
@@ -84,11 +84,42 @@ func TestStatsShareMessages(t *testing.T) {
 	for _, op := range p.masters[0].did() {
 		counts[op]++
 	}
-	if counts["batch"] != 1 || counts["stat"] > maxInFlight+3 {
+	if counts["batch"] != 2 || counts["stat"] > maxAlone+3 {
 		t.Errorf("asked %v", counts)
 	}
 	if f.stats.mu.inFlight != 0 || len(f.stats.mu.waiting) != 0 {
 		t.Errorf("%d fly, %d wait", f.stats.mu.inFlight, len(f.stats.mu.waiting))
+	}
+}
+
+func TestKnownPathsDoNotWaitForASource(t *testing.T) {
+	p := newPlay(t, 1, 0)
+	p.lead(0)
+	f := p.client()
+	const lookups = 20
+	var stalled atomic.Int64
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	sourceBack := make(chan struct{})
+	defer close(sourceBack)
+	p.masters[0].set(func(m *actor) {
+		m.mu.missing = map[string]bool{"/unknown": true}
+		m.mu.answer = func(_ string, call any) error {
+			if req, ok := call.(*pb.GetStatusPRequest); ok && req.GetPath() == "/unknown" {
+				stalled.Add(1)
+				<-sourceBack
+			}
+			return nil
+		}
+	})
+	for range lookups {
+		callers.Go(func() { f.Stat(t.Context(), "/unknown", StatOptions{}) })
+	}
+	wait.Until(t, "all lookups wait for the source", func() bool { return stalled.Load() == lookups })
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+	defer cancel()
+	if err := errors.Join(ask(ctx, f, 10)...); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -130,6 +161,7 @@ func TestSilentMasterIsAvoided(t *testing.T) {
 		p.masters[1].set(func(m *actor) { m.mu.silent = true })
 		g := &gate{f: f, n: 20 - maxInFlight}
 		p.masters[0].set(func(m *actor) { m.mu.answer = g.answer })
+		p.masters[2].set(func(m *actor) { m.mu.answer = g.answer })
 		for round := range 4 {
 			synctest.Wait() // the last message of the round before has landed
 			g.open.Store(false)

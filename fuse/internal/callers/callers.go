@@ -11,6 +11,10 @@ const (
 	// pollEvery is how often the caller of a waiting request is inspected. Most requests are answered before the first time.
 	pollEvery = 200 * time.Millisecond
 
+	// zombiePolls is how many polls for readahead share one read of the caller's state, which only a zombie needs. During an outage hundreds
+	// of requests are polled.
+	zombiePolls = 10
+
 	// changeGrace is how long a change continues for a killed caller, so that its outcome is known unless the cluster or the source stalls.
 	changeGrace = time.Second
 
@@ -79,7 +83,7 @@ func (w *Watcher) Watch(r Request) (ctx context.Context, stop func()) {
 // wait returns when a request is answered or is to be canceled.
 func (w *Watcher) wait(ctx context.Context, r Request) {
 	var waited time.Duration // since the interrupt
-	for ctx.Err() == nil {
+	for poll := 1; ctx.Err() == nil; poll++ {
 		select {
 		case <-r.Interrupted:
 			if !w.connected() || ends(r.Kind, w.state(r.Thread), waited) {
@@ -87,7 +91,7 @@ func (w *Watcher) wait(ctx context.Context, r Request) {
 			}
 			waited += pollEvery
 		default:
-			if r.Kind == Readahead && w.state(r.Thread) == exited {
+			if r.Kind == Readahead && (poll%zombiePolls == 0 || !w.threads.exists(r.Thread)) && w.state(r.Thread) == exited {
 				return
 			}
 		}

@@ -49,6 +49,7 @@ func TestWatch(t *testing.T) {
 		"readahead, hidden":          {Request: Request{Readahead, 1, nil}, state: hidden, want: never},
 		"readahead, foreign ids":     {Request: Request{Readahead, 1, nil}, state: exited, foreign: true, want: never},
 		"readahead, exited at once":  {Request: Request{Readahead, 404, nil}, state: exited, want: pollEvery},
+		"readahead, zombie":          {Request: Request{Readahead, 1, nil}, state: exited, want: zombiePolls * pollEvery},
 		"one page, exited":           {Request: Request{Page, 1, nil}, state: exited, want: never},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -224,4 +225,40 @@ func TestClosingFails(t *testing.T) {
 	dir, m := mounted(t, tree, Options{})
 	wantContent(t, dir+"/f", "x")
 	wait.Until(t, "the file counts as closed", func() bool { return m.Stats().Open == 0 })
+}
+
+// The manual names this number of readers.
+func TestStalledReadersLeaveRequestsForOthers(t *testing.T) {
+	const stalled, window = 300, 16 << 10
+	tree, data := newMemTree(), randomBytes(16*window)
+	tree.put("/cached", data)
+	for i := range stalled {
+		tree.put(fmt.Sprint("/", i), data)
+	}
+	dir, _ := mounted(t, tree, Options{MaxRead: window, MaxReadAhead: window})
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for i := range stalled {
+		f, err := os.Open(fmt.Sprint(dir, "/", i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		release, before := tree.hold(fmt.Sprint("read /", i)), tree.count("read")
+		defer release()
+		readers.Go(func() {
+			defer f.Close()
+			if got, err := io.ReadAll(f); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("%s: %d bytes, %v", f.Name(), len(got), err)
+			}
+		})
+		wait.Until(t, fmt.Sprint("the mount gets the request of reader ", i), func() bool { return tree.count("read") > before })
+	}
+	var done atomic.Bool
+	readers.Go(func() {
+		defer done.Store(true)
+		if got, err := os.ReadFile(dir + "/cached"); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
+	wait.Until(t, "the cached file is read", done.Load)
 }

@@ -217,6 +217,7 @@ func mountOptions(c *conf.Conf, log *slog.Logger, root string, raw []string) fus
 		EntryTimeout:  orNone(c.Duration("goosefs.fuse.entry.timeout")),
 		MaxReadAhead:  int(orNone(readAhead)),
 		MaxRead:       int(budget.Request),
+		MaxBackground: int(budget.Requests),
 		Memory:        budget.Cache,
 		Passthrough:   max(1, c.Bytes("goosefs.fuse.passthrough.bytes.min")),
 		Prefetch:      c.Bool("goosefs.fuse.prefetch.enabled"),

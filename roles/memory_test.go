@@ -64,10 +64,10 @@ func loadProperties(t *testing.T, role conf.Role, properties ...string) *conf.Co
 
 func TestPropertiesOverrideTheBudget(t *testing.T) {
 	const limit = memoryProperty + "=128MB"
-	for want, properties := range map[[4]int64][]string{
-		{256 << 20, 1 << 20, 1 << 20, 8 << 20}:      {memoryProperty + "=2GB"},
-		{32 << 20, 128 << 10, 128 << 10, 512 << 10}: {limit},
-		{1 << 30, 512 << 10, 4 << 20, 16 << 20}: {limit, mountMemoryProperty + "=1GB", "goosefs.fuse.mount.options=max_read=524288",
+	for want, properties := range map[[5]int64][]string{
+		{256 << 20, 1 << 20, 1 << 20, 8 << 20, 614}:    {memoryProperty + "=2GB"},
+		{32 << 20, 64 << 10, 64 << 10, 512 << 10, 512}: {limit},
+		{1 << 30, 512 << 10, 4 << 20, 16 << 20, 512}: {limit, mountMemoryProperty + "=1GB", "goosefs.fuse.mount.options=max_read=524288",
 			readAheadProperty + "=4MB", "goosefs.worker.fill.range.bytes=16MB"},
 	} {
 		c := loadProperties(t, conf.RoleWorker, append(properties, "goosefs.master.hostname=127.0.0.1", "goosefs.worker.hostname=127.0.0.1")...)
@@ -77,7 +77,7 @@ func TestPropertiesOverrideTheBudget(t *testing.T) {
 		}
 		w, err := worker.FromConf(c, slog.Default())
 		w.Memory = int64(wholeMemory(c))
-		if got := [4]int64{m.Memory, int64(m.MaxRead), int64(m.MaxReadAhead), w.WithDefaults().FillRange}; err != nil || got != want {
+		if got := [5]int64{m.Memory, int64(m.MaxRead), int64(m.MaxReadAhead), w.WithDefaults().FillRange, int64(m.MaxBackground)}; err != nil || got != want {
 			t.Errorf("%v: got %v, %v; want %v", properties, got, err, want)
 		}
 	}

@@ -28,7 +28,7 @@ func TestDivide(t *testing.T) {
 
 func TestConsumersFitTheirShare(t *testing.T) {
 	for s := Share(32 * mib); s < 1<<42; s += s / 7 {
-		if m := s.Mount(); m.Cache+2*Requests*m.Request > s.Heap() || s.Heap()+m.Cache/8 >= int64(s) {
+		if m := s.Mount(); m.Cache+2*m.Requests*m.Request > s.Heap() || s.Heap()+m.Cache/8 >= int64(s) {
 			t.Errorf("a mount with %d: %+v", s, m)
 		}
 		if w := s.Worker(); w.Index+w.Fetches+w.Frames+w.Uploads+w.ReadAhead > s.Heap() || s.Heap()+w.Direct >= int64(s) || 16*w.Range > w.Fetches {
@@ -39,7 +39,10 @@ func TestConsumersFitTheirShare(t *testing.T) {
 
 // The manual names these shares.
 func TestAmpleSharesShrinkNothing(t *testing.T) {
-	if m := Share(900 * mib).Mount(); m != (Mount{Cache: 256 * mib, Request: mib}) {
+	if m := Share(1740 * mib).Mount(); m != (Mount{Cache: 256 * mib, Request: mib, Requests: 522}) {
+		t.Errorf("%+v", m)
+	}
+	if m := Share(3500 * mib).Mount(); m.Requests != 1024 {
 		t.Errorf("%+v", m)
 	}
 	if w := Share(1200 * mib).Worker(); w.Range != 8*mib || w.Direct != 32*mib {

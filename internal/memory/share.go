@@ -14,17 +14,23 @@ func (s Share) Heap() int64 { return int64(s - max(s/10, min(s/4, 128*mib))) }
 type Mount struct {
 	Cache int64 // names, listings and readers' buffers; an eighth as much lies outside the heap, for direct reads
 	// Request is the size of a FUSE request and of the kernel's readahead. Each request has its buffer before the mount sees it, and
-	// those beyond [Requests] wait in the kernel. Their size shrinks and not their number, or hits would queue behind misses.
-	Request int64
+	// those beyond Requests wait in the kernel, hits behind misses. So their size shrinks to leave room for [MinRequests].
+	Request  int64
+	Requests int64 // how many buffered reads the kernel may have in flight
 }
 
-// Requests is how many buffered reads the kernel has in flight to a mount.
-const Requests = 256
+const (
+	// MinRequests is the number of buffered reads in flight that a mount's request size is chosen for. A stalled reader holds two
+	// until three quarters are taken. From then on the kernel stops reading ahead, and further readers hold one.
+	MinRequests = 512
+	maxRequests = 1024 // as many as a connection to a worker has streams
+)
 
 // Mount splits the share of a mount.
 func (s Share) Mount() Mount {
 	third := s.Heap() / 3
-	return Mount{Cache: clamp(third, mib, 256*mib), Request: floorPowerOfTwo(clamp(third/Requests, 32*kib, mib))}
+	request := floorPowerOfTwo(clamp(third/MinRequests, 16*kib, mib))
+	return Mount{Cache: clamp(third, mib, 256*mib), Request: request, Requests: clamp(third/request, MinRequests, maxRequests)}
 }
 
 // Worker is the budget of a worker, in bytes. What its consumers leave of the heap is for garbage.

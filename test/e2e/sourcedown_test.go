@@ -17,7 +17,7 @@ import (
 )
 
 // TestSourceStops loses the web server, first by its death and then by its silence. What is cached is read on; what is
-// not fails with EIO and names the URL; when the server is back, everything is read without a restart.
+// not fails with EIO at the deadline and names the URL; when the server is back, everything is read without a restart.
 func TestSourceStops(t *testing.T) {
 	need.Long(t, "runs whole clusters")
 	executable(t)
@@ -26,7 +26,7 @@ func TestSourceStops(t *testing.T) {
 	tr.add(t, "half", sized(96<<20, 512<<20))
 	web := newNginx(t, root)
 	web.start()
-	c := newCluster(t, web.url(), ownTiers(publicDir(t))...)
+	c := newCluster(t, web.url(), append(ownTiers(publicDir(t)), "\nspec:\n", "\nspec:\n  properties:\n    goosefs.ufs.retry.timeout: 3s\n")...)
 	c.startCold()
 	check := func(names ...string) {
 		t.Helper()

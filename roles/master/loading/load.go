@@ -59,7 +59,7 @@ type Piece struct {
 	Worker int64 // that it was given to last; 0: none
 
 	tries     int
-	failedOn  []int64 // workers that could not read its source
+	failedOn  [failovers]int64 // by try: the worker that could not read its source, or 0
 	notBefore time.Time
 	settling  bool // the worker has done its part, and the master has not
 }
@@ -293,7 +293,7 @@ func (l *Load) FailOver(order int64, index int, choose func(p *Piece, excluded [
 	if l.failing[o.Worker] = true; p.tries >= failovers || p.File.failure != "" {
 		return false
 	}
-	excluded := slices.Concat(p.failedOn, p.Range.Workers)
+	excluded := slices.Concat(p.failedOn[:p.tries], p.Range.Workers)
 	w := choose(p, slices.AppendSeq(slices.Clip(excluded), maps.Keys(l.failing)))
 	if w <= 0 {
 		w = choose(p, excluded)
@@ -302,7 +302,8 @@ func (l *Load) FailOver(order int64, index int, choose func(p *Piece, excluded [
 		return false
 	}
 	l.take(o, index)
-	p.tries, p.settling, p.failedOn = p.tries+1, false, append(p.failedOn, o.Worker)
+	p.failedOn[p.tries] = o.Worker
+	p.tries, p.settling = p.tries+1, false
 	l.assign(p, w)
 	return true
 }

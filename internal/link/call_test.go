@@ -156,7 +156,7 @@ func TestBriefCallReportsAChangeThatHung(t *testing.T) {
 		simulate(t, link.Limits{}, func(t *testing.T, r *rig) {
 			r.line.Delay = delay
 			r.line.Store.Set(linktest.Refusing)
-			if err := r.Put(t.Context(), "f", 1); err == nil || r.line.Store.Counts().All != want {
+			if err := r.Put(link.WithPatience(r.ctx, link.Patience{Deadline: time.Minute, BriefChanges: true}), "f", 1); err == nil || r.line.Store.Counts().All != want {
 				t.Errorf("failures after %v: %d requests, %v", delay, r.line.Store.Counts().All, err)
 			}
 		})

@@ -30,6 +30,10 @@ const (
 type Patience struct {
 	Deadline time.Duration // without progress, after which a call fails
 	Silence  time.Duration // of one request that changes nothing, if less than the link's; 0: the link's
+
+	// BriefChanges gives only the few quick attempts to a call that has tried a change. It is for changes that rely on an earlier lookup in
+	// place of a condition, such as removals.
+	BriefChanges bool
 }
 
 // passing reports whether an error is worth waiting out. Expired credentials are not: if a few attempts get no new ones, access is denied.

@@ -83,11 +83,10 @@ func (t *throttle) finished(now time.Time, c Class, took time.Duration) {
 // restsUntil returns the time before which no request of a class starts. Programs wait less, above all if they have been refused already.
 func (t *throttle) restsUntil(now time.Time, c Class, repeated bool) time.Time {
 	rest := time.Duration(float64(max(t.took, time.Millisecond)) * (1/t.limitAt(now) - 1))
-	if repeated && c.demand() {
-		return t.ended[c].Add(min(maxRest/8, rest))
-	}
 	if c.demand() {
-		rest = min(maxRest/4, rest)
+		if rest = min(maxRest/16, rest); repeated {
+			return t.ended[c].Add(rest)
+		}
 	}
 	return latest(t.spared, t.ended[c].Add(min(maxRest, rest)))
 }

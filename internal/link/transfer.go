@@ -78,6 +78,9 @@ func (t *Transfer) enter() bool {
 	if who.call == nil || who.call.link != l {
 		who.call = &call{link: l}
 	}
+	if who.BriefChanges && t.kind.direction() == up {
+		who.Deadline, who.call.deadline = 0, 0
+	}
 	ticketed := who.ticket != nil && who.ticket.link == l
 	if ticketed {
 		who.priority = who.ticket.priority

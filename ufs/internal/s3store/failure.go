@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"strings"
 	"syscall"
 
 	"goosefs/ufs"
@@ -48,7 +49,7 @@ func (s *Store) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 	if status == 0 || status == http.StatusOK { // an error in the body of a success
 		status = c.status
 	}
-	reason := &ufs.Reason{Errno: syscall.EIO, Text: fmt.Sprintf("the store answered %d %s", status, answer.Code)}
+	reason := &ufs.Reason{Errno: syscall.EIO, Text: fmt.Sprintf("the store answered %d %s", status, strings.TrimPrefix(answer.Code, fmt.Sprint(status, " ")))}
 	if answer.Message != "" && answer.Message != answer.Code {
 		reason.Text += ": " + answer.Message
 	}

@@ -26,7 +26,7 @@ func (co *Core) newWriteback(ctx context.Context, keeper *sessions.Keeper) *writ
 	o := co.Options
 	return writeback.New(ctx, writeback.Options{
 		Store: co.Store, Leader: co, Workers: co.Workers, Logger: co.Log, Cluster: tokenPrefix(co.Identity),
-		Every: o.PersistEvery, Retry: o.PersistTries, MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
+		Every: o.PersistEvery, Retry: o.PersistTries, OutageWait: co.Sources.OutageWait(), MostChanges: o.BacklogChanges, MostBytes: o.BacklogBytes, SmallBytes: o.ContentBytes / 2,
 		Secure: keeper.Secure, RaiseFormat: co.WantFormat, SyncPath: co.Metadata.SyncPath, Writers: keeper.Table,
 	})
 }

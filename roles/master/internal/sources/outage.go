@@ -94,3 +94,6 @@ func (s *Pool) LogOutages(log *slog.Logger) {
 
 // Failing reports whether the last call to the source of a mount has failed, not long ago.
 func (s *Pool) Failing(m metastore.Mount) bool { return s.Entry(m).status().Err != nil }
+
+// OutageWait returns how long callers wait for a source that is out of reach.
+func (s *Pool) OutageWait() time.Duration { return s.wait }

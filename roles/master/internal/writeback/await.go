@@ -52,8 +52,8 @@ func (l *Log) until(ctx context.Context, done func(since uint64) (bool, error)) 
 }
 
 // urgeLocked has a record start now, or what it waits for. It returns why that does not go on: it needs a decision, or has failed
-// since a time of the clock.
-func (l *Log) urgeLocked(seq, since uint64) error {
+// since a time of the clock. For a patient caller a short outage is no failure.
+func (l *Log) urgeLocked(seq, since uint64, patient bool) error {
 	r, blocker := l.Store.Record(seq)
 	if r == nil {
 		return nil
@@ -74,7 +74,8 @@ func (l *Log) urgeLocked(seq, since uint64) error {
 	switch e := l.mu.entry(first); {
 	case first.Park != metastore.NotParked && first.Destructive():
 		err = errorf(l.pathOf(first), syscall.EBUSY, "it is parked: %s; to decide it, run goosefs fs resolve %s", first.Reason, l.pathOf(first))
-	case e.failedAt > since:
+	case patient && time.Since(e.outageAt) < l.Every:
+	case e.failedAt > since && (!patient || e.outageAt.IsZero()):
 		err = e.failure
 	case e.try == nil && !e.urgent && !e.putOff:
 		e.urgent, e.next = true, time.Time{}
@@ -109,10 +110,12 @@ func (l *Log) hurryLocked(mount int64, upTo uint64) {
 func (l *Log) pathOf(r *metastore.Record) string { return l.Store.PathsOf(r)[0] }
 
 // await returns when a record is over, or has failed.
-func (l *Log) await(ctx context.Context, seq uint64) error {
+func (l *Log) await(ctx context.Context, seq uint64) error { return l.awaitRecord(ctx, seq, false) }
+
+func (l *Log) awaitRecord(ctx context.Context, seq uint64, patient bool) error {
 	return l.until(ctx, func(since uint64) (bool, error) {
 		r, _ := l.Store.Record(seq)
-		return r == nil, l.urgeLocked(seq, since)
+		return r == nil, l.urgeLocked(seq, since, patient)
 	})
 }
 
@@ -128,8 +131,8 @@ func (l *Log) AwaitPath(ctx context.Context, m metastore.Mount, path string) err
 	return nil
 }
 
-// AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does; the put
-// stays in the log.
+// AwaitFile returns when the store has a file, or a later version that took its place in the log. It fails when a try does, except
+// in a short outage; the put stays in the log.
 func (l *Log) AwaitFile(ctx context.Context, file int64) error {
 	if open, _ := l.Store.LogState(); !open {
 		_, at, _ := l.Store.Get(file) // one that is gone has nothing to wait for
@@ -144,7 +147,7 @@ func (l *Log) AwaitFile(ctx context.Context, file int64) error {
 			defer l.mu.Unlock()
 			return l.mu.olderFailed[file]
 		}
-		if err := l.await(ctx, r.Seq); err != nil {
+		if err := l.awaitRecord(ctx, r.Seq, true); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"goosefs/internal/link"
 	"goosefs/metastore"
 	"goosefs/ufs"
 )
@@ -75,7 +76,7 @@ func (l *Log) takeLocked(seq uint64) *metastore.Record {
 
 func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metastore.Record) {
 	t := &try{Log: l, mount: m, over: make(chan struct{})}
-	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(l.ctx, t.guard))
+	t.ctx, t.cancel = context.WithCancelCause(ufs.WithGuard(link.WithPatience(l.ctx, l.patienceFor(records)), t.guard))
 	for _, r := range records {
 		e := l.mu.entries[r.Seq]
 		if e.try = t; e.began.IsZero() {
@@ -108,7 +109,7 @@ func (l *Log) endLocked(t *try, q *queue) {
 		case k.skipped:
 		case k.err == nil:
 			*e = entry{seen: e.seen, born: e.born, began: e.began, urgent: k.Held != "", aside: e.aside}
-			q.fails, q.rest = 0, time.Time{}
+			q.fails, q.rest, q.outage = 0, time.Time{}, outage{}
 			delete(l.mu.waits, k.File)
 		case k.verdict == later:
 			e.failure, e.next, e.unsure = k.err, now.Add(min(l.Every, l.Retry)), e.unsure || k.asked
@@ -122,6 +123,9 @@ func (l *Log) endLocked(t *try, q *queue) {
 			}
 			e.restarts = k.restarts
 			e.failures, e.failure, e.failedAt = e.failures+1, k.err, l.mu.now()
+			if e.outageAt = (time.Time{}); k.outage && q.outage.extend(now) < l.OutageWait {
+				e.outageAt = now
+			}
 			if e.unsure = e.unsure || k.verdict == passing; k.verdict == passing {
 				q.fails++
 			}

@@ -94,8 +94,9 @@ type Options struct {
 	// RaiseFormat says in the journal that all masters know a format, if they do.
 	RaiseFormat func(ctx context.Context, format int) error
 
-	Every time.Duration // between two looks at what no event tells
-	Retry time.Duration // after a first failure; doubled for each next
+	Every      time.Duration // between two looks at what no event tells
+	Retry      time.Duration // after a first failure; doubled for each next
+	OutageWait time.Duration // how long callers that depend on the store wait while it is out of reach
 
 	// The bounds of one mount's backlog, at which writers wait.
 	MostChanges, MostBytes int64

@@ -325,7 +325,7 @@ func (l *Log) Tries(file int64) *clusterpb.PersistenceTries {
 	}
 	switch e := l.mu.entry(r); {
 	case !l.wanted(r):
-		return triesOf(r, 1, l.urgeLocked(r.Seq, 0))
+		return triesOf(r, 1, l.urgeLocked(r.Seq, 0, false))
 	case e.failures > 0:
 		return triesOf(r, e.failures, e.failure)
 	}

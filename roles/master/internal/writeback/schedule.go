@@ -103,6 +103,7 @@ type entry struct {
 	restarts int // see [task]
 	failure  error
 	failedAt uint64    // by the clock
+	outageAt time.Time // of that failure, if it was part of an outage that is worth waiting out
 	next     time.Time // of the next try
 	putOff   bool      // the last try ended with the verdict later: nothing brings the next one forward
 	retrying bool      // somebody has asked for a try, which has not ended
@@ -122,6 +123,7 @@ type queue struct {
 	bursting bool      // that was less than burstEnd ago
 	hurried  uint64    // records up to this one do not wait for more to come
 	fails    int       // in a row
+	outage   outage
 	rest     time.Time // until when nothing starts that nobody waits for
 }
 
@@ -344,7 +346,7 @@ func (l *Log) secureLocked(r *metastore.Record, e *entry) bool {
 		e.withdraw = err
 		return true
 	}
-	e.failure, e.failedAt = err, l.mu.now()
+	e.failure, e.failedAt, e.outageAt = err, l.mu.now(), time.Time{}
 	return false
 }
 
@@ -360,7 +362,7 @@ func (l *Log) wanted(r *metastore.Record) bool {
 // checkHeldLocked has a held record dropped if what it waits for does not go on: its names would be closed to everybody.
 func (l *Log) checkHeldLocked(seq uint64) {
 	if e := l.mu.entries[seq]; e != nil && e.withdraw == nil {
-		if e.withdraw = l.urgeLocked(seq, e.born); e.withdraw != nil {
+		if e.withdraw = l.urgeLocked(seq, e.born, true); e.withdraw != nil {
 			l.mu.again = append(l.mu.again, seq)
 		}
 	}

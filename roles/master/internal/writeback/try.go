@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/ufs"
 )
 
 // try is one attempt at a record, or at several removals.
@@ -44,6 +46,7 @@ type task struct {
 	settled metastore.Step
 	err     error
 	verdict verdict
+	outage  bool // err says that the store is out of reach
 }
 
 // steps are those of one try on their way to the log.
@@ -136,6 +139,7 @@ func (t *try) conclude(k *task) metastore.Step {
 	if k.verdict = judge(k.Record, k.err); t.ctx.Err() != nil {
 		k.err, k.verdict = context.Cause(t.ctx), later
 	}
+	k.outage = ufs.Retryable(k.err) && ufs.Errno(k.err) != syscall.EACCES
 	k.err = forCallers(k.Record, path, k.err)
 	if k.Held != "" {
 		return t.refuse(k)

@@ -112,12 +112,13 @@ func TestWindowFollowsTheLine(t *testing.T) {
 			r.line.Rate, next.Store = 2000*mbit, r.line.Store
 			line.Store(r.line)
 			r.Base = roundTripper(func(req *http.Request) (*http.Response, error) { return line.Load().RoundTrip(req) })
-			r.saturate(link.Readahead, r.reads(4*mib))
+			var calls atomic.Int64 // equal requests on a perfectly fair line would all end together, and then all wait for their answers
+			r.saturate(link.Readahead, func(ctx context.Context) error { return r.reads((1 + calls.Add(1)%7) * mib)(ctx) })
 			time.Sleep(3 * time.Second)
 			line.Store(next)
 			time.Sleep(time.Minute)
 			needed := next.Rate * (1 + next.Delay.Seconds() + 4*mib/next.Speed) / (4 * mib)
-			if got, running := r.rate(20*time.Second), next.Store.Counts().Running; got < 0.7*next.Rate || float64(running) > 3*needed { // requests that start together wait 3 s together
+			if got, running := r.rate(20*time.Second), next.Store.Counts().Running; got < 0.8*next.Rate || float64(running) > 3*needed {
 				t.Errorf("%s: %.0f %% of the line, by %d requests", name, 100*got/next.Rate, running)
 			}
 		})

@@ -120,7 +120,7 @@ func TestParseOptions(t *testing.T) {
 func TestDefaults(t *testing.T) {
 	o, ignored, err := Options{Root: "data/../x/", EntryTimeout: -1, Raw: []string{"ro,odd", "attr_timeout=3"}}.WithDefaults()
 	if err != nil || o.Root != "/x" || o.EntryTimeout != 0 || o.AttrTimeout != 3*time.Second || o.NegativeTimeout != unconfirmed ||
-		!o.ReadOnly || o.MaxRead != maxRequest || o.MaxBackground != 512 || o.FsName != "goosefs-fuse" || !slices.Equal(ignored, []string{"odd"}) {
+		!o.ReadOnly || o.MaxRead != maxRequest || o.MaxBackground != 1024 || o.FsName != "goosefs-fuse" || !slices.Equal(ignored, []string{"odd"}) {
 		t.Errorf("%+v, ignored %q, %v", o, ignored, err)
 	}
 	o, _, err = Options{Raw: []string{"no_open,rw,passthrough"}}.WithDefaults()

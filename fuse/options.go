@@ -59,7 +59,7 @@ type Options struct {
 
 	MaxRead       int // bytes asked of the tree at once; 1 MiB by default
 	MaxReadAhead  int // bytes that the kernel reads ahead; 1 MiB by default, negative for none
-	MaxBackground int // requests that the kernel has under way by itself; 512 by default
+	MaxBackground int // requests that the kernel has under way by itself; 1024 by default
 
 	Memory int64 // bytes that names and listings are a part of; 256 MiB by default
 
@@ -100,7 +100,7 @@ const (
 	defaultLifetime = 5 * time.Minute
 	maxRequest      = 1 << 20
 	unmountWait     = time.Minute
-	background      = memory.MinRequests
+	background      = memory.MaxRequests
 	passthroughFrom = 1 << 20
 	defaultMemory   = 256 << 20
 )

@@ -23,14 +23,15 @@ const (
 	// MinRequests is the number of buffered reads in flight that a mount's request size is chosen for. A stalled reader holds two
 	// until three quarters are taken. From then on the kernel stops reading ahead, and further readers hold one.
 	MinRequests = 512
-	maxRequests = 1024 // as many as a connection to a worker has streams
+	// MaxRequests is as many as a connection to a worker has streams.
+	MaxRequests = 1024
 )
 
 // Mount splits the share of a mount.
 func (s Share) Mount() Mount {
 	third := s.Heap() / 3
 	request := floorPowerOfTwo(clamp(third/MinRequests, 16*kib, mib))
-	return Mount{Cache: clamp(third, mib, 256*mib), Request: request, Requests: clamp(third/request, MinRequests, maxRequests)}
+	return Mount{Cache: clamp(third, mib, 256*mib), Request: request, Requests: clamp(third/request, MinRequests, MaxRequests)}
 }
 
 // Worker is the budget of a worker, in bytes. What its consumers leave of the heap is for garbage.

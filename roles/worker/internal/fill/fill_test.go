@@ -2,6 +2,7 @@ package fill
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -310,6 +311,38 @@ func TestDemandOutlastsAnEviction(t *testing.T) {
 			t.Errorf("%d bytes were fetched, and %d flights are left", b.bytes, b.Flights())
 		}
 	})
+}
+
+func TestFetchFailsBeforeItsRead(t *testing.T) {
+	denied := errors.New("denied")
+	for name, c := range map[string]struct {
+		failure  error
+		then     func(b *bench, x *File, done func()) (reader *File)
+		want     error
+		requests int // after the one that fails
+	}{
+		"the same call":  {denied, func(_ *bench, x *File, _ func()) *File { return x }, denied, 0},
+		"started again":  {denied, func(b *bench, x *File, _ func()) *File { b.start(x); return x }, denied, 0},
+		"another call":   {denied, func(b *bench, _ *File, _ func()) *File { return b.open(1, mib) }, nil, 1},
+		"after its end":  {denied, func(_ *bench, x *File, done func()) *File { done(); return x }, nil, 1},
+		"a slow reader":  {denied, func(_ *bench, x *File, _ func()) *File { time.Sleep(2 * retainFor); return x }, nil, 1},
+		"only abandoned": {ErrAbandoned, func(_ *bench, x *File, _ func()) *File { return x }, nil, 1},
+	} {
+		simulate(t, 1024, func(t *testing.T, b *bench) {
+			x := b.open(1, mib)
+			healthy := x.Origin
+			x.Origin = func(context.Context, int64) (Origin, error) {
+				x.Origin = healthy
+				return Origin{Route: &b.route, Fetch: func(context.Context, *Flight) error { return c.failure }}, nil
+			}
+			done := b.start(x)
+			synctest.Wait()
+			_, _, err := b.Read(t.Context(), c.then(b, x, done), make([]byte, 1), 0, mib, func() error { return nil })
+			if b.settle(); err != c.want || len(b.order) != c.requests {
+				t.Errorf("%s: %v after %d more requests", name, err, len(b.order))
+			}
+		})
+	}
 }
 
 func TestRestart(t *testing.T) {

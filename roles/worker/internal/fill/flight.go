@@ -63,6 +63,7 @@ type Flight struct {
 	lingers                             time.Time     // until when it is wanted without an interest
 	expiry                              *time.Timer   // at that time
 	err                                 error         // why no more bytes come
+	failed                              time.Time     // when err was set
 	changed                             chan struct{} // nil: nobody waits
 }
 
@@ -258,9 +259,19 @@ func (fl *Flight) awaitDone(ctx context.Context) error {
 func (fl *Flight) fail(err error) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
-	fl.err = err
+	fl.err, fl.failed = err, time.Now()
 	fl.notifyLocked()
 	fl.notifyStorer()
+}
+
+// failureAt returns the error with which the flight has just failed to fetch the byte at an offset of the file, or nil.
+func (fl *Flight) failureAt(off int64) error {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	if off < fl.off+fl.verified || off >= fl.end || fl.err == ErrAbandoned || time.Since(fl.failed) > retainFor {
+		return nil
+	}
+	return fl.err
 }
 
 // discard releases all buffers of a flight that has ended and is not listed, as soon as no reader is left.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"goosefs/blockcache"
@@ -73,11 +74,16 @@ func (s *Scheduler) await(ctx context.Context, fl *Flight, p []byte, off int64, 
 }
 
 // Start queues the missing bytes of a range that the caller is about to read. It calls done when it has, also after an error.
+// A fetch that fails just before the caller reads its bytes fails that read, and is not repeated.
 func (s *Scheduler) Start(ctx context.Context, x *File, off, n int64) (done func(), err error) {
 	flights, err := s.joinAll(ctx, x, want{off: off, end: off + n, position: off, size: s.options.Range, interest: expecting})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x.expected = append(x.expected, flights...)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		x.expected = slices.DeleteFunc(x.expected, func(fl *Flight) bool { return slices.Contains(flights, fl) })
 		for _, fl := range flights {
 			if fl.leave(expecting); fl.spent() {
 				s.dropRetainedLocked(fl)

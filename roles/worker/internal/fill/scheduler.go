@@ -32,7 +32,7 @@ var (
 )
 
 const (
-	retainFor   = 5 * time.Second // how long a complete flight waits for its readers
+	retainFor   = 5 * time.Second // how long the bytes or the error of a flight wait for its readers
 	refusalMemo = time.Second     // how long nothing is speculated after the cache refused bytes
 )
 
@@ -72,6 +72,8 @@ type File struct {
 
 	// Origin is asked about each missing range that no flight covers.
 	Origin func(ctx context.Context, off int64) (Origin, error)
+
+	expected []*Flight // that [Scheduler.Start] has joined for this call; guarded by the scheduler's lock
 }
 
 // Scheduler owns all flights of a worker. A flight stays listed until its bytes are cached, so no byte is fetched twice at a time.
@@ -206,6 +208,14 @@ func (s *Scheduler) join(ctx context.Context, x *File, w want) (*Flight, error) 
 	}
 	if err != nil {
 		return nil, err
+	}
+	for _, fl := range x.expected { // one that has failed is not listed, but is still the answer for this call
+		switch err := fl.failureAt(w.off); {
+		case err != nil && w.interest == reading:
+			return nil, err
+		case err != nil && w.interest == expecting:
+			return nil, errNotAdmitted
+		}
 	}
 	if w.admit != nil && !w.admit(gaps[0], origin) {
 		return nil, errNotAdmitted

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"strings"
+	"sync"
 	"syscall"
 
 	"goosefs/ufs"
@@ -88,15 +89,20 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 		},
 	}
 	whole := source.Size <= u.opt.MostCopy && !inParts
-	if !whole || u.unmatched.Load() {
+	faster := whole && !inPlace && u.fasterInParts(source)
+	if !whole || faster || u.unmatched.Load() {
+		var tags sync.WaitGroup
+		tags.Go(func() { faster = faster && u.untagged(ctx, from) })
 		a, done := &attempts{}, false
-		if err := u.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = u.compare(ctx, ch, a); return err }); done || err != nil {
+		err := u.Link().Do(ctx, func(ctx context.Context) (err error) { done, err = u.compare(ctx, ch, a); return err })
+		if tags.Wait(); done || err != nil {
 			return a.made, err
 		}
 	}
+	spoiled := false
 	complete := func(id string, parts []store.Part) (err error) {
 		if o, err = u.completeOver(ctx, op, to, id, parts, source.Size, ours); ufs.Errno(err) == syscall.ENOENT {
-			err = u.unsettled(ch) // the upload is gone, not the source
+			err, spoiled = u.unsettled(ch), true // the upload is gone, not the source
 		}
 		return err
 	}
@@ -104,19 +110,14 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 		if inParts && source.Size <= mostTested { // also an empty one, which has no range to copy
 			return u.resend(ctx, op, from, to.Name, source, complete)
 		}
-		if !whole {
-			return u.copyParts(ctx, op, from, to.Name, source, complete)
+		if !whole || faster {
+			err = u.copyParts(ctx, op, from, to.Name, source, complete)
+			if !whole || err == nil || ufs.Errno(err) == syscall.EEXIST || ufs.Retryable(err) && !spoiled {
+				return err
+			}
 		}
 		o, err = u.apply(ctx, ch)
 		return err
 	}, complete)
 	return o, err
-}
-
-// twins says whether two objects have the same bytes, as far as what is known of them proves it.
-func (u *UFS) twins(a, b store.Object) bool {
-	if a.ETag == "" && b.ETag == "" { // a length and a time prove nothing of two objects
-		return a.Size == b.Size && (was(a, u.pinOf(b).version()) || was(b, u.pinOf(a).version()))
-	}
-	return u.is(a, u.pinOf(b).version()) || u.is(b, u.pinOf(a).version())
 }

@@ -3,7 +3,6 @@ package object
 import (
 	"cmp"
 	"context"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -14,64 +13,6 @@ import (
 	"goosefs/ufs/internal/store"
 )
 
-// pair is a key of a directory that is moved, and what is under the same key in the other one.
-type pair struct {
-	rest           string // the key below the directories
-	source, target store.Object
-	taken          bool // there is a target
-}
-
-func (p pair) marker() bool { return p.source.Size == 0 && strings.HasSuffix(p.source.Key, "/") }
-
-// side is one of the two directories of a move.
-type side int
-
-const (
-	sourceSide side = iota
-	targetSide
-)
-
-// eachPair calls f for each key below from, for several at a time. After each thousand it waits for them, and calls page with the
-// number of keys so far. At a store that lists late, HEADs confirm the keys of one side.
-func (u *UFS) eachPair(ctx context.Context, op, from, to string, confirmed side, f func(context.Context, pair) error, page func(done int) error) (count int, err error) {
-	old, fresh := u.folder(from), u.folder(to)
-	targets, stop := iter.Pull2(u.confirmedKeys(ctx, op, to, fresh, confirmed == targetSide))
-	defer stop()
-	target, err, more := targets()
-	var pairs []pair
-	flush := func() error {
-		if err := inParallel(ctx, u, pairs, f); err != nil {
-			return err
-		}
-		count, pairs = count+len(pairs), pairs[:0]
-		return page(count)
-	}
-	for o, listErr := range u.confirmedKeys(ctx, op, from, old, confirmed == sourceSide) {
-		if listErr != nil {
-			return count, listErr
-		}
-		p := pair{rest: strings.TrimPrefix(o.Key, old), source: o}
-		for err == nil && more && target.Key < fresh+p.rest {
-			target, err, more = targets()
-		}
-		if err != nil {
-			return count, err
-		}
-		if p.taken = more && target.Key == fresh+p.rest; p.taken {
-			p.target = target
-		}
-		if pairs = append(pairs, p); len(pairs) == mostKeys {
-			if err := flush(); err != nil {
-				return count, err
-			}
-		}
-	}
-	if err == nil {
-		err = flush()
-	}
-	return count, err
-}
-
 // inParallel calls f for all items, for several at a time, until the first error.
 func inParallel[T any](ctx context.Context, u *UFS, items []T, f func(context.Context, T) error) error {
 	group, inner := u.Link().Group(ctx)
@@ -79,22 +20,6 @@ func inParallel[T any](ctx context.Context, u *UFS, items []T, f func(context.Co
 		group.Go(func() error { return f(inner, item) })
 	}
 	return group.Wait()
-}
-
-// proveTwins says whether the source of a pair, as it was listed, and its target have the same bytes. ENOENT says that one is gone.
-func (u *UFS) proveTwins(ctx context.Context, op, from, to string, p pair) (bool, error) {
-	if !p.taken || p.source.Size != p.target.Size {
-		return false, nil
-	}
-	if u.twins(p.source, p.target) {
-		return true, nil
-	}
-	target, err := u.head(ctx, op, to+"/"+p.rest)
-	if err != nil || u.twins(p.source, target) {
-		return err == nil, err
-	}
-	source, err := u.head(ctx, op, from+"/"+p.rest)
-	return err == nil && source.ETag == p.source.ETag && u.twins(source, target), err
 }
 
 // MoveDir implements [ufs.Changer]. It looks at all objects before it copies one, so that a move that cannot end does not begin.
@@ -112,7 +37,8 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 		return err
 	}
 	check := func(ctx context.Context, p pair) error { return u.checkPair(ctx, op, from, to, p) }
-	count, err := u.eachPair(ctx, op, from, to, targetSide, check, func(int) error { return step.Report(0) })
+	pairs := &heldPairs{list: u.pairs(ctx, op, from, to, targetSide)}
+	count, err := u.eachPair(ctx, pairs.all, check, func(int) error { return step.Report(0) })
 	var marker store.Object
 	if err == nil && count == 0 {
 		marker, err = u.folderMarker(ctx, op, from)
@@ -133,7 +59,7 @@ func (u *UFS) MoveDir(ctx context.Context, from, to string, step ufs.Step) error
 	}
 	var mu sync.Mutex
 	last := map[int][]pair{} // the files called ufs.Marker, by their depth
-	_, err = u.eachPair(ctx, op, from, to, targetSide, func(ctx context.Context, p pair) error {
+	_, err = u.eachPair(ctx, pairs.all, func(ctx context.Context, p pair) error {
 		if ufs.Base(p.rest) != ufs.Marker {
 			return u.copyPair(ctx, op, from, to, p)
 		}
@@ -167,9 +93,9 @@ func (u *UFS) checkPair(ctx context.Context, op, from, to string, p pair) error 
 		} else if ufs.Errno(err) != syscall.ENOENT {
 			return err
 		}
-	case archived(p.source) || tiered(p.source):
+	case archived(p.source.object()) || tiered(p.source.object()):
 		o, err := u.head(ctx, op, from+"/"+p.rest)
-		o.StorageClass = cmp.Or(o.StorageClass, p.source.StorageClass)
+		o.StorageClass = cmp.Or(o.StorageClass, p.source.class)
 		if err == nil && (archived(o) || tiered(o)) && needsRestore(o) {
 			return u.failed(op, from+"/"+p.rest, syscall.EACCES, store.Archived)
 		} else if ufs.Errno(err) != syscall.ENOENT {
@@ -197,7 +123,10 @@ func (u *UFS) copyAny(ctx context.Context, op, from string, to ufs.Object) error
 	for range 3 {
 		source, err := u.head(ctx, op, from)
 		if err == nil {
-			_, err = u.copyOver(ctx, op, from, to, source)
+			var made store.Object
+			if made, err = u.copyOver(ctx, op, from, to, source); err == nil {
+				u.copies.add(u.key(to.Name), source, made)
+			}
 		}
 		if errno := ufs.Errno(err); errno == syscall.ENOENT {
 			return nil
@@ -218,47 +147,27 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 		return 0, err
 	}
 	defer u.markings.forget(func(folder string) bool { return strings.HasPrefix(folder, u.folder(from)) })
-	var mu sync.Mutex
-	var proved []store.Object
 	shared, leave := u.removing.enter(ufs.Parent(from))
 	defer leave()
 	keepParent := sync.OnceValue(func() error {
 		return u.keepDir(ctx, op, ufs.Parent(from), []string{u.folder(from), u.folderKey(from)}, shared)
 	})
-	count, err := u.eachPair(ctx, op, from, to, sourceSide, func(ctx context.Context, p pair) error {
-		if p.marker() {
-			return nil
+	count := 0
+	for batch, err := range inBatches(u.pairs(ctx, op, from, to, sourceSide)) {
+		if err == nil {
+			err = keepParent()
 		}
-		twins, err := u.proveTwins(ctx, op, from, to, p)
-		if twins {
-			mu.Lock()
-			defer mu.Unlock()
-			proved = append(proved, p.source)
+		if err == nil {
+			err = u.removeCopied(ctx, op, from, to, batch)
 		}
-		if ufs.Errno(err) == syscall.ENOENT {
-			return nil
+		if count += len(batch); err == nil {
+			err = step.Report(count)
 		}
-		return err
-	}, func(done int) error {
-		if done == 0 {
-			return nil
+		if err != nil {
+			return 0, err
 		}
-		if err := keepParent(); err != nil {
-			return err
-		}
-		u.noteVacated(from, proved...)
-		for _, err := range u.removeBatch(ctx, op, proved) {
-			if err != nil && ufs.Errno(err) != syscall.ESTALE {
-				return err
-			}
-		}
-		proved = proved[:0]
-		return step.Report(done)
-	})
-	var marker store.Object
-	if err == nil {
-		marker, err = u.folderMarker(ctx, op, from)
 	}
+	marker, err := u.folderMarker(ctx, op, from)
 	if marker.Key != "" {
 		if err = keepParent(); err == nil {
 			err = u.removeKeys(ctx, op, []store.Object{marker})
@@ -272,4 +181,32 @@ func (u *UFS) RemoveMoved(ctx context.Context, from, to string, step ufs.Step) (
 		u.removeLeftover(ctx, op, from)
 	}
 	return kept, err
+}
+
+// removeCopied removes, in one request, the sources whose targets have the same bytes. One that has changed since it was listed stays.
+func (u *UFS) removeCopied(ctx context.Context, op, from, to string, batch []pair) error {
+	var mu sync.Mutex
+	var proved []store.Object
+	err := inParallel(ctx, u, slices.DeleteFunc(batch, pair.marker), func(ctx context.Context, p pair) error {
+		twins, err := u.proveTwins(ctx, op, from, to, p)
+		if twins {
+			mu.Lock()
+			defer mu.Unlock()
+			proved = append(proved, p.source.object())
+		}
+		if ufs.Errno(err) == syscall.ENOENT {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	u.noteVacated(from, proved...)
+	for _, err := range u.removeBatch(ctx, op, proved) {
+		if err != nil && ufs.Errno(err) != syscall.ESTALE {
+			return err
+		}
+	}
+	return nil
 }

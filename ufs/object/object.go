@@ -51,13 +51,16 @@ type UFS struct {
 
 	markerHistory markerHistory
 
+	copies     ownCopies
+	partCopies chan struct{} // one for each goroutine that copies a part, of whichever object: a window holds no more
+
 	warned sync.Map // kinds of trouble already logged at warning level: string → struct{}
 }
 
 // New mounts a prefix of a bucket. It does not connect.
 func New(opt Options) (*UFS, error) {
 	opt = opt.withDefaults()
-	u := &UFS{opt: opt, log: opt.Logger, transport: newTransport(opt)}
+	u := &UFS{opt: opt, log: opt.Logger, transport: newTransport(opt), partCopies: make(chan struct{}, link.MaxRequests)}
 	refuse := func(text string) (*UFS, error) {
 		return nil, &fs.PathError{Op: "mount", Path: opt.URI, Err: &ufs.Reason{Errno: syscall.EINVAL, Text: text}}
 	}

@@ -85,7 +85,8 @@ func TestEqualPartsAreLearned(t *testing.T) {
 func moveLarge(t *testing.T, b *standin.Bucket, store http.RoundTripper, profile string, data []byte) error {
 	t.Helper()
 	b.Put("a", data)
-	u := mountStandIn(t, store, profile, func(o *Options) { o.MostCopy, o.Parallel = standin.LeastPart, 1 })
+	u := mountStandIn(t, store, profile, func(o *Options) { o.MostCopy = standin.LeastPart })
+	u.partCopies = make(chan struct{}, 1) // in order
 	a, err := u.Stat(t.Context(), "a")
 	noError(t, err)
 	_, err = u.MoveFile(t.Context(), ufs.Object{Name: "a", Version: a.Version}, ufs.Object{Name: "b"})

@@ -29,9 +29,10 @@ const (
 // retries are the calls that have just been answered ESTALE. A thread has one at most, and anyThread has many.
 type retries struct {
 	count atomic.Int64 // of latest
+	used  atomic.Int64 // nodes in users
 
 	mu     sync.Mutex
-	latest map[uint32]*retry         // by thread. It ends after all others of anyThread
+	latest map[uint32]*retry         // by thread. It ends after all others of anyThread, but for those of moved directories
 	users  map[uint64]map[uint32]int // by node and thread: how many retries have the node
 }
 
@@ -54,6 +55,14 @@ func (t *retries) begin(thread uint32, n node) {
 	for _, one := range append(moved, n) {
 		t.addLocked(r, one)
 	}
+	if thread == anyThread && len(moved) > 0 {
+		// The second try of a change queues for its directory's lock, behind calls that may be slow. Only these names pay for the longer time.
+		long := &retry{thread: thread, nodes: map[node]bool{}}
+		long.end = time.AfterFunc(retryWithin, func() { t.drop(long) })
+		for _, dir := range moved {
+			t.addLocked(long, dir)
+		}
+	}
 }
 
 func (t *retries) beginLocked(thread uint32) *retry {
@@ -75,6 +84,7 @@ func (t *retries) addLocked(r *retry, n node) {
 	}
 	if t.users[n.id] == nil {
 		t.users[n.id] = map[uint32]int{}
+		t.used.Add(1)
 	}
 	t.users[n.id][r.thread]++
 	r.nodes[n] = false
@@ -88,6 +98,7 @@ func (t *retries) removeLocked(r *retry, n node) (held bool) {
 	}
 	if len(users) == 0 {
 		delete(t.users, n.id)
+		t.used.Add(-1)
 	}
 	delete(r.nodes, n)
 	return held
@@ -160,7 +171,7 @@ func (t *retries) of(thread uint32) *retry {
 
 // have says whether a node is in a retry of some thread, and of this one.
 func (t *retries) have(node uint64, thread uint32) (some, this bool) {
-	if t.count.Load() == 0 {
+	if t.used.Load() == 0 {
 		return false, false
 	}
 	t.mu.Lock()

@@ -86,6 +86,26 @@ func TestSlowSecondTryKeepsItsFile(t *testing.T) {
 	})
 }
 
+// A call from a pod that a moved directory has sent back may wait long for that directory's lock.
+func TestLateSecondTryPassesAMovedDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &view{Mounted: &Mounted{}}
+		_, m.nodes = newTable(t)
+		dir := node{m, 10}
+		dir.noteMove()
+		m.retries.begin(anyThread, dir)
+		if time.Sleep(retryWithin - time.Millisecond); !dir.retried(anyThread) || !dir.inRetry() {
+			t.Error("the second try would be sent back too")
+		}
+		if m.retries.of(anyThread) != nil {
+			t.Error("all lookups of pods still count as second tries")
+		}
+		if time.Sleep(time.Second); dir.inRetry() {
+			t.Error("the retry does not end")
+		}
+	})
+}
+
 func TestSurelyMayOpen(t *testing.T) {
 	const file, rdwr = syscall.S_IFREG, syscall.O_RDWR
 	for _, c := range []struct {

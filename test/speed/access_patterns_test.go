@@ -201,7 +201,7 @@ func (p accessPattern) run(t *testing.T, local bool) {
 		files[fmt.Sprint("data/", i)] = span{int64(i) * 4099, p.size}
 	}
 	b := startDistantBucket(t, newPattern(), files)
-	b.export(t)
+	exportBucket(t, b.url)
 	dir, cache := mountPoint(t)
 	serve(t, mountedAt(dir), program.Path(t, ""), "mount", "--foreground", "--cache", cache, "--size", fmt.Sprint(p.cache),
 		fmt.Sprint("-Dgoosefs.user.short.circuit.enabled=", local), "-Dgoosefs.fuse.umount.timeout=1s", // the namespace of another test may keep the mount

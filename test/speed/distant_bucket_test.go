@@ -64,10 +64,10 @@ func startDistantBucket(t *testing.T, p pattern, files map[string]span) *distant
 	return b
 }
 
-// export names the bucket in the environment.
-func (b *distantBucket) export(t *testing.T) {
+// exportBucket names a bucket's server in the environment.
+func exportBucket(t *testing.T, url string) {
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL": b.url, "AWS_ENDPOINT_URL_S3": b.url, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
+		"AWS_ENDPOINT_URL": url, "AWS_ENDPOINT_URL_S3": url, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
 		"AWS_EC2_METADATA_DISABLED": "true",
 	} {
 		t.Setenv(name, value)

@@ -48,7 +48,10 @@ func (p pattern) find(data []byte) (span, bool) {
 	return s, true
 }
 
-func (p pattern) write(name string, s span) error {
+func (p pattern) write(name string, s span) error { return p.writeAnd(name, s, (*os.File).Close) }
+
+// writeAnd writes a file, and has finish close it.
+func (p pattern) writeAnd(name string, s span, finish func(*os.File) error) error {
 	err := os.MkdirAll(filepath.Dir(name), 0o755)
 	if err != nil {
 		return err
@@ -64,7 +67,7 @@ func (p pattern) write(name string, s span) error {
 			return err
 		}
 	}
-	return f.Close()
+	return finish(f)
 }
 
 // check reads a file to its end, and fails unless it is the span. It makes no calls but open, read and close.

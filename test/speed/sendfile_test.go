@@ -15,7 +15,7 @@ func TestDamageOnTheWayBySendfile(t *testing.T) {
 	need.Mount(t)
 	file := span{1, 48 * miB}
 	b := startDistantBucket(t, newPattern(), map[string]span{"file": file})
-	b.export(t)
+	exportBucket(t, b.url)
 	dir, cache := mountPoint(t)
 	serve(t, mountedAt(dir), program.Path(t, ""), "mount", "--foreground", "--cache", cache, "--size", "1G", "-Dgoosefs.user.short.circuit.enabled=false",
 		"-Dgoosefs.fuse.umount.timeout=1s", "s3://"+datasetBucket+"/", dir)

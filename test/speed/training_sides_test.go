@@ -27,7 +27,7 @@ type served struct {
 
 // trainingSides are all sides that can run here, or the one that the command line names.
 func (s settings) trainingSides(t *testing.T, b *distantBucket, files map[string]span) []side {
-	b.export(t)
+	exportBucket(t, b.url)
 	const source = "s3://" + datasetBucket + "/"
 	asItIs := func(open func(*testing.T) served) func(*testing.T) func(*testing.T) served {
 		return func(*testing.T) func(*testing.T) served { return open }

@@ -133,6 +133,19 @@ func TestOpenOfAVersionThatIsGone(t *testing.T) {
 	wantErrno(t, "opening a file that is gone", err, syscall.ENOENT)
 }
 
+// The first read finds that the source has lost the file, and the kernel's second try comes before the masters' push.
+func TestOpenOfAFileThatHasJustVanished(t *testing.T) {
+	tree := newMemTree()
+	id := tree.put("/d/f", []byte(oldText))
+	tree.update("/d/f", func(info *client.Info) { info.Blocks = nil })
+	dir, _ := mounted(t, tree, Options{})
+	listLong(t, dir+"/d")
+	tree.remove("/d/f")
+	tree.dropData(id)
+	_, err := os.ReadFile(dir + "/d/f")
+	wantErrno(t, "opening a file that is gone", err, syscall.ENOENT)
+}
+
 func TestNewAndRemovedNames(t *testing.T) {
 	tree := newMemTree()
 	tree.put("/d/f", []byte("f"))

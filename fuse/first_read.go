@@ -55,6 +55,9 @@ func (h *handle) firstRead(ctx context.Context) error {
 		if now, statErr := m.tree.Stat(ctx, p, client.StatOptions{Sync: true}); statErr == nil && now.ID != info.ID {
 			m.dirs.forget(p)
 			m.inodes.giveUp(h.n.id)
+		} else if errors.Is(statErr, syscall.ENOENT) { // the kernel's second try may come before the masters' push
+			m.dirs.forget(p)
+			m.mark(p, m.trust.tick(), false)
 		}
 	}
 	return err

@@ -53,6 +53,7 @@ type body struct {
 
 	trusted   int64       // chunks that were written or verified since the cache was opened, see verify.go
 	written   int64       // when the data file was last changed by us, by its own time of change
+	adopted   int64       // mtime of a data file that still has its writer's name, see adopt.go; 0: it has none
 	writing   int         // claims that are being written
 	shared    atomic.Bool // a descriptor was handed out and may be open, see shared.go
 	kept      atomic.Bool // the only copy: never evicted, see create.go

@@ -30,6 +30,7 @@ type Writer struct {
 
 	path    string   // of the data
 	data    diskFile // nil when the writer has ended
+	adopted bool     // data has the bytes already, see [Cache.Adopt]
 	charge  int64    // bytes reserved for the data
 	length  int64
 	crc     uint32   // of what there is of the last chunk, if it is not full
@@ -41,10 +42,11 @@ type Writer struct {
 // A file that is kept is the only copy of its bytes: Commit makes it durable, and it is never evicted, even after a
 // restart, until [Cache.LetGo]. ENOSPC says that no space could be freed.
 func (c *Cache) Create(id, about int64, kept bool) (*Writer, error) {
-	return c.createIn(c.tiers, id, about, kept)
+	return c.createIn(c.tiers, id, about, kept, nil)
 }
 
-func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, error) {
+// createIn starts a file in one of some tiers. from is a file to adopt, or nil.
+func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool, from *os.File) (*Writer, error) {
 	if id <= 0 || about < 0 {
 		return nil, FileInfo{ID: id}.failure("create", syscall.EINVAL)
 	}
@@ -63,7 +65,7 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, er
 			continue
 		}
 		d.takeTurn(about + pageSize)
-		w, err := c.begin(d, id, kept)
+		w, err := c.begin(d, id, kept, from)
 		if judge(err) == faultDevice {
 			c.failDir(d, err)
 			continue
@@ -74,7 +76,7 @@ func (c *Cache) createIn(tiers []*tier, id, about int64, kept bool) (*Writer, er
 }
 
 // begin creates the temporary file in a directory.
-func (c *Cache) begin(d *dir, id int64, kept bool) (*Writer, error) {
+func (c *Cache) begin(d *dir, id int64, kept bool, from *os.File) (*Writer, error) {
 	if !c.reserve(d, pageSize, false) { // perhaps for the shard
 		return nil, FileInfo{ID: id}.failure("create", syscall.ENOSPC)
 	}
@@ -87,6 +89,9 @@ func (c *Cache) begin(d *dir, id int64, kept bool) (*Writer, error) {
 	}
 	w := &Writer{cache: c, dir: d, id: id, kept: kept}
 	w.path = fmt.Sprintf("%s.%d%s", d.dataPath(id), c.writers.Add(1), newSuffix)
+	if from != nil && w.link(from) {
+		return w, nil
+	}
 	w.data, err = c.open(w.path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return nil, err
@@ -112,8 +117,10 @@ func (w *Writer) Write(p []byte) (int, error) {
 		}
 		w.charge += need
 	}
-	if _, err := w.data.WriteAt(p, w.length); err != nil {
-		return 0, w.diskFailed("write", err)
+	if !w.adopted {
+		if _, err := w.data.WriteAt(p, w.length); err != nil {
+			return 0, w.diskFailed("write", err)
+		}
 	}
 	if from, to := w.length/writeBackStep*writeBackStep, end/writeBackStep*writeBackStep; w.kept && from < to {
 		w.data.writeBack(from, to-from)
@@ -160,6 +167,9 @@ func (w *Writer) Commit() error {
 	err := info.validate()
 	if err == nil && c.closed {
 		err = w.failure("commit", syscall.EBADF)
+	}
+	if err == nil && w.adopted {
+		err = w.checkAdopted()
 	}
 	if err == nil {
 		err = w.commit(info)
@@ -306,7 +316,9 @@ func (w *Writer) install(e *entry, index diskFile, cost int64) bool {
 		b.paid[i] = true
 	}
 	if s, err := w.data.stat(); err == nil {
-		b.written = s.changed
+		if b.written = s.changed; s.linked {
+			b.adopted = s.modified
+		}
 	}
 	var blocks []*block
 	for chunk, record := range w.records {

@@ -39,6 +39,8 @@ type diskState struct {
 	dev, ino uint64
 	size     int64
 	changed  int64
+	modified int64
+	linked   bool // it has several names
 }
 
 // opener opens or creates a file; tests put faults here.
@@ -99,7 +101,9 @@ func (f osFile) stat() (diskState, error) {
 	return stateOf(&s), nil
 }
 
-func stateOf(s *unix.Stat_t) diskState { return diskState{s.Dev, s.Ino, s.Size, s.Ctim.Nano()} }
+func stateOf(s *unix.Stat_t) diskState {
+	return diskState{s.Dev, s.Ino, s.Size, s.Ctim.Nano(), s.Mtim.Nano(), s.Nlink > 1}
+}
 
 func (f osFile) lockAlone() bool {
 	return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil

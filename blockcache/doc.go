@@ -70,7 +70,8 @@
 // that is kept is the only copy of its bytes: it is synced first and never
 // evicted, also after a restart, until LetGo says that there is another copy.
 // CreateDurable keeps it out of memory, too: it goes to a tier on a disk, or to
-// the spool (spool.go). No kept file moves to another directory.
+// the spool (spool.go). No kept file moves to another directory. Adopt (adopt.go)
+// takes the writer's own file by a hard link, so that its bytes are written once.
 //
 // # Space
 //

@@ -349,6 +349,9 @@ func (b *body) records() (n int) {
 
 // punchGaps frees every run of chunks without a record, as far as that works.
 func (b *body) punchGaps(data diskFile) {
+	if s, err := data.stat(); err != nil || s.linked { // its writer may still need the bytes, see adopt.go
+		return
+	}
 	chunks := b.entry.info.chunks()
 	first := int64(-1)
 	for chunk := range chunks + 1 {

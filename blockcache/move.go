@@ -36,7 +36,7 @@ func (c *Cache) move(b *body, to *dir, pace func(bytes int64) bool) error {
 		}
 		return c.movePacked(b, to)
 	}
-	w, err := c.createIn([]*tier{{high: to.tier.high, dirs: []*dir{to}}}, info.ID, info.Length, false)
+	w, err := c.createIn([]*tier{{high: to.tier.high, dirs: []*dir{to}}}, info.ID, info.Length, false, nil)
 	if err != nil {
 		return err
 	}

@@ -138,6 +138,10 @@ func (b *body) unchangedLocked(now diskState) bool {
 		return true
 	}
 	b.written = now.changed
+	if now.onlyUnlinked(b.adopted) {
+		b.adopted = 0
+		return true
+	}
 	b.distrustLocked()
 	return false
 }
@@ -259,7 +263,7 @@ func (h *sharedFiles) pollBody(b *body) (disturbed bool) {
 	}
 	defer b.entry.names.Unlock()
 	b.entry.mu.Lock()
-	gone, written, trusted := b.gone, b.written, b.trusted == b.entry.info.chunks()
+	gone, written, adopted, trusted := b.gone, b.written, b.adopted, b.trusted == b.entry.info.chunks()
 	b.entry.mu.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -269,7 +273,7 @@ func (h *sharedFiles) pollBody(b *body) (disturbed bool) {
 	}
 	if !gone && !probe.lockAlone() { // who holds an unlinked file is told by its witness
 		now, err := probe.stat()
-		return trusted && err == nil && now.changed != written // what we write is not trusted before its time is known
+		return trusted && err == nil && now.changed != written && !now.onlyUnlinked(adopted) // what we write is not trusted before its time is known
 	}
 	h.forgetLocked(b, probe)
 	b.shared.Store(false)

@@ -22,10 +22,14 @@ var ErrNoDisk = errors.New("no cache directory on a disk is in service")
 // CreateDurable is [Cache.Create] of a kept file that must outlive a restart of the host. It goes to a tier on a disk or, if there
 // is none, to the spool. A cache that has neither takes it into memory.
 func (c *Cache) CreateDurable(id, about int64) (*Writer, error) {
+	return c.createDurable(id, about, nil)
+}
+
+func (c *Cache) createDurable(id, about int64, from *os.File) (*Writer, error) {
 	if len(c.disks) == 0 {
-		return c.Create(id, about, true)
+		return c.createIn(c.tiers, id, about, true, from)
 	}
-	w, err := c.createIn(c.disks, id, about, true)
+	w, err := c.createIn(c.disks, id, about, true, from)
 	if errors.Is(err, syscall.ENOSPC) && c.allFailed(c.disks) {
 		return nil, errors.Join(ErrNoDisk, err)
 	}

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A writer that has its bytes in a file lends the descriptor to a worker on this host, which copies whole blocks from it. What that worker
-// does not take is missing when the writer is closed, and is streamed then, see restore.go.
+// A writer that has its bytes in a file lends the descriptor to a worker on this host, which adopts it or copies whole blocks from it.
+// What that worker does not take is missing when the writer is closed, and is streamed then, see restore.go.
 
 // lentAtOnce is how many blocks are under way: the disk writes one while the worker commits the other.
 const lentAtOnce = 2
@@ -40,23 +40,44 @@ const lentChecksums = 1024
 // LendChecked is [Writer.Lend] with the checksums of the bytes, cut at each multiple of [ChecksumPiece] of the file. 0 is one that is
 // not known. The worker does not take a block that has other bytes.
 func (w *Writer) LendChecked(file *os.File, n int64, checksums []uint32) {
+	w.lend(LentBlock{File: file, Offset: w.length, Length: n, Checksums: checksums}, func() error { return nil })
+}
+
+// LentBlock is a whole block, or the end of a file, in a local file.
+type LentBlock struct {
+	File           *os.File // nil: the block is streamed when the writer is closed
+	Offset, Length int64    // in File
+	Checksums      []uint32 // see [Writer.LendChecked]
+
+	// Immutable promises that File is never changed again, even if the write fails. If it holds only this block, the worker may then keep
+	// it by a hard link instead of copying it.
+	Immutable bool
+}
+
+// LendBlock is [Writer.LendChecked] for bytes at any offset of a file. It closes the file when the worker has answered.
+func (w *Writer) LendBlock(b LentBlock) { w.lend(b, b.File.Close) }
+
+func (w *Writer) lend(b LentBlock, done func() error) {
 	if !w.lent.begun {
 		w.lent.begun = true
 		w.lent.copying.SetLimit(lentAtOnce)
 	}
 	block := writtenBlock{id: wire.BlockID(w.info.ID, w.length/w.info.BlockSize)}
-	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found {
+	if at, found := nearKeeper(w.fs.workers.here(w.ctx), w.info.ID); found && b.File != nil {
 		block.at = []Location{at}
-		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: w.length, Length: n, WorkerId: at.WorkerID}}
-		req.ClusterId, req.Store.Checksums = w.info.ClusterID, checksums[:min(len(checksums), lentChecksums)]
+		req := &clusterpb.HandoutRequest{Store: &clusterpb.StoreBlock{BlockId: block.id, Offset: b.Offset, Length: b.Length, WorkerId: at.WorkerID, Immutable: b.Immutable}}
+		req.ClusterId, req.Store.Checksums = w.info.ClusterID, b.Checksums[:min(len(b.Checksums), lentChecksums)]
 		w.lent.copying.Go(func() error {
-			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, file); !reply.GetStored() {
+			if reply, _, err := w.fs.sockets.request(w.ctx, w.fs, at.Socket, w.fs.cfg.StreamTimeout, req, b.File); !reply.GetStored() {
 				w.fs.cfg.Log.Debug("the worker on this host did not copy a block", "path", w.info.Path, "reason", reply.GetRefused(), "err", err)
 				w.lent.failed.Store(true)
 			}
-			return nil
+			return done()
 		})
+	} else {
+		w.lent.failed.Store(true)
+		_ = done()
 	}
 	w.blocks = append(w.blocks, block)
-	w.length += n
+	w.length += b.Length
 }

@@ -65,16 +65,16 @@ func (f *File) free() {
 }
 
 func (f *File) dropChanges() {
-	data, used := f.data, f.used
+	data := f.data
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
-	f.data, f.used, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, 0, false
+	f.data, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, false
 	f.dropped, f.outdated = false, false
 	f.mappable.Store(false)
 	f.given.keep(nil)
 	f.sums.cut(0)
 	f.useVersion(f.info) // which ends its reading
 	if data != nil {
-		f.files.closeData(f.number, data, used)
+		data.Close()
 	}
 }
 

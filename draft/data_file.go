@@ -13,20 +13,69 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What is written is in a data file. To make and remove one costs more than to write a small file, so short ones are used again. The
-// bytes that they still have are never read: they are outside of the written ranges.
+// The segments of a [dataFile] have names only if they are to outlive this process. The first is called NUMBER, as the only data file of
+// releases up to 0.5. Before there is a second one, or a worker may adopt it, all are called NUMBER.OFFSET. So an older program that takes
+// over finds no data and fails the file, instead of reading holes or changing a cached block.
+//
+// To make and remove a file costs more than to write a small one, so short ones are used again, as spares. The bytes that they still have
+// are never read: they are outside of the written ranges.
 
-const sparesMax = 16
+const (
+	sparesMax  = 16
+	copySuffix = ".copy" // of a segment while it is copied
+)
 
-// openData gives a data file to the file with a number. It has a name only if it is to outlive this process.
-func (x *Files) openData(number int64) (*os.File, error) {
-	if data := x.takeSpare(number); data != nil {
-		return data, nil
+// create makes the file of a new segment. The first one starts at 0.
+func (d *dataFile) create(start int64) (*os.File, error) {
+	if len(d.segments) == 0 {
+		if spare := d.files.takeSpare(d.number); spare != nil {
+			return spare, nil
+		}
+	} else if err := d.splitNames(); err != nil {
+		return nil, err
 	}
-	if x.journal != nil {
-		return os.OpenFile(x.nameOf(number), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	return d.files.createData(d.nameOf(start))
+}
+
+// splitNames gives the first segment a name with its offset.
+func (d *dataFile) splitNames() (err error) {
+	if plain := d.files.nameOf(d.number); !d.split && d.files.journal != nil {
+		err = unix.Rename(plain, plain+".0")
 	}
-	return openUnnamed(x.opts.Dir)
+	d.split = err == nil
+	return err
+}
+
+func (d *dataFile) nameOf(start int64) string {
+	if !d.split {
+		return d.files.nameOf(d.number)
+	}
+	return d.files.nameOf(d.number) + "." + strconv.FormatInt(start, 10)
+}
+
+// createData makes an empty file. It does not truncate one that is left under the name, because a worker may have adopted that.
+func (x *Files) createData(name string) (*os.File, error) {
+	if x.journal == nil {
+		return openUnnamed(x.opts.Dir)
+	}
+	data, err := openData(name, unix.O_CREAT|unix.O_EXCL)
+	if errors.Is(err, unix.EEXIST) && os.Remove(name) == nil {
+		return openData(name, unix.O_CREAT|unix.O_EXCL)
+	}
+	return data, err
+}
+
+// openData is [os.OpenFile] without the five calls that offer a file to the poller.
+func openData(name string, flag int) (*os.File, error) {
+	for {
+		fd, err := unix.Open(name, flag|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+		if err == nil {
+			return os.NewFile(uintptr(fd), name), nil
+		}
+		if err != unix.EINTR {
+			return nil, &os.PathError{Op: "open", Path: name, Err: err}
+		}
+	}
 }
 
 // CheckDir makes the folder of [Options.Dir], and returns an error if nothing can be written there.
@@ -48,7 +97,7 @@ func CheckDir(dir string) error {
 }
 
 func openUnnamed(dir string) (*os.File, error) {
-	data, err := os.OpenFile(dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	data, err := openData(dir, unix.O_TMPFILE)
 	if err == nil {
 		return data, nil
 	}
@@ -76,40 +125,34 @@ func (x *Files) takeSpare(number int64) *os.File {
 	return nil
 }
 
-// closeData ends the use of a data file that has at most this length.
-func (x *Files) closeData(number int64, data *os.File, length int64) {
+func (x *Files) removeData(name string) {
 	if x.journal != nil {
-		if length <= client.MaxContent && x.keepSpare(number, data) {
-			return
-		}
-		os.Remove(x.nameOf(number))
+		os.Remove(name)
 	}
-	if length <= client.MaxContent || tight(data) {
-		data.Close()
+}
+
+// closeData closes removed files, which frees so many bytes.
+func (x *Files) closeData(files []*os.File, length int64) {
+	closeAll := func() {
+		for _, file := range files {
+			file.Close()
+		}
+	}
+	if length <= client.MaxContent || tight(x.opts.Dir) {
+		closeAll()
 	} else {
-		go data.Close() // the kernel takes a while to free many pages
+		go closeAll() // the kernel takes a while to free many pages
 	}
 }
 
 func (x *Files) keepSpare(number int64, data *os.File) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.mu.spares) >= sparesMax {
+	if x.journal == nil || len(x.mu.spares) >= sparesMax {
 		return false
 	}
 	x.mu.spares[number] = data
 	return true
-}
-
-// removeUnusedDataLocked removes the data files that an earlier process left, and that no file goes on with.
-func (x *Files) removeUnusedDataLocked() error {
-	entries, err := os.ReadDir(x.opts.Dir)
-	for _, e := range entries {
-		if number, err := strconv.ParseInt(e.Name(), 10, 64); err == nil && (x.mu.numbers[number] == nil || x.mu.numbers[number].data == nil) {
-			os.Remove(x.nameOf(number))
-		}
-	}
-	return err
 }
 
 // nameOf is where the bytes of a file are.

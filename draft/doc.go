@@ -9,6 +9,7 @@
 //	stage.go, create.go    how far the masters are with a file; a new one may be unannounced
 //	publish.go, patch.go   one publication at a time; apply.go has its conditions, and whole.go is for older clusters
 //	upload.go, spill.go    the way to the workers, and files that fit nowhere
+//	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
 //	room.go                the wait for room in the cache
 //	follow.go              versions that others have published
 //	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too

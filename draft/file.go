@@ -1,7 +1,6 @@
 package draft
 
 import (
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,8 +11,8 @@ import (
 // File is a file that is written, or was: a published version, and the changes that this mount has made to it since. Its methods are for
 // any number of goroutines.
 //
-// Locks are taken in this order: mu, that of the set, that of the journal, the checksums, or the shared or cached pages. No call that changes something
-// in the cluster is made with mu held: such calls take a [turn] instead.
+// Locks are taken in this order: mu, that of the data, that of the set, that of the journal, the checksums, or the shared or cached pages.
+// No call that changes something in the cluster is made with mu held: such calls take a [turn] instead.
 type File struct {
 	files   *Files
 	number  int64
@@ -47,8 +46,7 @@ type File struct {
 	outdated   bool // its changes were dropped
 
 	changes
-	data     *os.File  // what was written; nil: nothing
-	used     int64     // length of data
+	data     *dataFile // what was written; nil: nothing
 	held     int64     // bytes that were written to it
 	looked   int64     // see [File.crowded]
 	sums     checksums // of data

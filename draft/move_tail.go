@@ -6,8 +6,6 @@ import (
 	"syscall"
 
 	"goosefs/internal/extent"
-
-	"golang.org/x/sys/unix"
 )
 
 // moveTail has a removed file use its last version. The bytes that were appended here go behind that, as if they had been published.
@@ -32,7 +30,7 @@ func (f *File) moveTail() error {
 	}
 	moved := all.Written.Within(tail.From, noEnd)
 	for _, s := range moved {
-		if err := unix.Fallocate(int(f.data.Fd()), unix.FALLOC_FL_KEEP_SIZE, s.From+by, s.To-s.From); errors.Is(err, syscall.ENOSPC) {
+		if err := f.data.allocate(s.From+by, s.To+by); errors.Is(err, syscall.ENOSPC) {
 			return err
 		}
 	}

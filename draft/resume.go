@@ -15,6 +15,10 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+	names, err := listData(dir)
+	if err != nil {
+		return err
+	}
 	j, files, err := openJournal(dir)
 	if err != nil {
 		return err
@@ -30,7 +34,7 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 			_ = j.note(entry{File: number, Forgotten: true})
 			continue
 		}
-		f, err := x.resume(number, s)
+		f, err := x.resume(number, s, names[number])
 		if err != nil {
 			continue
 		}
@@ -45,11 +49,12 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		}
 	}
 	x.releaseEarlierClaims()
-	return x.removeUnusedDataLocked()
+	x.removeUnusedDataLocked(names)
+	return nil
 }
 
 // resume is the file that an earlier process wrote. Without its bytes there is none.
-func (x *Files) resume(number int64, s *state) (*File, error) {
+func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 	f := newFile(x, s.Published.info())
 	if f.older = !s.Patches; f.older {
 		s.upgrade()
@@ -73,10 +78,8 @@ func (x *Files) resume(number int64, s *state) (*File, error) {
 	if len(f.Written) == 0 {
 		return f, nil
 	}
-	var err error
-	f.data, err = os.OpenFile(x.nameOf(number), os.O_RDWR, 0)
-	f.used, f.held = f.Written.End(), f.Written.Bytes()
-	return f, err
+	f.data, f.held = x.newData(number, f.info.BlockSize), f.Written.Bytes()
+	return f, f.data.resume(names, f.Written)
 }
 
 // Resumed says whether an earlier process had the file open, and this one goes on with it.

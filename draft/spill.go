@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"syscall"
 	"time"
 
@@ -52,13 +51,13 @@ func (f *File) crowded() bool {
 		return false
 	}
 	f.looked = f.held / leastPiece
-	return tight(f.data)
+	return tight(f.files.opts.Dir)
 }
 
-// tight says whether the folder of a data file is nearly full.
-func tight(data *os.File) bool {
+// tight says whether a folder is nearly full.
+func tight(dir string) bool {
 	var st unix.Statfs_t
-	if unix.Fstatfs(int(data.Fd()), &st) != nil || st.Blocks == 0 {
+	if unix.Statfs(dir, &st) != nil || st.Blocks == 0 {
 		return false
 	}
 	return int64(st.Bavail)*st.Bsize < min(spareRoom, int64(st.Blocks)*st.Bsize/4)
@@ -118,13 +117,12 @@ func (f *File) dropData(upTo int64) {
 	case f.data == nil:
 	case len(f.Written) > 0:
 		f.sums.forget(upTo)
-		// If that fails, the room comes back at the close.
-		_ = unix.Fallocate(int(f.data.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, upTo)
+		f.data.release(0, upTo)
 	default:
 		f.sums.cut(0)
-		if f.held >= leastPiece { // a new data file costs more than a few bytes in this one
-			f.files.closeData(f.number, f.data, noEnd)
-			f.data, f.used, f.held = nil, 0, 0
+		if f.held >= leastPiece || f.data.frozen() { // a new data file costs more than a few bytes in this one
+			f.data.Close()
+			f.data, f.held = nil, 0
 		}
 	}
 }

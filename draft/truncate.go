@@ -87,8 +87,7 @@ func (f *File) setLength(length int64) error {
 	f.sums.cut(length)
 	f.sendAhead(length)
 	err := f.note()
-	if length < f.used && f.data != nil {
-		f.used = length
+	if f.data != nil {
 		err = errors.Join(err, f.data.Truncate(length))
 	}
 	return err

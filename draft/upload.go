@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"sort"
 	"syscall"
 
@@ -94,7 +93,7 @@ func (f *File) runAhead(u *upload, path string) {
 		u.sent += step
 		f.unlocked(func() {
 			if lend {
-				u.to.LendChecked(data, step, f.sums.of(at, step))
+				data.lend(u.to, at, step, &f.sums)
 			} else if _, err = source.ReadAt(buf, at); err == nil {
 				_, err = u.to.Write(buf)
 			}
@@ -178,9 +177,9 @@ func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, i
 type shipment struct {
 	path   string
 	from   spanReader
-	inline bool     // a few bytes go along with the call
-	begun  *upload  // nil: none of them is sent
-	data   *os.File // has all of them at their offsets, and can be lent to a worker; nil: no file has
+	inline bool      // a few bytes go along with the call
+	begun  *upload   // nil: none of them is sent
+	data   *dataFile // has all of them at their offsets, and can be lent to a worker; nil: no file has
 	sums   *checksums
 	begins func(reserved client.Info) // is told of each new upload; may be nil
 }
@@ -225,7 +224,7 @@ func (s shipment) sendRest(u *upload) error {
 	u.to.ResendFrom(s.from)
 	for u.sent < size && s.data != nil && u.to.CanLend() {
 		n := min(u.info.BlockSize, size-u.sent)
-		u.to.LendChecked(s.data, n, s.sums.of(u.sent, n))
+		s.data.lend(u.to, u.sent, n, s.sums)
 		u.sent += n
 	}
 	buf := make([]byte, min(piece, size-u.sent))

@@ -106,13 +106,9 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 
 func (f *File) writeData(p []byte, off int64) error {
 	if f.data == nil {
-		data, err := f.files.openData(f.number)
-		if err != nil {
-			return err
-		}
-		f.data = data
+		f.data = f.files.newData(f.number, f.info.BlockSize)
 	}
-	f.used, f.held = max(f.used, off+int64(len(p))), f.held+int64(len(p))
+	f.held += int64(len(p))
 	if _, err := f.data.WriteAt(p, off); err != nil {
 		f.sums.cut(off) // some of it may be written
 		return err

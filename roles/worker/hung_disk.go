@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"os"
 	"runtime/debug"
 	"sync/atomic"
 
@@ -38,7 +39,8 @@ func (w *Worker) unlessHung(concerned func() bool, work func() error) error {
 
 // writeBlock has fill write and commit a block of about this length. It fails with [wire.DiskHung] if the block's disk hangs, so that the
 // client writes it to another worker. A write that was given up so commits nothing that it has not begun to commit.
-func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(context.Context, sink) error) error {
+// adopt is nil, or the immutable file from which fill reads the block.
+func (w *Worker) writeBlock(ctx context.Context, block, about int64, adopt *os.File, fill func(context.Context, sink) error) error {
 	if w.cache.WritesHang() {
 		return wire.DiskHung()
 	}
@@ -46,7 +48,7 @@ func (w *Worker) writeBlock(ctx context.Context, block, about int64, fill func(c
 	defer cancel()
 	var to atomic.Pointer[blockcache.Writer]
 	concerned := func() bool { return to.Load() == nil || to.Load().Hangs() }
-	return w.unlessHung(concerned, func() error { return w.writeToCache(ctx, block, about, &to, fill) })
+	return w.unlessHung(concerned, func() error { return w.writeToCache(ctx, block, about, adopt, &to, fill) })
 }
 
 // release obeys the orders that free space, without letting a hung disk hold up later orders.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"os"
 
 	"goosefs/blockcache"
 	"goosefs/conf"
@@ -15,9 +16,12 @@ func Spool(c *conf.Conf) blockcache.Dir {
 }
 
 // createBlock begins a block that a client writes. It goes to a disk, unless the store gets the same bytes or is never to get them.
-func (w *Worker) createBlock(ctx context.Context, src *source, block, about int64) (*blockcache.Writer, error) {
+func (w *Worker) createBlock(ctx context.Context, src *source, block, about int64, adopt *os.File) (*blockcache.Writer, error) {
 	if src.GetThrough() || wire.IsCacheOnly(ctx) {
 		return w.cache.Create(block, about, !src.GetThrough())
+	}
+	if adopt != nil {
+		return w.cache.Adopt(block, about, adopt)
 	}
 	return w.cache.CreateDurable(block, about)
 }

@@ -14,10 +14,11 @@ import (
 	"goosefs/wire/clusterpb"
 )
 
-// storeStep is how many bytes are copied at once: they stay in the processor's cache for the checksum and the write.
+// storeStep is how many bytes are read at once: they stay in the processor's cache for the checksum and the write.
 const storeStep = 256 << 10
 
-// storeBlock is WriteBlock for a client on this host that lends the file which has the bytes.
+// storeBlock is WriteBlock for a client on this host that lends the file which has the bytes. It reads them even if the cache adopts the
+// file, so that damage on the writer's disk fails the write instead of losing an acknowledged file.
 func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from *os.File) error {
 	if st, err := from.Stat(); err != nil || !st.Mode().IsRegular() || req.GetWorkerId() != w.ID() {
 		return fmt.Errorf("block %d came without a regular file, or is for another worker", req.GetBlockId())
@@ -26,9 +27,15 @@ func (w *Worker) storeBlock(conn *net.UnixConn, req *clusterpb.StoreBlock, from 
 		return errStopping
 	}
 	defer w.activeWrites.end()
-	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), func(ctx context.Context, to sink) error {
+	var adopt *os.File
+	if req.GetImmutable() && req.GetOffset() == 0 {
+		adopt = from
+	}
+	return w.writeBlock(w.ctx, req.GetBlockId(), req.GetLength(), adopt, func(ctx context.Context, to sink) error {
 		checked := &checkingWriter{to: to, off: req.GetOffset(), end: req.GetOffset() + req.GetLength(), sums: req.GetChecksums()}
-		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), make([]byte, storeStep))
+		buf := w.frames.Get(storeStep)
+		defer w.frames.Put(buf)
+		n, err := io.CopyBuffer(checked, io.NewSectionReader(from, req.GetOffset(), req.GetLength()), *buf)
 		if err != nil {
 			return err
 		}

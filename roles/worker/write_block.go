@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"sync/atomic"
 	"syscall"
 
@@ -71,7 +72,7 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 	}
 	switch c.GetType() {
 	case pb.RequestType_GOOSEFS_BLOCK:
-		return s.writeBlock(ctx, c.GetId(), c.GetSpaceToReserve(), func(ctx context.Context, to sink) error { return s.copyStream(ctx, stream, to) })
+		return s.writeBlock(ctx, c.GetId(), c.GetSpaceToReserve(), nil, func(ctx context.Context, to sink) error { return s.copyStream(ctx, stream, to) })
 	case pb.RequestType_UFS_FILE:
 		return s.receiveFile(ctx, stream, c.GetCreateUfsFileOptions())
 	}
@@ -80,7 +81,7 @@ func (s *blockService) receive(ctx context.Context, stream writeStream, c *pb.Wr
 
 // writeToCache is [Worker.writeBlock] without the watch of the disk. It stores its writer in opened. If another stream is writing the
 // same block, this one replaces it.
-func (w *Worker) writeToCache(ctx context.Context, block, about int64, opened *atomic.Pointer[blockcache.Writer], fill func(context.Context, sink) error) error {
+func (w *Worker) writeToCache(ctx context.Context, block, about int64, adopt *os.File, opened *atomic.Pointer[blockcache.Writer], fill func(context.Context, sink) error) error {
 	file := wire.FileID(block)
 	if block <= 0 || block == file {
 		return &fs.PathError{Op: "write", Path: fmt.Sprint("block ", block), Err: syscall.EINVAL}
@@ -103,7 +104,7 @@ func (w *Worker) writeToCache(ctx context.Context, block, about int64, opened *a
 	var to *blockcache.Writer
 	about = min(max(about, 0), src.GetBlockSize())
 	err = w.withRoom(turn, about, func() (err error) {
-		to, err = w.createBlock(ctx, src, block, about)
+		to, err = w.createBlock(ctx, src, block, about, adopt)
 		return err
 	})
 	if err != nil {

@@ -140,7 +140,7 @@ func TestRotOfATemporaryFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		names, _ := filepath.Glob(dir + "/[0-9]*")
-		flipBit(t, names[0], how.length-1)
+		flipBit(t, names[len(names)-1], how.length%(2*mib)-1) // one file for each block
 		wants(t, d.Publish(t.Context(), path), syscall.EIO, "other bytes")
 		d.Close()
 	}

@@ -48,3 +48,6 @@ func WithDefaultTimeout(ctx context.Context, d time.Duration) (context.Context, 
 	}
 	return context.WithTimeout(ctx, d)
 }
+
+// PriorityOf returns what [WithPriority] has set.
+func PriorityOf(ctx context.Context) Priority { return callerOf(ctx).priority }

@@ -139,6 +139,7 @@ func (x *exchange) failed() {
 type requestBody struct {
 	body     io.ReadCloser
 	transfer *Transfer
+	read     int64
 	detached atomic.Bool // the body is kept for another connection
 }
 
@@ -147,7 +148,14 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.detached.Load() {
 		return 0, net.ErrClosed
 	}
-	return b.transfer.send(b.body, p)
+	n, err := b.transfer.send(b.body, p)
+	// The last bytes make the change, and the process may have been paused since the first.
+	if b.read += int64(n); n > 0 && b.read == b.transfer.size {
+		if err := ufs.Proceed(b.transfer.ctx); err != nil {
+			return 0, err
+		}
+	}
+	return n, err
 }
 
 // Close implements io.Closer.

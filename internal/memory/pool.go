@@ -23,3 +23,24 @@ func (p *Pool) Acquire(ctx context.Context, n int64) (release func(), err error)
 	}
 	return func() { p.free.Release(n) }, nil
 }
+
+// TryAcquire takes n bytes if nobody has to wait for that. It returns nil otherwise, and for a nil pool.
+func (p *Pool) TryAcquire(n int64) (release func()) {
+	if p == nil || !p.free.TryAcquire(n) {
+		return nil
+	}
+	return func() { p.free.Release(n) }
+}
+
+type poolKey struct{}
+
+// WithPool returns a context whose calls take their buffers from a pool.
+func WithPool(ctx context.Context, p *Pool) context.Context {
+	return context.WithValue(ctx, poolKey{}, p)
+}
+
+// PoolOf returns what [WithPool] has set, or nil.
+func PoolOf(ctx context.Context) *Pool {
+	p, _ := ctx.Value(poolKey{}).(*Pool)
+	return p
+}

@@ -78,9 +78,9 @@ func isCRC32C(text string) bool {
 	return err == nil && len(sum) == crc32.Size
 }
 
-// partPayload returns the bytes of a part with the upload's kind of checksum.
-func (w *upload) partPayload(data []byte) store.Payload {
-	if !w.crc {
+// withChecksum returns bytes with their CRC32C, or else their MD5.
+func withChecksum(data []byte, crc bool) store.Payload {
+	if !crc {
 		return withMD5(data)
 	}
 	sum := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))

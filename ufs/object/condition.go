@@ -25,6 +25,7 @@ type change struct {
 	over     ufs.Version
 	request  request
 	testable bool // the request is cheap, and can be repeated
+	tests    bool // it has the turn to test its condition
 	inherits bool // send needs to know the object that it replaces
 
 	// send makes the request once, and describes the object as far as the answer does. old is what it replaces, if that was looked at.
@@ -39,6 +40,16 @@ type change struct {
 type condition struct {
 	taken bool
 	etag  string
+}
+
+func conditionOf(v ufs.Version) condition {
+	over, known := parsePin(v)
+	return condition{taken: known, etag: over.etag}
+}
+
+// testable reports whether a test can prove that the store honors a condition.
+func (u *UFS) testable(r request, c condition) bool {
+	return !(u.opt.Forbids && u.opt.ForbidLapses) && !u.sendable(r, c).IsZero()
 }
 
 func (u *UFS) trustIn(r request, c condition) *trust {
@@ -80,19 +91,18 @@ func (u *UFS) nextCondition(ch change, a *attempts) store.Condition {
 
 // apply makes a change. EEXIST says that something else has the name.
 func (u *UFS) apply(ctx context.Context, ch change) (store.Object, error) {
-	over, known := parsePin(ch.over)
-	first := condition{taken: known, etag: over.etag}
-	var end func()
-	if ch.testable && !(u.opt.Forbids && u.opt.ForbidLapses) && !u.sendable(ch.request, first).IsZero() {
-		if end = u.trustIn(ch.request, first).volunteer(ctx); end != nil {
+	first := conditionOf(ch.over)
+	if ch.testable && !ch.tests && u.testable(ch.request, first) {
+		if end := u.trustIn(ch.request, first).volunteer(ctx, testPatience); end != nil {
 			defer end()
+			ch.tests = true
 		}
 	}
-	a := &attempts{want: first, doubt: known && ch.inherits}
+	a := &attempts{want: first, doubt: first.taken && ch.inherits}
 	if err := u.Link().Do(ctx, func(ctx context.Context) error { return u.attempt(ctx, ch, a) }); err != nil {
 		return store.Object{}, err
 	}
-	if end != nil && !a.sent.IsZero() && a.want.taken == first.taken {
+	if ch.tests && !a.sent.IsZero() && a.want.taken == first.taken {
 		u.test(ctx, ch, a)
 	}
 	if a.made.ETag != "" {

@@ -69,7 +69,8 @@ func (u *UFS) warnOfReading(key string, value any) {
 func (w *upload) sendCopy(s span) error {
 	w.size += s.n
 	s.from.copied = true
-	return w.start(s.n, func(number int) (store.Part, error) {
+	return w.start(s.n, func(number int, started func()) (store.Part, error) {
+		started() // it needs its memory only if the copy fails
 		part, err := w.copyPart(number, s)
 		if err == nil || w.ctx.Err() != nil {
 			return part, err
@@ -78,7 +79,7 @@ func (w *upload) sendCopy(s span) error {
 		if !ufs.Retryable(err) {
 			s.from.refuse.Store(true)
 		}
-		part, _, failure := w.putPart(number, make([]byte, s.n), []gap{{span: s}})
+		part, failure := w.putPart(number, make([]byte, s.n), []gap{{span: s}}, started)
 		if failure == nil {
 			w.u.warnOfReading("err", err)
 		}

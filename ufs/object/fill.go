@@ -94,6 +94,9 @@ func (f *filler) Write(p []byte) (int, error) {
 	return f.w.write(p)
 }
 
+// EndWith implements [uploads.Interruptible].
+func (f *filler) EndWith(ctx context.Context) (stop func() bool) { return f.w.endWith(ctx, "write") }
+
 // Finish implements [ufs.Filler].
 func (f *filler) Finish(ctx context.Context) (string, error) {
 	defer f.Abort()

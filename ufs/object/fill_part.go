@@ -97,14 +97,11 @@ func (f *partFiller) Finish(ctx context.Context) (string, error) {
 	} else {
 		payload.MD5 = sum
 	}
-	err := u.doLong(ctx, "write", h.Name, func(ctx context.Context) error {
-		part, err := u.store.PutPart(ctx, u.uploadOf(h.Name, h.Upload), f.number, payload)
-		n.Parts = []string{part.ETag}
-		return err
-	})
+	part, err := u.putPart(ctx, h.Name, h.Upload, f.number, payload)
 	if err != nil {
 		return "", err
 	}
+	n.Parts = []string{part.ETag}
 	return encode(n), nil
 }
 

@@ -1,11 +1,15 @@
 package object
 
+import (
+	"goosefs/internal/uploads"
+)
+
 const (
-	leastPart  = 5 << 20       // bytes of each part but the last that every store takes
-	mostPart   = 5<<30 - 5<<20 // and of any part
-	mostParts  = 10_000        // of one upload
-	copiedPart = 64 << 20      // bytes of a copied part. If its copy fails it is read, and held in memory
-	streamPart = 64 << 20      // bytes of a part, at least, if neither the file's length is known nor parts may grow
+	leastPart  = uploads.MinPart  // bytes of each part but the last that every store takes
+	mostPart   = uploads.MaxPart  // and of any part
+	mostParts  = uploads.MaxParts // of one upload
+	copiedPart = 64 << 20         // bytes of a copied part. If its copy fails it is read, and held in memory
+	streamPart = 64 << 20         // bytes of a part, at least, if neither the file's length is known nor parts may grow
 )
 
 // partPlan says how the bytes of an upload are cut into at most mostParts parts.
@@ -34,13 +38,13 @@ func (p partPlan) needed() int64 {
 	return (p.Length + mostParts*unit - 1) / (mostParts * unit) * unit
 }
 
-// written is the size of a written part that comes after count others.
-func (p partPlan) written(count int) int64 {
-	if p.Length > 0 || p.Equal || count < 1000 {
-		return p.Part
-	}
-	return min(max(p.Part, leastPart)<<(count/1000), mostPart)
+// writtenParts returns the layout of the written parts.
+func (p partPlan) writtenParts() uploads.Layout {
+	return uploads.Layout{First: p.Part, Grows: p.Length == 0 && !p.Equal}
 }
+
+// written is the size of a written part that comes after count others.
+func (p partPlan) written(count int) int64 { return p.writtenParts().Size(count) }
 
 // layout has the bounds of the part that comes after count others. mostCopy is what the store copies at once.
 func (p partPlan) layout(count int, mostCopy int64) layout {

@@ -24,6 +24,7 @@ type UFS struct {
 	prefix    string // of all keys: empty, or with a slash at its end
 	store     store.Store
 	transport *link.Transport
+	outbox    *outbox
 
 	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
@@ -60,7 +61,7 @@ type UFS struct {
 // New mounts a prefix of a bucket. It does not connect.
 func New(opt Options) (*UFS, error) {
 	opt = opt.withDefaults()
-	u := &UFS{opt: opt, log: opt.Logger, transport: newTransport(opt), partCopies: make(chan struct{}, link.MaxRequests)}
+	u := &UFS{outbox: newOutbox(), opt: opt, log: opt.Logger, transport: newTransport(opt), partCopies: make(chan struct{}, link.MaxRequests)}
 	refuse := func(text string) (*UFS, error) {
 		return nil, &fs.PathError{Op: "mount", Path: opt.URI, Err: &ufs.Reason{Errno: syscall.EINVAL, Text: text}}
 	}

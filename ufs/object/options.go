@@ -60,7 +60,7 @@ type Options struct {
 	LongestKey int // in bytes; default 1,024
 
 	PartSize int64         // of an upload; default 8 MiB. See partPlan for files that need more
-	Parallel int           // parts of one file at once; default 4
+	Parallel int           // parts of one file at once; default: as many as the link and memory allow
 	CleanAge time.Duration // of uploads that Sweep gives up; default: none
 	MostCopy int64         // bytes that the store copies in one request; default 5 GiB
 
@@ -84,9 +84,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.LongestKey <= 0 {
 		o.LongestKey = 1024
-	}
-	if o.Parallel <= 0 {
-		o.Parallel = 4
 	}
 	if o.MostCopy <= 0 {
 		o.MostCopy = 5 << 30

@@ -18,6 +18,11 @@ var _ ufs.Changer = (*UFS)(nil)
 
 // PutFile implements [ufs.Changer].
 func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Info, error) {
+	return u.putFile(ctx, d, content, false)
+}
+
+// putFile is PutFile. tests says that the caller has the turn to test the condition.
+func (u *UFS) putFile(ctx context.Context, d ufs.Draft, content []byte, tests bool) (ufs.Info, error) {
 	const op = "put"
 	name, err := u.enterNew(ctx, op, d.Name)
 	if err != nil {
@@ -31,7 +36,7 @@ func (u *UFS) PutFile(ctx context.Context, d ufs.Draft, content []byte) (ufs.Inf
 	}
 	size, payload := int64(len(content)), withMD5(content)
 	o, err := u.apply(ctx, change{
-		op: op, name: name, over: d.Over, request: putting, testable: true, inherits: true,
+		op: op, name: name, over: d.Over, request: putting, testable: true, tests: tests, inherits: true,
 		send: func(ctx context.Context, cond store.Condition, old *store.Object) (store.Object, error) {
 			made, err := u.store.Put(ctx, u.key(name), payload, u.nextVersion(old, name, d, content), cond)
 			made.Size = size

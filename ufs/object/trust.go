@@ -66,7 +66,7 @@ func (t *trust) countTest() {
 
 // volunteer lets one caller at a time test an untested condition: it gets a function that ends its turn. The others wait for the
 // verdict, which saves each of them a request, and get nil.
-func (t *trust) volunteer(ctx context.Context) (end func()) {
+func (t *trust) volunteer(ctx context.Context, patience time.Duration) (end func()) {
 	t.mu.Lock()
 	running := t.mu.testing
 	if t.mu.verdict == untested && running == nil {
@@ -81,7 +81,7 @@ func (t *trust) volunteer(ctx context.Context) (end func()) {
 	}
 	t.mu.Unlock()
 	if running != nil {
-		timer := time.NewTimer(testPatience)
+		timer := time.NewTimer(patience)
 		defer timer.Stop()
 		select {
 		case <-running:

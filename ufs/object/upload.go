@@ -18,8 +18,8 @@ import (
 // the name with a prefix, in its own letters.)
 const tokenKey = "Goosefs-Token"
 
-// upload brings bytes into the store: parts go up while the next one is filled. Up to one part it is a plain object. The
-// memory of Parallel+1 parts bounds it. It is for one goroutine.
+// upload brings bytes into the store: parts go up while the next one is filled. Up to one part it is a plain object. It is
+// for one goroutine.
 type upload struct {
 	u      *UFS
 	name   string
@@ -30,15 +30,14 @@ type upload struct {
 	options store.Properties // of the object, unless the upload was begun elsewhere
 
 	plan  partPlan
-	part  []byte      // being filled
-	gaps  []gap       // in it
-	room  chan []byte // of parts that are up
+	part  []byte // being filled
+	gaps  []gap  // in it
 	size  int64
 	count int
 	sizes partSizes
-	id    string        // of the store's upload; "" until the first part is full
-	crc   bool          // its parts are checked by CRC32C
-	slots chan struct{} // one for each part on its way
+	id    string // of the store's upload; "" until the first part is full
+	crc   bool   // its parts are checked by CRC32C
+	slots partSlots
 	wait  sync.WaitGroup
 	mu    struct {
 		sync.Mutex
@@ -49,7 +48,7 @@ type upload struct {
 func (u *UFS) newUpload(ctx context.Context, name string) *upload {
 	// The bytes come after the call that began it: its context has no say over them.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: make(chan struct{}, u.opt.Parallel), room: make(chan []byte, u.opt.Parallel+1)}
+	return &upload{u: u, name: name, token: rand.Text(), plan: u.planParts(-1), ctx: ctx, cancel: cancel, slots: newPartSlots(ctx, u.opt.Parallel)}
 }
 
 func (u *UFS) uploadOf(name, id string) store.Upload { return store.Upload{Key: u.key(name), ID: id} }
@@ -105,15 +104,10 @@ func (w *upload) extend(n int64) ([]byte, error) {
 // grown is the part that is being filled, with room for n more bytes. A first part may be a short file, so it grows as it is filled.
 func (w *upload) grown(n int) []byte {
 	most := w.partSize() - len(w.part)
-	if w.part != nil || w.count == 0 {
+	if w.part != nil || w.count == 0 && w.plan.Length < int64(most) {
 		return slices.Grow(w.part, min(most, max(n, len(w.part))))
 	}
-	select {
-	case room := <-w.room:
-		return slices.Grow(room[:0], most)
-	default:
-		return make([]byte, 0, most)
-	}
+	return w.u.outbox.buffer(most)[:0]
 }
 
 // send lets the filled part go up.
@@ -127,17 +121,11 @@ func (w *upload) send() error {
 	}
 	data, gaps := w.part, w.gaps
 	w.part, w.gaps = nil, nil
-	return w.start(int64(len(data)), func(number int) (store.Part, error) {
-		part, tries, err := w.putPart(number, data, gaps)
-		if err == nil && tries == 1 { // a request that failed may still be reading
-			w.room <- data
-		}
-		return part, err
-	})
+	return w.start(int64(len(data)), func(number int, started func()) (store.Part, error) { return w.putPart(number, data, gaps, started) })
 }
 
 // start has the next part made in the background, as soon as a slot is free. Its failure ends the upload.
-func (w *upload) start(size int64, makePart func(number int) (store.Part, error)) error {
+func (w *upload) start(size int64, makePart func(number int, started func()) (store.Part, error)) error {
 	if w.count == mostParts {
 		text := fmt.Sprintf("the file needs more than %d parts of %d MiB: raise the mount's size of parts", mostParts, w.plan.Part>>20)
 		w.cancel(w.u.failed("write", w.name, syscall.EFBIG, text))
@@ -146,14 +134,13 @@ func (w *upload) start(size int64, makePart func(number int) (store.Part, error)
 	w.sizes.add(size)
 	w.count++
 	number := w.count
-	select {
-	case w.slots <- struct{}{}:
-	case <-w.ctx.Done():
-		return context.Cause(w.ctx)
+	started, end, err := w.slots.take(w.ctx, size)
+	if err != nil {
+		return err
 	}
 	w.wait.Go(func() {
-		defer func() { <-w.slots }()
-		part, err := makePart(number)
+		defer end()
+		part, err := makePart(number, started)
 		if err != nil {
 			w.cancel(err)
 			return
@@ -166,17 +153,23 @@ func (w *upload) start(size int64, makePart func(number int) (store.Part, error)
 }
 
 // putPart reads what a part lacks, and sends it.
-func (w *upload) putPart(number int, data []byte, gaps []gap) (part store.Part, tries int, err error) {
+func (w *upload) putPart(number int, data []byte, gaps []gap, started func()) (part store.Part, err error) {
 	if err := w.u.readGaps(w.ctx, data, gaps); err != nil {
-		return part, 0, err
+		return part, err
 	}
-	payload := w.partPayload(data)
-	err = w.u.doLong(w.ctx, "write", w.name, func(ctx context.Context) (err error) {
-		tries++
-		part, err = w.u.store.PutPart(ctx, w.u.uploadOf(w.name, w.id), number, payload)
+	err = w.u.outbox.send(data, w.crc, started, func(payload store.Payload) (err error) {
+		part, err = w.u.putPart(w.ctx, w.name, w.id, number, payload)
 		return err
 	})
-	return part, tries, err
+	return part, err
+}
+
+func (u *UFS) putPart(ctx context.Context, name, id string, number int, payload store.Payload) (part store.Part, err error) {
+	err = u.doLong(ctx, "write", name, func(ctx context.Context) (err error) {
+		part, err = u.store.PutPart(ctx, u.uploadOf(name, id), number, payload)
+		return err
+	})
+	return part, err
 }
 
 // endWith lets the end of a call's context end the upload, until stop is called.

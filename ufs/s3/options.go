@@ -81,7 +81,7 @@ func Options() options.Table {
 		{Name: acl, Aliases: []string{"fs.s3a.acl.default"}, Meaning: "canned ACL of new objects, such as bucket-owner-full-control or BucketOwnerFullControl"},
 		{Name: storageClass, Aliases: []string{"fs.s3a.create.storage.class"}, Meaning: "storage class of new files"},
 		{Name: partSize, Aliases: []string{"alluxio.underfs.s3.streaming.upload.partition.size", "fs.s3a.multipart.size"}, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
-		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
+		{Name: uploads, Aliases: []string{"alluxio.underfs.s3.upload.threads.max", "fs.s3a.fast.upload.active.blocks"}, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
 		{Name: cleanAge, Aliases: []string{"alluxio.underfs.s3.intermediate.upload.clean.age"}, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", connections, "alluxio.underfs.s3.threads.max", "fs.s3a.connection.maximum"), object.AttributeOptions(), foreign(), refused())
 }

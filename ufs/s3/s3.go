@@ -47,7 +47,7 @@ func configure(uri string, given map[string]string, log *slog.Logger) (opt objec
 	if opt.PartSize, err = v.Between(partSize, 8<<20, 5<<20, 1<<30); err != nil {
 		return opt, err
 	}
-	parallel, err := v.Between(uploads, 4, 1, 64)
+	parallel, err := v.Between(uploads, 0, 1, 64)
 	if err != nil {
 		return opt, err
 	}

@@ -21,7 +21,7 @@ type Names struct{ PartSize, Uploads, CleanAge, Connections string }
 func (n Names) Options() options.Table {
 	return slices.Concat(options.Table{
 		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
-		{Name: n.Uploads, Default: "4", Meaning: "parts of one file that are uploaded in parallel"},
+		{Name: n.Uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
 		{Name: n.CleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", n.Connections), object.AttributeOptions())
 }
@@ -31,7 +31,7 @@ func (n Names) Read(opt *object.Options, v options.Values) (err error) {
 	if opt.PartSize, err = v.Between(n.PartSize, 8<<20, 5<<20, 1<<30); err != nil {
 		return err
 	}
-	parallel, err := v.Between(n.Uploads, 4, 1, 64)
+	parallel, err := v.Between(n.Uploads, 0, 1, 64)
 	if err != nil {
 		return err
 	}

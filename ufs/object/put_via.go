@@ -1,0 +1,157 @@
+package object
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"io/fs"
+	"syscall"
+	"time"
+
+	"goosefs/internal/uploads"
+	"goosefs/ufs"
+	"goosefs/ufs/internal/store"
+)
+
+// The process that decides about a write knows the store's traits, the marks of directories and the recent keys. The one that has the bytes
+// needs none of that: it gets a finished request. Whatever is unusual, such as a conflict, is left to PutFile or an upload.
+
+const (
+	// longestTest is the size of the largest file that is fetched to test a condition.
+	longestTest = 16 << 20
+	// verdictPatience is how long other files wait for that test. It takes two uploads, and saves each of them three requests.
+	verdictPatience = 15 * time.Second
+)
+
+// putRequest is a PUT without its body.
+type putRequest struct {
+	Name       string
+	Size       int64
+	Properties store.Properties
+	Condition  store.Condition
+}
+
+// putAnswer is the receipt of a putRequest.
+type putAnswer struct {
+	ETag, VersionID string
+	LastModified    time.Time
+	Failure         *ufs.Reason
+}
+
+// PutVia implements [uploads.Bucket].
+func (u *UFS) PutVia(ctx context.Context, d ufs.Draft, h uploads.Holder) (_ ufs.Info, err error) {
+	const op = "put"
+	if d.Name, err = u.enterNew(ctx, op, d.Name); err != nil {
+		return ufs.Info{}, err
+	}
+	want := conditionOf(d.Over)
+	if d.Size > u.opt.PartSize || !u.testable(putting, want) {
+		return ufs.Info{}, uploads.ErrNotSent
+	}
+	trust := u.trustIn(putting, want)
+	if end := trust.volunteer(ctx, verdictPatience); end != nil {
+		defer end()
+		return u.putAndTest(ctx, d, h)
+	}
+	if trust.verdict() != honored {
+		return ufs.Info{}, uploads.ErrNotSent
+	}
+	request, err := u.preparePut(ctx, d)
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	receipt, err := h.Send(request)
+	var answer putAnswer
+	if err == nil {
+		err = u.decode(op, d.Name, receipt, &answer)
+	}
+	if err != nil {
+		u.noteWrite(d.Name, "", syscall.ECANCELED) // it may have arrived
+		return ufs.Info{}, err
+	}
+	return u.concludePut(ctx, d, answer)
+}
+
+// putAndTest makes the request in this process, and tests its condition.
+func (u *UFS) putAndTest(ctx context.Context, d ufs.Draft, h uploads.Holder) (ufs.Info, error) {
+	if d.Size > longestTest {
+		return ufs.Info{}, uploads.ErrNotSent
+	}
+	content, err := h.Content()
+	if err != nil {
+		return ufs.Info{}, err
+	}
+	return u.putFile(ctx, d, content, true)
+}
+
+// preparePut does what has to come before the request, and returns that.
+func (u *UFS) preparePut(ctx context.Context, d ufs.Draft) ([]byte, error) {
+	if d.Attributes != nil {
+		if err := u.markParent(ctx, d.Name, u.clock.now(), false); err != nil {
+			return nil, err
+		}
+	}
+	u.writes.wait(ctx, d.Name)
+	old, err := u.replaced(ctx, "put", d.Name, d.Over)
+	if err != nil {
+		return nil, err
+	}
+	r := putRequest{Name: d.Name, Size: d.Size, Properties: u.nextVersion(old, d.Name, d, nil), Condition: store.Condition{Absent: true}}
+	if d.Over != "" {
+		if old == nil || old.ETag == "" || old.Content.Encoding != "" { // whether that stays depends on the bytes
+			return nil, uploads.ErrNotSent
+		}
+		r.Condition = store.Condition{ETag: old.ETag}
+	}
+	var request bytes.Buffer
+	err = gob.NewEncoder(&request).Encode(r) // metadata need not be UTF-8
+	return request.Bytes(), err
+}
+
+func (u *UFS) concludePut(ctx context.Context, d ufs.Draft, a putAnswer) (_ ufs.Info, err error) {
+	if a.Failure != nil {
+		err = u.explain(ctx, "put", d.Name, a.Failure)
+	}
+	switch u.noteWrite(d.Name, a.ETag, err); {
+	case a.ETag != "":
+		return u.written(d.Name, store.Object{ETag: a.ETag, VersionID: a.VersionID, LastModified: a.LastModified, Size: d.Size}, d), nil
+	case ufs.Retryable(err):
+		return ufs.Info{}, err
+	}
+	o, err := u.head(ctx, "put", d.Name) // a repeated request fails its condition if the first has arrived
+	switch {
+	case err == nil && made(o, d, note{Length: d.Size}):
+		u.noteWrite(d.Name, o.ETag, nil)
+		return u.written(d.Name, o, d), nil
+	case err != nil && ufs.Errno(err) != syscall.ENOENT:
+		return ufs.Info{}, err
+	}
+	return ufs.Info{}, uploads.ErrNotSent
+}
+
+// SendPut implements [uploads.Bucket].
+func (u *UFS) SendPut(ctx context.Context, request []byte, read uploads.Read) (string, error) {
+	const op = "put"
+	var r putRequest
+	if gob.NewDecoder(bytes.NewReader(request)).Decode(&r) != nil || r.Condition.IsZero() {
+		return "", u.failed(op, "", syscall.EINVAL, "not a conditional request")
+	}
+	var answer putAnswer
+	err := u.outbox.readAndSend(ctx, r.Size, read, false, func(payload store.Payload) error {
+		err := u.doLong(ctx, op, r.Name, func(ctx context.Context) error {
+			o, err := u.store.Put(ctx, u.key(r.Name), payload, r.Properties, r.Condition)
+			answer = putAnswer{ETag: o.ETag, VersionID: o.VersionID, LastModified: o.LastModified}
+			return err
+		})
+		if err == nil {
+			return nil
+		}
+		if at, is := errors.AsType[*fs.PathError](err); is {
+			err = at.Err
+		}
+		answer = putAnswer{Failure: &ufs.Reason{Errno: ufs.Errno(err), Text: err.Error(), Temporary: ufs.Retryable(err)}}
+		return context.Cause(ctx)
+	})
+	return encode(answer), err
+}

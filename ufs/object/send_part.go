@@ -1,0 +1,77 @@
+package object
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+
+	"goosefs/internal/uploads"
+	"goosefs/ufs/internal/store"
+)
+
+var _ uploads.Bucket = (*UFS)(nil)
+
+// sentPart is the receipt of one part. A file has thousands, so it is short.
+type sentPart struct {
+	Size int64  `json:"n"`
+	ETag string `json:"e"`
+	Sum  string `json:"c,omitempty"`
+}
+
+func (u *UFS) openHandle(upload string) (h handle, err error) {
+	const op = "write"
+	if err = u.decode(op, "", upload, &h); err == nil && (h.Upload == "" || h.Part <= 0) {
+		err = u.failed(op, h.Name, syscall.ENOENT, "not an upload that takes parts")
+	}
+	return h, err
+}
+
+// LayoutOf implements [uploads.Bucket].
+func (u *UFS) LayoutOf(upload string) (uploads.Layout, error) {
+	h, err := u.openHandle(upload)
+	layout := h.writtenParts()
+	layout.Parallel = max(u.opt.Parallel, 0)
+	return layout, err
+}
+
+// SendPart implements [uploads.Bucket].
+func (u *UFS) SendPart(ctx context.Context, upload string, index int, size int64, read uploads.Read) (receipt string, err error) {
+	h, err := u.openHandle(upload)
+	if err != nil {
+		return "", err
+	}
+	err = u.outbox.readAndSend(ctx, size, read, h.CRC, func(payload store.Payload) error {
+		part, err := u.putPart(ctx, h.Name, h.Upload, index+1, payload)
+		if err == nil {
+			receipt = encode(sentPart{size, part.ETag, part.CRC32C})
+		}
+		return err
+	})
+	return receipt, err
+}
+
+// Join implements [uploads.Bucket].
+func (u *UFS) Join(upload string, length int64, receipts []string) (string, error) {
+	const op = "join"
+	h, err := u.openHandle(upload)
+	if err != nil {
+		return "", err
+	}
+	layout, all := h.writtenParts(), note{Name: h.Name, Upload: h.Upload, Token: h.Token, Length: length}
+	if len(receipts) != layout.Count(length) || len(receipts) > mostParts {
+		return "", u.failed(op, h.Name, syscall.ENOENT, "the upload has another number of parts than the file")
+	}
+	var sizes partSizes
+	for i, receipt := range receipts {
+		var part sentPart
+		if u.decode(op, h.Name, receipt, &part) != nil || part.Size != layout.SizeIn(length, i) {
+			return "", u.failed(op, h.Name, syscall.ENOENT, fmt.Sprintf("the upload lacks part %d", i+1))
+		}
+		sizes.add(part.Size)
+		if all.Parts = append(all.Parts, part.ETag); h.CRC {
+			all.Sums = append(all.Sums, part.Sum)
+		}
+	}
+	all.Uneven = sizes.uneven
+	return encode(all), nil
+}

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/internal/extent"
 	"goosefs/internal/history"
+	"goosefs/internal/uploads"
 	"goosefs/wire/clusterpb"
 )
 
@@ -46,7 +47,8 @@ type Patch struct {
 	Unasked bool      // no program waits, so the call does not wait for the under file system
 	Timed   bool      // a timer sends it: EBUSY while another mount writes the file anew
 
-	Withholding Withholding `json:"-"`
+	Withholding Withholding    `json:"-"`
+	Early       *uploads.Early `json:",omitempty"` // has parts of Writes; nil: none has
 }
 
 // Patched is what a [Patch] has made.
@@ -66,7 +68,7 @@ func (f *FS) Patch(ctx context.Context, path string, p Patch) (Patched, error) {
 	req := &clusterpb.PatchRequest{
 		Number: p.Number, Bytes: p.Bytes.message(), Base: p.Base, Cut: p.Cut, WasEmpty: p.WasEmpty, Least: p.Least, Writes: extent.Spans(p.Writes).Bounds(),
 		Exact: p.Exact, Same: p.Same, Open: p.Open, Unasked: p.Unasked, Timed: p.Timed, Quiet: f.watches.Load() == 1, Operation: operationID(),
-		Rewrite: p.Rewrite, Replaces: p.Replaces, Withholding: uint32(p.Withholding),
+		Rewrite: p.Rewrite, Replaces: p.Replaces, Withholding: uint32(p.Withholding), Early: earlyMessage(p.Early),
 	}
 	if !p.Modified.IsZero() {
 		req.ModifiedMs, req.ModifiedNanos = p.Modified.UnixMilli(), nanos(p.Modified)

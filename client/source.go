@@ -37,3 +37,8 @@ func (f *FS) Persisted(ctx context.Context, what *clusterpb.PersistedRequest) er
 func (f *FS) Loaded(ctx context.Context, what *clusterpb.LoadedRequest) (*clusterpb.LoadedReply, error) {
 	return clusterpb.NewWorkersClient(f.toLeader("load", fmt.Sprint("job ", what.GetJob()))).Loaded(ctx, what)
 }
+
+// ConfirmPut returns nil if the leader still wants the request of an order.
+func (f *FS) ConfirmPut(ctx context.Context, ticket uint64) error {
+	return change(ctx, clusterpb.NewWorkersClient(f.toLeader("persist", "a file")).ConfirmPut, &clusterpb.ConfirmPutRequest{Ticket: ticket})
+}

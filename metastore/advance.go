@@ -27,6 +27,7 @@ const (
 	Drop                         // it will not happen: the namespace is to show what the UFS has. If Unsure, a held one is doubted
 	Resume                       // it is no longer parked; Version and Source, if set, are what it may replace and move
 	Overtake                     // a Claim that waits only for the records on its names, if the record still has the identity in Source
+	Abandon                      // the UFS has none of a put: it is no longer claimed, and ends if it is superseded
 )
 
 // Step is one step of one record.
@@ -119,6 +120,8 @@ func (a *advancing) step(r *Record, s Step) {
 		a.setRecord(&next)
 		a.mergeNext(r.Seq)
 		a.dropNeedless(r.Seq)
+	case s.Kind == Abandon && ours && r.Kind == Put && r.Held == "":
+		a.abandon(r)
 	case s.Kind == Drop && ours:
 		if r.Kind == Put && r.Park != NotParked {
 			a.parkRemovals(r)
@@ -180,6 +183,7 @@ func (a *advancing) settle(r *Record, s Step) {
 		a.noteVersion(r, s.Version)
 	}
 	a.noteDescribed(r, s)
+	a.settleEarly(r)
 	if r.Kind == Move && r.Unchecked && !r.Dir {
 		a.forgetMoved(r)
 	}

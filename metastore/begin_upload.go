@@ -14,6 +14,10 @@ type BeginUpload struct {
 	Name, Token, Upload string
 	Receipt             string // empty: it begins, in place of any with another token
 	Length              int64  // that was filled
+
+	// Early is the number of a file whose next version is uploaded while it is written: see [EarlyParts]. File is 0 then.
+	Early int64
+	Mode  uint32 // that such an upload was begun with
 }
 
 // Encode is the command as the log holds it.
@@ -23,15 +27,18 @@ func (c BeginUpload) name() string { return "upload" }
 
 func (c BeginUpload) fill(m *metapb.Command) {
 	m.Body = &metapb.Command_BeginUpload{BeginUpload: &metapb.BeginUpload{
-		File: c.File, Name: c.Name, Token: c.Token, Upload: c.Upload, Receipt: c.Receipt, Length: c.Length,
+		File: c.File, Name: c.Name, Token: c.Token, Upload: c.Upload, Receipt: c.Receipt, Length: c.Length, Early: c.Early, Mode: c.Mode,
 	}}
 }
 
 func beginUploadOf(h Header, m *metapb.BeginUpload) BeginUpload {
-	return BeginUpload{Header: h, File: m.File, Name: m.Name, Token: m.Token, Upload: m.Upload, Receipt: m.Receipt, Length: m.Length}
+	return BeginUpload{Header: h, File: m.File, Name: m.Name, Token: m.Token, Upload: m.Upload, Receipt: m.Receipt, Length: m.Length, Early: m.Early, Mode: m.Mode}
 }
 
 func (c BeginUpload) apply(t *tree) (*Result, error) {
+	if c.Early != 0 {
+		return c.beginEarly(t)
+	}
 	n, p, named := t.inode(c.File), "", false
 	if n != nil {
 		p, named = t.pathOf(n)

@@ -112,6 +112,9 @@ const Format = 14
 
 // FormatOf is the oldest format that has a command with all that is set in it.
 func FormatOf(c any) int {
+	if needsEarly(c) {
+		return EarlyFormat
+	}
 	if withholds(c) {
 		return WithholdingFormat
 	}

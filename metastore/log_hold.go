@@ -65,6 +65,9 @@ func (t *tree) hold(c command) (*Result, error) {
 	if u := t.log().recordOf(r.File, Upload); u != nil && r.Upload != "" {
 		t.endRecord(u)
 	}
+	if patch, is := c.(PatchFile); is {
+		t.attachEarly(patch, r.File)
+	}
 	r.Held, r.OpID = string(encode(c)), t.header.OpID
 	if r.Seq = newest; t.log().of(r.Mount).blocker(r) == 0 && (r.Kind != Put || r.Claimed()) { // it starts at once: that saves an entry
 		r.Token, r.Tried = cmp.Or(r.Token, "held"), true
@@ -166,6 +169,8 @@ func (t *tree) applyHeld(r *Record, s Step) error {
 		c = held
 	case PutObject:
 		c = putStored{held, s.Version, s.Weak}
+	case PatchFile:
+		c = patchStored{held, s}
 	}
 	outer := t.header
 	t.header, t.settling = c.head(), true

@@ -157,6 +157,8 @@ func (t *tree) putElsewhere(p, r *Record) {
 	switch {
 	case p.File != r.File, p.From != "" && p.Over.Exists():
 		return // a record removes one old name
+	case t.keepsName(p):
+		return
 	case p.From == r.Name:
 		one.Over, one.From, one.Source = p.Source, "", Stored{}
 	case p.Over.Exists():
@@ -174,9 +176,13 @@ func (t *tree) putElsewhere(p, r *Record) {
 }
 
 func (t *tree) cancelPut(p, r *Record) {
-	if p.From != "" || t.reliedOn(p) {
-		return
+	if p.From == "" && !t.reliedOn(p) {
+		t.removeInstead(p, r)
 	}
+}
+
+// removeInstead ends a put, and has the removal of its file take what it would have replaced.
+func (t *tree) removeInstead(p, r *Record) {
 	t.endRecord(p)
 	rest := *r
 	if rest.Over = p.Over; rest.Over.Exists() {
@@ -192,9 +198,11 @@ func (t *tree) reliedOn(p *Record) bool {
 	if p.Seq > t.s.mu.state.log.guarded {
 		return false
 	}
-	if p.Park == NotParked {
-		return true // few are parked, so only for those it pays to look closely
-	}
+	return p.Park == NotParked || t.precedesRotation(p) // few are parked, so only for those it pays to look closely
+}
+
+// precedesRotation reports whether the client of a record has removed another name since, and something new has come after that.
+func (t *tree) precedesRotation(p *Record) bool {
 	m, removed := t.log().of(p.Mount), false
 	for _, seq := range m.all.after(p.Seq) {
 		r := m.records[seq]
@@ -302,11 +310,15 @@ func (t *tree) cancelBelow(r *Record) (gone bool) {
 			t.endRecord(p)
 			gone = p.File == r.File
 		case p.Kind == Put && p.From == "" && !t.reliedOn(p) && !t.log().changing(p.Over.File):
-			unsent := *n
-			unsent.Persistence, unsent.Outdated = NotPersisted, p.Over.Version
-			t.endRecord(p)
-			t.update(&unsent)
+			t.leaveUnsent(p, *n)
 		}
 	}
 	return gone
+}
+
+// leaveUnsent ends the put of a file in a deleted directory, whose removal then takes what the put would have replaced.
+func (t *tree) leaveUnsent(p *Record, n Inode) {
+	n.Persistence, n.Outdated = NotPersisted, p.Over.Version
+	t.endRecord(p)
+	t.update(&n)
 }

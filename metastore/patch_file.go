@@ -39,6 +39,7 @@ type PatchFile struct {
 	Persist           bool  // the UFS is to get it
 
 	Withholding Withholding // is ignored if the file keeps bytes that are not withheld
+	Early       EarlyParts
 }
 
 const (
@@ -60,6 +61,9 @@ func (c PatchFile) fill(m *metapb.Command) {
 		Least: c.Least, Exact: c.Exact, Same: c.Same, ModTime: c.ModTime, ModNanos: c.ModNanos, Persist: c.Persist, Writes: c.Writes.Bounds(),
 		Rewrite: c.Rewrite, Replaces: c.Replaces, Withholding: uint32(c.Withholding),
 	}
+	if e := c.Early; e.Seq != 0 {
+		body.Early = &metapb.EarlyParts{Seq: e.Seq, Written: e.Written, KeepsName: e.KeepsName, Receipt: e.Receipt}
+	}
 	m.Body = &metapb.Command_PatchFile{PatchFile: body}
 }
 
@@ -68,6 +72,7 @@ func patchFileOf(h Header, m *metapb.PatchFile) PatchFile {
 		Header: h, Number: m.Number, ID: m.Id, Size: m.Size, BlockSize: m.BlockSize, Content: m.Content, Base: m.Base, Cut: m.Cut, WasEmpty: m.WasEmpty,
 		Least: m.Least, Exact: m.Exact, Same: m.Same, ModTime: m.ModTime, ModNanos: m.ModNanos, Persist: m.Persist, Writes: extent.SpansOf(m.Writes),
 		Rewrite: m.Rewrite, Replaces: m.Replaces, Withholding: Withholding(m.Withholding),
+		Early: EarlyParts{m.Early.GetSeq(), m.Early.GetWritten(), m.Early.GetKeepsName(), m.Early.GetReceipt()},
 	}
 }
 
@@ -85,6 +90,9 @@ func (c PatchFile) apply(t *tree) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Early.Receipt != "" { // it could not be held
+		return nil, errorf(c.name(), versions[0].path, syscall.ENOSPC, "%s is larger than the cache, and has been renamed or linked, or has lost its upload", versions[0].path)
+	}
 	if c.ID != 0 {
 		t.useReserved(c.ID)
 	}
@@ -98,6 +106,7 @@ func (c PatchFile) apply(t *tree) (*Result, error) {
 			t.otherNames = append(t.otherNames, v.path)
 		}
 	}
+	t.attachEarly(c, result.Inode.ID)
 	return result, nil
 }
 

@@ -2883,6 +2883,8 @@ type BeginUpload struct {
 	Upload        string                 `protobuf:"bytes,4,opt,name=upload" json:"upload,omitempty"`
 	Receipt       string                 `protobuf:"bytes,5,opt,name=receipt" json:"receipt,omitempty"`
 	Length        int64                  `protobuf:"varint,6,opt,name=length" json:"length,omitempty"`
+	Early         int64                  `protobuf:"varint,7,opt,name=early" json:"early,omitempty"`
+	Mode          uint32                 `protobuf:"varint,8,opt,name=mode" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2959,6 +2961,20 @@ func (x *BeginUpload) GetLength() int64 {
 	return 0
 }
 
+func (x *BeginUpload) GetEarly() int64 {
+	if x != nil {
+		return x.Early
+	}
+	return 0
+}
+
+func (x *BeginUpload) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
 // LogRecord is a record of the write-back log. Its key is its number. The type Record says what the fields mean.
 type LogRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2999,6 +3015,8 @@ type LogRecord struct {
 	Doubted       bool                   `protobuf:"varint,35,opt,name=doubted" json:"doubted,omitempty"`
 	Patched       int64                  `protobuf:"varint,36,opt,name=patched" json:"patched,omitempty"`
 	Multipart     int64                  `protobuf:"varint,60,opt,name=multipart" json:"multipart,omitempty"`
+	Early         int64                  `protobuf:"varint,70,opt,name=early" json:"early,omitempty"`
+	KeepsName     bool                   `protobuf:"varint,71,opt,name=keeps_name,json=keepsName" json:"keeps_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3292,6 +3310,20 @@ func (x *LogRecord) GetMultipart() int64 {
 	return 0
 }
 
+func (x *LogRecord) GetEarly() int64 {
+	if x != nil {
+		return x.Early
+	}
+	return 0
+}
+
+func (x *LogRecord) GetKeepsName() bool {
+	if x != nil {
+		return x.KeepsName
+	}
+	return false
+}
+
 type ReserveIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3524,6 +3556,7 @@ type PatchFile struct {
 	Rewrite       bool                   `protobuf:"varint,17,opt,name=rewrite" json:"rewrite,omitempty"`
 	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces" json:"replaces,omitempty"`
 	Withholding   uint32                 `protobuf:"varint,19,opt,name=withholding" json:"withholding,omitempty"`
+	Early         *EarlyParts            `protobuf:"bytes,30,opt,name=early" json:"early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3684,6 +3717,81 @@ func (x *PatchFile) GetWithholding() uint32 {
 	return 0
 }
 
+func (x *PatchFile) GetEarly() *EarlyParts {
+	if x != nil {
+		return x.Early
+	}
+	return nil
+}
+
+type EarlyParts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq" json:"seq,omitempty"`
+	Written       int64                  `protobuf:"varint,2,opt,name=written" json:"written,omitempty"`
+	KeepsName     bool                   `protobuf:"varint,3,opt,name=keeps_name,json=keepsName" json:"keeps_name,omitempty"`
+	Receipt       string                 `protobuf:"bytes,4,opt,name=receipt" json:"receipt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlyParts) Reset() {
+	*x = EarlyParts{}
+	mi := &file_metastore_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlyParts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlyParts) ProtoMessage() {}
+
+func (x *EarlyParts) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlyParts.ProtoReflect.Descriptor instead.
+func (*EarlyParts) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *EarlyParts) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *EarlyParts) GetWritten() int64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
+func (x *EarlyParts) GetKeepsName() bool {
+	if x != nil {
+		return x.KeepsName
+	}
+	return false
+}
+
+func (x *EarlyParts) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
 type Link struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        int64                  `protobuf:"varint,1,opt,name=number" json:"number,omitempty"`
@@ -3699,7 +3807,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +3819,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +3832,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Link) GetNumber() int64 {
@@ -3800,7 +3908,7 @@ type PutObject struct {
 
 func (x *PutObject) Reset() {
 	*x = PutObject{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +3920,7 @@ func (x *PutObject) String() string {
 func (*PutObject) ProtoMessage() {}
 
 func (x *PutObject) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +3933,7 @@ func (x *PutObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObject.ProtoReflect.Descriptor instead.
 func (*PutObject) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutObject) GetPath() string {
@@ -3950,7 +4058,7 @@ type StartMultipart struct {
 
 func (x *StartMultipart) Reset() {
 	*x = StartMultipart{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4070,7 @@ func (x *StartMultipart) String() string {
 func (*StartMultipart) ProtoMessage() {}
 
 func (x *StartMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4083,7 @@ func (x *StartMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipart.ProtoReflect.Descriptor instead.
 func (*StartMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StartMultipart) GetPath() string {
@@ -4005,7 +4113,7 @@ type BeginPart struct {
 
 func (x *BeginPart) Reset() {
 	*x = BeginPart{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4125,7 @@ func (x *BeginPart) String() string {
 func (*BeginPart) ProtoMessage() {}
 
 func (x *BeginPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4138,7 @@ func (x *BeginPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginPart.ProtoReflect.Descriptor instead.
 func (*BeginPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BeginPart) GetPath() string {
@@ -4079,7 +4187,7 @@ type AddPart struct {
 
 func (x *AddPart) Reset() {
 	*x = AddPart{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4199,7 @@ func (x *AddPart) String() string {
 func (*AddPart) ProtoMessage() {}
 
 func (x *AddPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4212,7 @@ func (x *AddPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
 func (*AddPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AddPart) GetPath() string {
@@ -4139,7 +4247,7 @@ type AbortMultipart struct {
 
 func (x *AbortMultipart) Reset() {
 	*x = AbortMultipart{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4259,7 @@ func (x *AbortMultipart) String() string {
 func (*AbortMultipart) ProtoMessage() {}
 
 func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4272,7 @@ func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
 func (*AbortMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AbortMultipart) GetPath() string {
@@ -4201,7 +4309,7 @@ type MultipartRecord struct {
 
 func (x *MultipartRecord) Reset() {
 	*x = MultipartRecord{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4213,7 +4321,7 @@ func (x *MultipartRecord) String() string {
 func (*MultipartRecord) ProtoMessage() {}
 
 func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4226,7 +4334,7 @@ func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
 func (*MultipartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MultipartRecord) GetOwner() string {
@@ -4272,7 +4380,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4392,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4405,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PartRecord) GetNumber() int32 {
@@ -4351,7 +4459,7 @@ type AddAccessKey struct {
 
 func (x *AddAccessKey) Reset() {
 	*x = AddAccessKey{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4363,7 +4471,7 @@ func (x *AddAccessKey) String() string {
 func (*AddAccessKey) ProtoMessage() {}
 
 func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4376,7 +4484,7 @@ func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
 func (*AddAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddAccessKey) GetKey() *AccessKeyRecord {
@@ -4395,7 +4503,7 @@ type RemoveAccessKey struct {
 
 func (x *RemoveAccessKey) Reset() {
 	*x = RemoveAccessKey{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +4515,7 @@ func (x *RemoveAccessKey) String() string {
 func (*RemoveAccessKey) ProtoMessage() {}
 
 func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +4528,7 @@ func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
 func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveAccessKey) GetId() string {
@@ -4442,7 +4550,7 @@ type AccessKeyRecord struct {
 
 func (x *AccessKeyRecord) Reset() {
 	*x = AccessKeyRecord{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4562,7 @@ func (x *AccessKeyRecord) String() string {
 func (*AccessKeyRecord) ProtoMessage() {}
 
 func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4575,7 @@ func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
 func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AccessKeyRecord) GetId() string {
@@ -4509,7 +4617,7 @@ type ShareFiles struct {
 
 func (x *ShareFiles) Reset() {
 	*x = ShareFiles{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +4629,7 @@ func (x *ShareFiles) String() string {
 func (*ShareFiles) ProtoMessage() {}
 
 func (x *ShareFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +4642,7 @@ func (x *ShareFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFiles.ProtoReflect.Descriptor instead.
 func (*ShareFiles) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ShareFiles) GetDir() string {
@@ -4568,7 +4676,7 @@ type SharedFile struct {
 
 func (x *SharedFile) Reset() {
 	*x = SharedFile{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4688,7 @@ func (x *SharedFile) String() string {
 func (*SharedFile) ProtoMessage() {}
 
 func (x *SharedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4701,7 @@ func (x *SharedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedFile.ProtoReflect.Descriptor instead.
 func (*SharedFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SharedFile) GetName() string {
@@ -4620,7 +4728,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4740,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4753,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Forget) GetDir() int64 {
@@ -4671,7 +4779,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4791,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4804,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4715,7 +4823,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4727,7 +4835,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4740,7 +4848,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4762,7 +4870,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4774,7 +4882,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4787,7 +4895,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -4825,7 +4933,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4945,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4958,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -4909,7 +5017,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4921,7 +5029,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4934,7 +5042,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -5044,7 +5152,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5164,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5177,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -5131,7 +5239,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5251,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5156,7 +5264,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5195,7 +5303,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5315,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5220,7 +5328,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -5337,7 +5445,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5349,7 +5457,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5362,7 +5470,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5442,7 +5550,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5454,7 +5562,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5467,7 +5575,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Entry) GetName() string {
@@ -5574,7 +5682,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +5694,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +5707,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -5647,7 +5755,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5767,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5780,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Gone) GetName() string {
@@ -5697,7 +5805,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +5817,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +5830,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 type CreateSymlink struct {
@@ -5737,7 +5845,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5857,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +5870,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -5806,7 +5914,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5818,7 +5926,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5831,7 +5939,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetACL) GetPath() string {
@@ -5881,7 +5989,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5893,7 +6001,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5906,7 +6014,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -5947,7 +6055,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6067,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6080,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Pair) GetName() string {
@@ -6038,7 +6146,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6050,7 +6158,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6063,7 +6171,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -6350,7 +6458,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6362,7 +6470,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6375,7 +6483,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -6414,7 +6522,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6534,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6547,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6553,7 +6661,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6565,7 +6673,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6578,7 +6686,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6627,7 +6735,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6639,7 +6747,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6652,7 +6760,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{63}
+	return file_metastore_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6737,7 +6845,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6857,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +6870,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{64}
+	return file_metastore_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -6804,7 +6912,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6816,7 +6924,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6829,7 +6937,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{65}
+	return file_metastore_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -6914,7 +7022,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6926,7 +7034,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6939,7 +7047,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{66}
+	return file_metastore_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -7002,7 +7110,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7014,7 +7122,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7027,7 +7135,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{67}
+	return file_metastore_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -7391,14 +7499,16 @@ const file_metastore_proto_rawDesc = "" +
 	"\x06reason\x18\r \x01(\tR\x06reason\x12\x1c\n" +
 	"\tdescribed\x18\x0e \x01(\x03R\tdescribed\"$\n" +
 	"\fPersistLinks\x12\x14\n" +
-	"\x05links\x18\x01 \x03(\x03R\x05links\"\x95\x01\n" +
+	"\x05links\x18\x01 \x03(\x03R\x05links\"\xbf\x01\n" +
 	"\vBeginUpload\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\tR\x05token\x12\x16\n" +
 	"\x06upload\x18\x04 \x01(\tR\x06upload\x12\x18\n" +
 	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x03R\x06length\"\x9b\a\n" +
+	"\x06length\x18\x06 \x01(\x03R\x06length\x12\x14\n" +
+	"\x05early\x18\a \x01(\x03R\x05early\x12\x12\n" +
+	"\x04mode\x18\b \x01(\rR\x04mode\"\xd0\a\n" +
 	"\tLogRecord\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\x03R\x05mount\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
@@ -7439,7 +7549,10 @@ const file_metastore_proto_rawDesc = "" +
 	"\arenamed\x18\" \x01(\bR\arenamed\x12\x18\n" +
 	"\adoubted\x18# \x01(\bR\adoubted\x12\x18\n" +
 	"\apatched\x18$ \x01(\x03R\apatched\x12\x1c\n" +
-	"\tmultipart\x18< \x01(\x03R\tmultipart\"\f\n" +
+	"\tmultipart\x18< \x01(\x03R\tmultipart\x12\x14\n" +
+	"\x05early\x18F \x01(\x03R\x05early\x12\x1d\n" +
+	"\n" +
+	"keeps_name\x18G \x01(\bR\tkeepsName\"\f\n" +
 	"\n" +
 	"ReserveIDs\"\xa6\x02\n" +
 	"\vPublishFile\x12\x12\n" +
@@ -7458,7 +7571,7 @@ const file_metastore_proto_rawDesc = "" +
 	"\vwithholding\x18\v \x01(\rR\vwithholding\"F\n" +
 	"\x0eSetWithholding\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12 \n" +
-	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\xd2\x03\n" +
+	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\x87\x04\n" +
 	"\tPatchFile\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x12\n" +
@@ -7479,7 +7592,15 @@ const file_metastore_proto_rawDesc = "" +
 	"\twas_empty\x18\x0f \x01(\bR\bwasEmpty\x12\x18\n" +
 	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
 	"\breplaces\x18\x12 \x01(\bR\breplaces\x12 \n" +
-	"\vwithholding\x18\x13 \x01(\rR\vwithholdingJ\x04\b\x10\x10\x11\"\xb1\x01\n" +
+	"\vwithholding\x18\x13 \x01(\rR\vwithholding\x123\n" +
+	"\x05early\x18\x1e \x01(\v2\x1d.goosefs.metastore.EarlyPartsR\x05earlyJ\x04\b\x10\x10\x11\"q\n" +
+	"\n" +
+	"EarlyParts\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
+	"\awritten\x18\x02 \x01(\x03R\awritten\x12\x1d\n" +
+	"\n" +
+	"keeps_name\x18\x03 \x01(\bR\tkeepsName\x12\x18\n" +
+	"\areceipt\x18\x04 \x01(\tR\areceipt\"\xb1\x01\n" +
 	"\x04Link\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
@@ -7887,7 +8008,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -7925,46 +8046,47 @@ var file_metastore_proto_goTypes = []any{
 	(*PublishFile)(nil),     // 33: goosefs.metastore.PublishFile
 	(*SetWithholding)(nil),  // 34: goosefs.metastore.SetWithholding
 	(*PatchFile)(nil),       // 35: goosefs.metastore.PatchFile
-	(*Link)(nil),            // 36: goosefs.metastore.Link
-	(*PutObject)(nil),       // 37: goosefs.metastore.PutObject
-	(*StartMultipart)(nil),  // 38: goosefs.metastore.StartMultipart
-	(*BeginPart)(nil),       // 39: goosefs.metastore.BeginPart
-	(*AddPart)(nil),         // 40: goosefs.metastore.AddPart
-	(*AbortMultipart)(nil),  // 41: goosefs.metastore.AbortMultipart
-	(*MultipartRecord)(nil), // 42: goosefs.metastore.MultipartRecord
-	(*PartRecord)(nil),      // 43: goosefs.metastore.PartRecord
-	(*AddAccessKey)(nil),    // 44: goosefs.metastore.AddAccessKey
-	(*RemoveAccessKey)(nil), // 45: goosefs.metastore.RemoveAccessKey
-	(*AccessKeyRecord)(nil), // 46: goosefs.metastore.AccessKeyRecord
-	(*ShareFiles)(nil),      // 47: goosefs.metastore.ShareFiles
-	(*SharedFile)(nil),      // 48: goosefs.metastore.SharedFile
-	(*Forget)(nil),          // 49: goosefs.metastore.Forget
-	(*Release)(nil),         // 50: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 51: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 52: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 53: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 54: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 55: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 56: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 57: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 58: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 59: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 60: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 61: goosefs.metastore.Gone
-	(*Reap)(nil),            // 62: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 63: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 64: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 65: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 66: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 67: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 68: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 69: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 70: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 71: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 72: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 73: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 74: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 75: goosefs.metastore.State
+	(*EarlyParts)(nil),      // 36: goosefs.metastore.EarlyParts
+	(*Link)(nil),            // 37: goosefs.metastore.Link
+	(*PutObject)(nil),       // 38: goosefs.metastore.PutObject
+	(*StartMultipart)(nil),  // 39: goosefs.metastore.StartMultipart
+	(*BeginPart)(nil),       // 40: goosefs.metastore.BeginPart
+	(*AddPart)(nil),         // 41: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 42: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 43: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 44: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 45: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 46: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 47: goosefs.metastore.AccessKeyRecord
+	(*ShareFiles)(nil),      // 48: goosefs.metastore.ShareFiles
+	(*SharedFile)(nil),      // 49: goosefs.metastore.SharedFile
+	(*Forget)(nil),          // 50: goosefs.metastore.Forget
+	(*Release)(nil),         // 51: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 52: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 53: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 54: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 55: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 56: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 57: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 58: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 59: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 60: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 61: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 62: goosefs.metastore.Gone
+	(*Reap)(nil),            // 63: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 64: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 65: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 66: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 67: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 68: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 69: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 70: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 71: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 72: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 73: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 74: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 75: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 76: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -7976,10 +8098,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	58, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	62, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	63, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	64, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	59, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	63, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	64, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	65, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -7987,82 +8109,83 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	57, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	58, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
 	35, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
-	36, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	50, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	51, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	37, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	51, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	52, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	37, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
-	38, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	40, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	41, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	44, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	45, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	38, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	39, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	41, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	42, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	45, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	46, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
 	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
-	39, // 36: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
-	49, // 37: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
-	47, // 38: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
+	40, // 36: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
+	50, // 37: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
+	48, // 38: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
 	34, // 39: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
 	4,  // 40: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
 	4,  // 41: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	66, // 42: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	66, // 43: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	67, // 42: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	67, // 43: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
 	5,  // 44: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
 	6,  // 45: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	66, // 46: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	67, // 46: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
 	19, // 47: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	46, // 48: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	66, // 49: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	47, // 48: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	67, // 49: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
 	0,  // 50: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	54, // 51: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	55, // 52: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	55, // 51: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	56, // 52: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
 	1,  // 53: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
 	28, // 54: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
 	27, // 55: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	43, // 56: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	46, // 57: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	48, // 58: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
-	67, // 59: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
-	5,  // 60: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 61: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	56, // 62: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	66, // 63: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 64: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 65: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 66: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	59, // 67: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	61, // 68: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	60, // 69: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	66, // 70: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 71: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	65, // 72: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 73: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 74: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	66, // 75: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	65, // 76: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	65, // 77: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	66, // 78: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 79: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 80: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 81: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	70, // 82: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 83: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	54, // 84: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 85: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	55, // 86: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	73, // 87: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	74, // 88: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	67, // 89: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	69, // 90: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	36, // 56: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
+	44, // 57: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	47, // 58: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	49, // 59: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	68, // 60: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,  // 61: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 62: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	57, // 63: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	67, // 64: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 65: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 66: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 67: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	60, // 68: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	62, // 69: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	61, // 70: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	67, // 71: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 72: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	66, // 73: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 74: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 75: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	67, // 76: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	66, // 77: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	66, // 78: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	67, // 79: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 80: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 81: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 82: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	71, // 83: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 84: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	55, // 85: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 86: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	56, // 87: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	74, // 88: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	75, // 89: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	68, // 90: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	70, // 91: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -8118,7 +8241,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

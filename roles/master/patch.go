@@ -17,10 +17,7 @@ import (
 
 // Patch changes a part of a file. If the file is to be in the under file system when it is closed, it returns when it is, or says why not.
 func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (*clusterpb.PatchedFile, error) {
-	f, err := s.named(ctx, "patch", req.GetNumber())
-	if err == nil {
-		err = s.allowWrite(ctx, f.Path)
-	}
+	f, err := s.writable(ctx, "patch", req.GetNumber())
 	if err != nil {
 		return nil, err
 	}
@@ -38,22 +35,25 @@ func (s *filesService) Patch(ctx context.Context, req *clusterpb.PatchRequest) (
 	if makesBase {
 		_ = s.core.WithLog(func(l *writeback.Log) error { l.AwaitPatch(c.Number); return nil }) // or the change fails too
 	}
-	result, err := s.core.Change(wire.WithQuiet(ctx, req.GetQuiet()), writeback.Change{
-		Path: f.Path, Header: c.Header, CacheOnly: !c.Persist, Adds: c.Size > 0,
-		Command: func(h metastore.Header) writeback.Command { c.Header = h; return c },
-	})
+	if err := s.sealEarly(&c, req.GetEarly()); err != nil {
+		return nil, err
+	}
+	result, err := s.applyPatch(wire.WithQuiet(ctx, req.GetQuiet()), c, f.Path)
 	if !c.Same && err == nil || makesBase && err != nil {
 		_ = s.core.WithLog(func(l *writeback.Log) error { l.Patched(c.Number); return nil }) // another leader does not wait
 	}
 	if err != nil {
 		return nil, err
 	}
+	if early := req.GetEarly(); early != nil {
+		_ = s.core.WithLog(func(l *writeback.Log) error { l.AbortEarly(early); return nil }) // if the patch could not take it
+	}
 	n, reply := &result.Inode, &clusterpb.PatchedFile{}
 	if t := s.core.CurrentTerm(); t != nil && cutsRival(c) {
 		t.Rivals.Record(s.core.Log, f, n)
 	}
 	switch {
-	case !c.Persist:
+	case !c.Persist, c.Early.Receipt != "":
 	case n.Withheld:
 		reply.Unfinished = true
 	case core.WritesThrough(kind) && !req.GetUnasked():

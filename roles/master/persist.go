@@ -92,3 +92,8 @@ func (s *fileService) CountFailedPersistence(ctx context.Context, req *pb.CountF
 	}
 	return &pb.CountFailedPersistencePResponse{TraversedCount: &most, TraverseFinished: proto.Bool(most == n)}, nil
 }
+
+// ConfirmPut allows a worker the request that stores a file.
+func (s *workersService) ConfirmPut(_ context.Context, req *clusterpb.ConfirmPutRequest) (*clusterpb.PersistedReply, error) {
+	return &clusterpb.PersistedReply{}, s.core.WithLog(func(l *writeback.Log) error { return l.ConfirmPut(req.GetTicket()) })
+}

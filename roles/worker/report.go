@@ -257,7 +257,7 @@ func (r *reporter) head() *clusterpb.WorkerReport {
 	report := &clusterpb.WorkerReport{
 		WorkerId: w.ID(), Host: w.options.Host, RpcPort: int32(w.options.Port), StartTimeMs: w.started.UnixMilli(), Socket: w.socket(),
 		Counters: w.counts.report(), Writing: w.openWrites.files(), Loads: true, Copies: true, ReadsContent: true, Node: w.options.Node,
-		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, FillsParts: true, Retained: w.retained.report(), Health: w.health(),
+		Departure: w.leaving.departure(), Takes: true, Uploads: true, Assembles: true, FillsParts: true, SendsRanges: true, Retained: w.retained.report(), Health: w.health(),
 	}
 	report.Counters.Shares = w.shares.report()
 	for _, t := range w.cache.Usage() {

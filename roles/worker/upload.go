@@ -1,21 +1,20 @@
 package worker
 
 import (
-	"bytes"
 	"context"
-	"io"
 	"sync"
 	"syscall"
 
 	"goosefs/client"
 	"goosefs/internal/link"
 	"goosefs/internal/memory"
+	"goosefs/internal/uploads"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
-// uploads are the orders to send a file that are being obeyed.
-type uploads struct {
+// uploadOrders are the orders to send a file that are being obeyed.
+type uploadOrders struct {
 	memory *memory.Pool
 
 	mu struct {
@@ -24,7 +23,7 @@ type uploads struct {
 	}
 }
 
-func (u *uploads) start(ctx context.Context, ticket uint64) context.Context {
+func (u *uploadOrders) start(ctx context.Context, ticket uint64) context.Context {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.mu.running == nil {
@@ -34,13 +33,13 @@ func (u *uploads) start(ctx context.Context, ticket uint64) context.Context {
 	return ctx
 }
 
-func (u *uploads) any() bool {
+func (u *uploadOrders) any() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.mu.running) > 0
 }
 
-func (u *uploads) stop(tickets []uint64) {
+func (u *uploadOrders) stop(tickets []uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, ticket := range tickets {
@@ -51,7 +50,7 @@ func (u *uploads) stop(tickets []uint64) {
 	}
 }
 
-// startUpload obeys an order to send a file, and tells the masters what came of it. Only the leader makes the bytes visible.
+// startUpload obeys an order to send a file, and tells the masters what came of it. Only the leader allows the bytes to become visible.
 func (w *Worker) startUpload(order *clusterpb.UploadOrder) {
 	file := order.GetSource().GetFileId()
 	if order.GetTicket() == 0 {
@@ -77,26 +76,18 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 	if err != nil {
 		return err
 	}
-	send := func(to io.Writer) error {
-		if sink, uploads := to.(*uploadSink); uploads && len(order.GetParts()) > 0 {
-			return sink.appendParts(ctx, order.GetParts())
-		}
-		from := w.masters.OpenChecked(info)
-		defer from.Close()
-		if sink, uploads := to.(*uploadSink); uploads && info.Patched {
-			if store, able := sink.to.(ufs.Splicer); able {
-				return w.splice(ctx, from, sink, store)
-			}
-		}
-		return copyAll(ctx, to, from)
+	from := w.openPending(info)
+	defer from.close()
+	if order.GetCache() {
+		w.cacheWhole(ctx, info) // first: the parts of a patched version may need the object that it replaces
 	}
-	if order.GetSource().GetUpload() == "" {
-		var content bytes.Buffer
-		if err := send(&content); err != nil {
-			return err
+	if order.GetSource().GetUpload() == "" && order.GetPut() == nil {
+		wanted := append(order.GetRanges(), &clusterpb.PartRange{Size: info.Length})[0]
+		content := make([]byte, wanted.GetSize())
+		if err = from.read(ctx, content, wanted.GetOffset()); err == nil {
+			told.Content, told.Length = content, wanted.GetSize()
 		}
-		told.Content, told.Length = content.Bytes(), int64(content.Len())
-		return nil
+		return err
 	}
 	src := &source{FileSource: order.GetSource()}
 	if src.mounted, err = w.sources.mount(src.FileSource); err != nil {
@@ -106,7 +97,23 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 		return fileFailed(src, errRetired)
 	}
 	defer src.Release()
-	release, err := w.uploads.memory.Acquire(ctx, uploadMemory(info.Length))
+	ctx = memory.WithPool(ctx, w.uploads.memory)
+	switch bucket, is := src.UFS().(uploads.Bucket); {
+	case order.GetPut() == nil && len(order.GetRanges()) == 0:
+		err = w.fill(ctx, src, from, order.GetParts(), told)
+	case !is:
+		err = writeErrorf(src.GetPath(), syscall.EIO, "the under file system of %s is no bucket on this worker", src.GetPath())
+	case order.GetPut() != nil:
+		told.Receipt, err = sendPut(ctx, bucket, order, from, w.masters.ConfirmPut)
+	default:
+		told.Receipts, err = sendParts(ctx, bucket, src, order, from)
+	}
+	return err
+}
+
+// fill sends all bytes of an upload: those of a file, or of parts that wait in hidden files.
+func (w *Worker) fill(ctx context.Context, src *source, from *pendingFile, parts []string, told *clusterpb.PersistedRequest) error {
+	release, err := w.uploads.memory.Acquire(ctx, uploadMemory(from.info.Length))
 	if err != nil {
 		return err
 	}
@@ -116,19 +123,26 @@ func (w *Worker) upload(ctx context.Context, order *clusterpb.UploadOrder, told 
 		return err
 	}
 	defer to.abort()
-	if err := send(to); err != nil {
-		return err
+	if filler, is := to.to.(uploads.Interruptible); is {
+		defer filler.EndWith(ctx)()
 	}
-	if order.GetCache() {
-		w.cacheWhole(ctx, info)
+	switch store, splices := to.to.(ufs.Splicer); {
+	case len(parts) > 0:
+		err = to.appendParts(ctx, parts)
+	case splices && from.info.Patched:
+		err = w.splice(ctx, from.file, to, store)
+	default:
+		err = from.copyTo(ctx, to)
 	}
-	err = to.commit(ctx)
+	if err == nil {
+		err = to.commit(ctx)
+	}
 	told.Receipt, told.Length = to.receipt, to.length
 	return err
 }
 
 // uploadMemory returns what the upload of a file holds: a read buffer and the five parts of a bucket with default options. It takes all of
-// that before it starts, so no upload waits for memory while it holds some.
+// that before it starts, so no upload waits for memory while it holds some. Further parts take what is free.
 func uploadMemory(length int64) int64 {
 	const parts = 5 * 8 << 20
 	return min(length, persistStep) + min(length, parts)

@@ -49,7 +49,7 @@ type Worker struct {
 	calls         metrics.Calls
 	limiter       *limits.Limiter
 	grants        *grants
-	uploads       uploads
+	uploads       uploadOrders
 	openWrites    *openWrites
 	writtenBlocks *writtenBlocks
 	server        *grpc.Server

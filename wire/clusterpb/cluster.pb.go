@@ -119,7 +119,7 @@ func (x PackRequest_Part) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PackRequest_Part.Descriptor instead.
 func (PackRequest_Part) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45, 0}
 }
 
 type RecoverRequest_Mode int32
@@ -168,7 +168,7 @@ func (x RecoverRequest_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoverRequest_Mode.Descriptor instead.
 func (RecoverRequest_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74, 0}
 }
 
 type RecoveryPlan_Member_Journal int32
@@ -217,7 +217,7 @@ func (x RecoveryPlan_Member_Journal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RecoveryPlan_Member_Journal.Descriptor instead.
 func (RecoveryPlan_Member_Journal) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0, 0}
 }
 
 type QuorumChange_Action int32
@@ -269,7 +269,7 @@ func (x QuorumChange_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QuorumChange_Action.Descriptor instead.
 func (QuorumChange_Action) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78, 0}
 }
 
 // Route names both ends of a raft message. A master refuses what is not addressed to it or comes from another cluster.
@@ -985,9 +985,10 @@ type WorkerReport struct {
 	Takes         bool                   `protobuf:"varint,30,opt,name=takes,proto3" json:"takes,omitempty"`                                   // it obeys WorkerOrders.take
 	Assembles     bool                   `protobuf:"varint,31,opt,name=assembles,proto3" json:"assembles,omitempty"`                           // it knows FileSource.patched, and obeys WorkerOrders.retain
 	Retained      []*RetainedBlocks      `protobuf:"bytes,32,rep,name=retained,proto3" json:"retained,omitempty"`
-	FillsParts    bool                   `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"` // it knows the handles of parts, and UploadOrder.parts
-	Health        *WorkerHealth          `protobuf:"bytes,91,opt,name=health,proto3" json:"health,omitempty"`                            // unset: the worker is too old to tell
-	Lists         []*BlockList           `protobuf:"bytes,100,rep,name=lists,proto3" json:"lists,omitempty"`                             // more changes, before the others; only to a master that has said reads_lists
+	FillsParts    bool                   `protobuf:"varint,90,opt,name=fills_parts,json=fillsParts,proto3" json:"fills_parts,omitempty"`     // it knows the handles of parts, and UploadOrder.parts
+	Health        *WorkerHealth          `protobuf:"bytes,91,opt,name=health,proto3" json:"health,omitempty"`                                // unset: the worker is too old to tell
+	Lists         []*BlockList           `protobuf:"bytes,100,rep,name=lists,proto3" json:"lists,omitempty"`                                 // more changes, before the others; only to a master that has said reads_lists
+	SendsRanges   bool                   `protobuf:"varint,110,opt,name=sends_ranges,json=sendsRanges,proto3" json:"sends_ranges,omitempty"` // it knows UploadOrder.put and UploadOrder.ranges
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1202,6 +1203,13 @@ func (x *WorkerReport) GetLists() []*BlockList {
 		return x.Lists
 	}
 	return nil
+}
+
+func (x *WorkerReport) GetSendsRanges() bool {
+	if x != nil {
+		return x.SendsRanges
+	}
+	return false
 }
 
 // BlockList is the short form of many BlockChanges that are neither kept nor near.
@@ -2565,6 +2573,9 @@ type UploadOrder struct {
 	Info          []byte                 `protobuf:"bytes,3,opt,name=info,proto3" json:"info,omitempty"`      // an encoded FileInfo, which says where the blocks are
 	Parts         []string               `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`    // receipts of parts in the under file system: the bytes are theirs
 	Cache         bool                   `protobuf:"varint,5,opt,name=cache,proto3" json:"cache,omitempty"`   // also cache the patched version whole: a writer is about to build on it
+	Put           []byte                 `protobuf:"bytes,6,opt,name=put,proto3" json:"put,omitempty"`        // a request of a bucket that lacks only the bytes of the file
+	Ranges        []*PartRange           `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`  // only these bytes, each as a part of the upload
+	Early         bool                   `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`   // nobody waits for them yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2630,6 +2641,27 @@ func (x *UploadOrder) GetParts() []string {
 func (x *UploadOrder) GetCache() bool {
 	if x != nil {
 		return x.Cache
+	}
+	return false
+}
+
+func (x *UploadOrder) GetPut() []byte {
+	if x != nil {
+		return x.Put
+	}
+	return nil
+}
+
+func (x *UploadOrder) GetRanges() []*PartRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *UploadOrder) GetEarly() bool {
+	if x != nil {
+		return x.Early
 	}
 	return false
 }
@@ -3443,14 +3475,15 @@ type PersistedRequest struct {
 	Length int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // of what was written
 	// Its name below the mount's under file system, until the master gives it its own. Empty: the master is to write the content that it
 	// has; it answers EINVAL if it will not.
-	Staged        string `protobuf:"bytes,3,opt,name=staged,proto3" json:"staged,omitempty"`
-	MountId       int64  `protobuf:"varint,4,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
-	Failure       string `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`  // why it was not written; empty: it was
-	Errno         int32  `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`     // of the failure
-	Ticket        uint64 `protobuf:"varint,7,opt,name=ticket,proto3" json:"ticket,omitempty"`   // of the UploadOrder; 0: there was none
-	Upload        string `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`    // that was filled
-	Receipt       string `protobuf:"bytes,9,opt,name=receipt,proto3" json:"receipt,omitempty"`  // for it
-	Content       []byte `protobuf:"bytes,10,opt,name=content,proto3" json:"content,omitempty"` // of a file that was ordered without an upload
+	Staged        string   `protobuf:"bytes,3,opt,name=staged,proto3" json:"staged,omitempty"`
+	MountId       int64    `protobuf:"varint,4,opt,name=mount_id,json=mountId,proto3" json:"mount_id,omitempty"`
+	Failure       string   `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`    // why it was not written; empty: it was
+	Errno         int32    `protobuf:"varint,6,opt,name=errno,proto3" json:"errno,omitempty"`       // of the failure
+	Ticket        uint64   `protobuf:"varint,7,opt,name=ticket,proto3" json:"ticket,omitempty"`     // of the UploadOrder; 0: there was none
+	Upload        string   `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`      // that was filled
+	Receipt       string   `protobuf:"bytes,9,opt,name=receipt,proto3" json:"receipt,omitempty"`    // for it
+	Content       []byte   `protobuf:"bytes,10,opt,name=content,proto3" json:"content,omitempty"`   // of a file that was ordered without an upload
+	Receipts      []string `protobuf:"bytes,11,rep,name=receipts,proto3" json:"receipts,omitempty"` // of UploadOrder.ranges; empty for one that was not sent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3555,6 +3588,118 @@ func (x *PersistedRequest) GetContent() []byte {
 	return nil
 }
 
+func (x *PersistedRequest) GetReceipts() []string {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
+type ConfirmPutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ticket        uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmPutRequest) Reset() {
+	*x = ConfirmPutRequest{}
+	mi := &file_cluster_cluster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmPutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmPutRequest) ProtoMessage() {}
+
+func (x *ConfirmPutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmPutRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmPutRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ConfirmPutRequest) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+// PartRange is where the cache has the bytes of a part of an upload.
+type PartRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the part, from 0
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartRange) Reset() {
+	*x = PartRange{}
+	mi := &file_cluster_cluster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartRange) ProtoMessage() {}
+
+func (x *PartRange) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_cluster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartRange.ProtoReflect.Descriptor instead.
+func (*PartRange) Descriptor() ([]byte, []int) {
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *PartRange) GetIndex() int32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *PartRange) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *PartRange) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 type PersistedReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3563,7 +3708,7 @@ type PersistedReply struct {
 
 func (x *PersistedReply) Reset() {
 	*x = PersistedReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3575,7 +3720,7 @@ func (x *PersistedReply) String() string {
 func (*PersistedReply) ProtoMessage() {}
 
 func (x *PersistedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[38]
+	mi := &file_cluster_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3588,7 +3733,7 @@ func (x *PersistedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistedReply.ProtoReflect.Descriptor instead.
 func (*PersistedReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type WhereaboutsRequest struct {
@@ -3600,7 +3745,7 @@ type WhereaboutsRequest struct {
 
 func (x *WhereaboutsRequest) Reset() {
 	*x = WhereaboutsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3757,7 @@ func (x *WhereaboutsRequest) String() string {
 func (*WhereaboutsRequest) ProtoMessage() {}
 
 func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[39]
+	mi := &file_cluster_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3770,7 @@ func (x *WhereaboutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhereaboutsRequest.ProtoReflect.Descriptor instead.
 func (*WhereaboutsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WhereaboutsRequest) GetBlockId() int64 {
@@ -3645,7 +3790,7 @@ type BlockWhereabouts struct {
 
 func (x *BlockWhereabouts) Reset() {
 	*x = BlockWhereabouts{}
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3802,7 @@ func (x *BlockWhereabouts) String() string {
 func (*BlockWhereabouts) ProtoMessage() {}
 
 func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[40]
+	mi := &file_cluster_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3815,7 @@ func (x *BlockWhereabouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockWhereabouts.ProtoReflect.Descriptor instead.
 func (*BlockWhereabouts) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BlockWhereabouts) GetHolders() []*BlockHolder {
@@ -3703,7 +3848,7 @@ type BlockHolder struct {
 
 func (x *BlockHolder) Reset() {
 	*x = BlockHolder{}
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3860,7 @@ func (x *BlockHolder) String() string {
 func (*BlockHolder) ProtoMessage() {}
 
 func (x *BlockHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[41]
+	mi := &file_cluster_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3873,7 @@ func (x *BlockHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockHolder.ProtoReflect.Descriptor instead.
 func (*BlockHolder) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BlockHolder) GetWorkerId() int64 {
@@ -3811,7 +3956,7 @@ type HandoutRequest struct {
 
 func (x *HandoutRequest) Reset() {
 	*x = HandoutRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3968,7 @@ func (x *HandoutRequest) String() string {
 func (*HandoutRequest) ProtoMessage() {}
 
 func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[42]
+	mi := &file_cluster_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3981,7 @@ func (x *HandoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutRequest.ProtoReflect.Descriptor instead.
 func (*HandoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *HandoutRequest) GetClusterId() string {
@@ -3942,7 +4087,7 @@ type PackRequest struct {
 
 func (x *PackRequest) Reset() {
 	*x = PackRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +4099,7 @@ func (x *PackRequest) String() string {
 func (*PackRequest) ProtoMessage() {}
 
 func (x *PackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[43]
+	mi := &file_cluster_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +4112,7 @@ func (x *PackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
 func (*PackRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PackRequest) GetId() uint64 {
@@ -4008,7 +4153,7 @@ type StoreBlock struct {
 
 func (x *StoreBlock) Reset() {
 	*x = StoreBlock{}
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4165,7 @@ func (x *StoreBlock) String() string {
 func (*StoreBlock) ProtoMessage() {}
 
 func (x *StoreBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[44]
+	mi := &file_cluster_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4178,7 @@ func (x *StoreBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBlock.ProtoReflect.Descriptor instead.
 func (*StoreBlock) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StoreBlock) GetBlockId() int64 {
@@ -4097,7 +4242,7 @@ type HandoutReply struct {
 
 func (x *HandoutReply) Reset() {
 	*x = HandoutReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4254,7 @@ func (x *HandoutReply) String() string {
 func (*HandoutReply) ProtoMessage() {}
 
 func (x *HandoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[45]
+	mi := &file_cluster_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4267,7 @@ func (x *HandoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandoutReply.ProtoReflect.Descriptor instead.
 func (*HandoutReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *HandoutReply) GetRefused() string {
@@ -4212,7 +4357,7 @@ type LoadTreeRequest struct {
 
 func (x *LoadTreeRequest) Reset() {
 	*x = LoadTreeRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4369,7 @@ func (x *LoadTreeRequest) String() string {
 func (*LoadTreeRequest) ProtoMessage() {}
 
 func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[46]
+	mi := &file_cluster_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4382,7 @@ func (x *LoadTreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTreeRequest.ProtoReflect.Descriptor instead.
 func (*LoadTreeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadTreeRequest) GetPath() string {
@@ -4263,7 +4408,7 @@ type TreeLoaded struct {
 
 func (x *TreeLoaded) Reset() {
 	*x = TreeLoaded{}
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4420,7 @@ func (x *TreeLoaded) String() string {
 func (*TreeLoaded) ProtoMessage() {}
 
 func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[47]
+	mi := &file_cluster_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4433,7 @@ func (x *TreeLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeLoaded.ProtoReflect.Descriptor instead.
 func (*TreeLoaded) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TreeLoaded) GetLoaded() bool {
@@ -4306,7 +4451,7 @@ type SourcesRequest struct {
 
 func (x *SourcesRequest) Reset() {
 	*x = SourcesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4463,7 @@ func (x *SourcesRequest) String() string {
 func (*SourcesRequest) ProtoMessage() {}
 
 func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[48]
+	mi := &file_cluster_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4476,7 @@ func (x *SourcesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesRequest.ProtoReflect.Descriptor instead.
 func (*SourcesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type SourcesReport struct {
@@ -4345,7 +4490,7 @@ type SourcesReport struct {
 
 func (x *SourcesReport) Reset() {
 	*x = SourcesReport{}
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4357,7 +4502,7 @@ func (x *SourcesReport) String() string {
 func (*SourcesReport) ProtoMessage() {}
 
 func (x *SourcesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[49]
+	mi := &file_cluster_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4370,7 +4515,7 @@ func (x *SourcesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcesReport.ProtoReflect.Descriptor instead.
 func (*SourcesReport) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SourcesReport) GetRequests() []*SourceRequests {
@@ -4409,7 +4554,7 @@ type PendingChange struct {
 
 func (x *PendingChange) Reset() {
 	*x = PendingChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4566,7 @@ func (x *PendingChange) String() string {
 func (*PendingChange) ProtoMessage() {}
 
 func (x *PendingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[50]
+	mi := &file_cluster_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4579,7 @@ func (x *PendingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingChange.ProtoReflect.Descriptor instead.
 func (*PendingChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PendingChange) GetFrom() string {
@@ -4488,7 +4633,7 @@ type PersistenceRequest struct {
 
 func (x *PersistenceRequest) Reset() {
 	*x = PersistenceRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4645,7 @@ func (x *PersistenceRequest) String() string {
 func (*PersistenceRequest) ProtoMessage() {}
 
 func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[51]
+	mi := &file_cluster_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4658,7 @@ func (x *PersistenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceRequest.ProtoReflect.Descriptor instead.
 func (*PersistenceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PersistenceRequest) GetPath() string {
@@ -4535,7 +4680,7 @@ type PersistenceTries struct {
 
 func (x *PersistenceTries) Reset() {
 	*x = PersistenceTries{}
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4692,7 @@ func (x *PersistenceTries) String() string {
 func (*PersistenceTries) ProtoMessage() {}
 
 func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[52]
+	mi := &file_cluster_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4705,7 @@ func (x *PersistenceTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersistenceTries.ProtoReflect.Descriptor instead.
 func (*PersistenceTries) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PersistenceTries) GetFailed() int64 {
@@ -4599,7 +4744,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4756,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[53]
+	mi := &file_cluster_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4769,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 type ClusterStatus struct {
@@ -4655,7 +4800,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4812,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[54]
+	mi := &file_cluster_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4825,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ClusterStatus) GetLeader() string {
@@ -4837,7 +4982,7 @@ type Master struct {
 
 func (x *Master) Reset() {
 	*x = Master{}
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4994,7 @@ func (x *Master) String() string {
 func (*Master) ProtoMessage() {}
 
 func (x *Master) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[55]
+	mi := &file_cluster_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +5007,7 @@ func (x *Master) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Master.ProtoReflect.Descriptor instead.
 func (*Master) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Master) GetAddress() string {
@@ -4915,7 +5060,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +5072,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[56]
+	mi := &file_cluster_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5085,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type WorkerList struct {
@@ -4952,7 +5097,7 @@ type WorkerList struct {
 
 func (x *WorkerList) Reset() {
 	*x = WorkerList{}
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5109,7 @@ func (x *WorkerList) String() string {
 func (*WorkerList) ProtoMessage() {}
 
 func (x *WorkerList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[57]
+	mi := &file_cluster_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5122,7 @@ func (x *WorkerList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerList.ProtoReflect.Descriptor instead.
 func (*WorkerList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *WorkerList) GetWorkers() []*WorkerStatus {
@@ -5009,7 +5154,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5166,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[58]
+	mi := &file_cluster_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5179,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WorkerStatus) GetWorkerId() int64 {
@@ -5143,7 +5288,7 @@ type InvalidationsRequest struct {
 
 func (x *InvalidationsRequest) Reset() {
 	*x = InvalidationsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5155,7 +5300,7 @@ func (x *InvalidationsRequest) String() string {
 func (*InvalidationsRequest) ProtoMessage() {}
 
 func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[59]
+	mi := &file_cluster_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5168,7 +5313,7 @@ func (x *InvalidationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidationsRequest.ProtoReflect.Descriptor instead.
 func (*InvalidationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 type Invalidation struct {
@@ -5182,7 +5327,7 @@ type Invalidation struct {
 
 func (x *Invalidation) Reset() {
 	*x = Invalidation{}
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5194,7 +5339,7 @@ func (x *Invalidation) String() string {
 func (*Invalidation) ProtoMessage() {}
 
 func (x *Invalidation) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[60]
+	mi := &file_cluster_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5207,7 +5352,7 @@ func (x *Invalidation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invalidation.ProtoReflect.Descriptor instead.
 func (*Invalidation) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Invalidation) GetPaths() []string {
@@ -5236,7 +5381,7 @@ type StartLoadRequest struct {
 
 func (x *StartLoadRequest) Reset() {
 	*x = StartLoadRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5393,7 @@ func (x *StartLoadRequest) String() string {
 func (*StartLoadRequest) ProtoMessage() {}
 
 func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[61]
+	mi := &file_cluster_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5406,7 @@ func (x *StartLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLoadRequest.ProtoReflect.Descriptor instead.
 func (*StartLoadRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *StartLoadRequest) GetPath() string {
@@ -5353,7 +5498,7 @@ type LoadSelection struct {
 
 func (x *LoadSelection) Reset() {
 	*x = LoadSelection{}
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5365,7 +5510,7 @@ func (x *LoadSelection) String() string {
 func (*LoadSelection) ProtoMessage() {}
 
 func (x *LoadSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[62]
+	mi := &file_cluster_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5378,7 +5523,7 @@ func (x *LoadSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSelection.ProtoReflect.Descriptor instead.
 func (*LoadSelection) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LoadSelection) GetPath() string {
@@ -5420,7 +5565,7 @@ type StartCopyRequest struct {
 
 func (x *StartCopyRequest) Reset() {
 	*x = StartCopyRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5577,7 @@ func (x *StartCopyRequest) String() string {
 func (*StartCopyRequest) ProtoMessage() {}
 
 func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[63]
+	mi := &file_cluster_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5590,7 @@ func (x *StartCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartCopyRequest.ProtoReflect.Descriptor instead.
 func (*StartCopyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StartCopyRequest) GetPath() string {
@@ -5531,7 +5676,7 @@ type StartPersistRequest struct {
 
 func (x *StartPersistRequest) Reset() {
 	*x = StartPersistRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5543,7 +5688,7 @@ func (x *StartPersistRequest) String() string {
 func (*StartPersistRequest) ProtoMessage() {}
 
 func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[64]
+	mi := &file_cluster_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5556,7 +5701,7 @@ func (x *StartPersistRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPersistRequest.ProtoReflect.Descriptor instead.
 func (*StartPersistRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StartPersistRequest) GetPath() string {
@@ -5603,7 +5748,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5615,7 +5760,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[65]
+	mi := &file_cluster_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5628,7 +5773,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetJobRequest) GetId() int64 {
@@ -5646,7 +5791,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5658,7 +5803,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[66]
+	mi := &file_cluster_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5671,7 +5816,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 type JobList struct {
@@ -5683,7 +5828,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5840,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[67]
+	mi := &file_cluster_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5853,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -5727,7 +5872,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5739,7 +5884,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[68]
+	mi := &file_cluster_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5752,7 +5897,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CancelJobRequest) GetId() int64 {
@@ -5790,7 +5935,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5947,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[69]
+	mi := &file_cluster_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5960,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Job) GetId() int64 {
@@ -5968,7 +6113,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5980,7 +6125,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[70]
+	mi := &file_cluster_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5993,7 +6138,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -6022,7 +6167,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6179,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[71]
+	mi := &file_cluster_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6192,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JobTask) GetWorker() string {
@@ -6087,7 +6232,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6244,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[72]
+	mi := &file_cluster_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6257,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RecoverRequest) GetMode() RecoverRequest_Mode {
@@ -6136,7 +6281,7 @@ type RecoveryPlan struct {
 
 func (x *RecoveryPlan) Reset() {
 	*x = RecoveryPlan{}
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6148,7 +6293,7 @@ func (x *RecoveryPlan) String() string {
 func (*RecoveryPlan) ProtoMessage() {}
 
 func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[73]
+	mi := &file_cluster_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6161,7 +6306,7 @@ func (x *RecoveryPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RecoveryPlan) GetMembers() []*RecoveryPlan_Member {
@@ -6209,7 +6354,7 @@ type DecommissionRequest struct {
 
 func (x *DecommissionRequest) Reset() {
 	*x = DecommissionRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6221,7 +6366,7 @@ func (x *DecommissionRequest) String() string {
 func (*DecommissionRequest) ProtoMessage() {}
 
 func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[74]
+	mi := &file_cluster_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6234,7 +6379,7 @@ func (x *DecommissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionRequest.ProtoReflect.Descriptor instead.
 func (*DecommissionRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DecommissionRequest) GetWorker() string {
@@ -6260,7 +6405,7 @@ type DecommissionReply struct {
 
 func (x *DecommissionReply) Reset() {
 	*x = DecommissionReply{}
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6272,7 +6417,7 @@ func (x *DecommissionReply) String() string {
 func (*DecommissionReply) ProtoMessage() {}
 
 func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[75]
+	mi := &file_cluster_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6285,7 +6430,7 @@ func (x *DecommissionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecommissionReply.ProtoReflect.Descriptor instead.
 func (*DecommissionReply) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DecommissionReply) GetForgotten() bool {
@@ -6305,7 +6450,7 @@ type QuorumChange struct {
 
 func (x *QuorumChange) Reset() {
 	*x = QuorumChange{}
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6462,7 @@ func (x *QuorumChange) String() string {
 func (*QuorumChange) ProtoMessage() {}
 
 func (x *QuorumChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[76]
+	mi := &file_cluster_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6475,7 @@ func (x *QuorumChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChange.ProtoReflect.Descriptor instead.
 func (*QuorumChange) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *QuorumChange) GetAction() QuorumChange_Action {
@@ -6356,7 +6501,7 @@ type QuorumChanged struct {
 
 func (x *QuorumChanged) Reset() {
 	*x = QuorumChanged{}
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6368,7 +6513,7 @@ func (x *QuorumChanged) String() string {
 func (*QuorumChanged) ProtoMessage() {}
 
 func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[77]
+	mi := &file_cluster_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6526,7 @@ func (x *QuorumChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumChanged.ProtoReflect.Descriptor instead.
 func (*QuorumChanged) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *QuorumChanged) GetAddress() string {
@@ -6399,7 +6544,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6411,7 +6556,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[78]
+	mi := &file_cluster_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6569,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 type CheckpointDone struct {
@@ -6437,7 +6582,7 @@ type CheckpointDone struct {
 
 func (x *CheckpointDone) Reset() {
 	*x = CheckpointDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6449,7 +6594,7 @@ func (x *CheckpointDone) String() string {
 func (*CheckpointDone) ProtoMessage() {}
 
 func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[79]
+	mi := &file_cluster_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6462,7 +6607,7 @@ func (x *CheckpointDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointDone.ProtoReflect.Descriptor instead.
 func (*CheckpointDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CheckpointDone) GetHost() string {
@@ -6488,7 +6633,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6500,7 +6645,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[80]
+	mi := &file_cluster_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6513,7 +6658,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *BackupRequest) GetDirectory() string {
@@ -6534,7 +6679,7 @@ type BackupDone struct {
 
 func (x *BackupDone) Reset() {
 	*x = BackupDone{}
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6691,7 @@ func (x *BackupDone) String() string {
 func (*BackupDone) ProtoMessage() {}
 
 func (x *BackupDone) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[81]
+	mi := &file_cluster_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6559,7 +6704,7 @@ func (x *BackupDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDone.ProtoReflect.Descriptor instead.
 func (*BackupDone) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BackupDone) GetHost() string {
@@ -6592,7 +6737,7 @@ type LostFilesRequest struct {
 
 func (x *LostFilesRequest) Reset() {
 	*x = LostFilesRequest{}
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6604,7 +6749,7 @@ func (x *LostFilesRequest) String() string {
 func (*LostFilesRequest) ProtoMessage() {}
 
 func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[82]
+	mi := &file_cluster_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6617,7 +6762,7 @@ func (x *LostFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFilesRequest.ProtoReflect.Descriptor instead.
 func (*LostFilesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LostFilesRequest) GetMost() int64 {
@@ -6637,7 +6782,7 @@ type LostFileList struct {
 
 func (x *LostFileList) Reset() {
 	*x = LostFileList{}
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6649,7 +6794,7 @@ func (x *LostFileList) String() string {
 func (*LostFileList) ProtoMessage() {}
 
 func (x *LostFileList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[83]
+	mi := &file_cluster_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6662,7 +6807,7 @@ func (x *LostFileList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFileList.ProtoReflect.Descriptor instead.
 func (*LostFileList) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *LostFileList) GetFiles() []*LostFile {
@@ -6691,7 +6836,7 @@ type LostFile struct {
 
 func (x *LostFile) Reset() {
 	*x = LostFile{}
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6848,7 @@ func (x *LostFile) String() string {
 func (*LostFile) ProtoMessage() {}
 
 func (x *LostFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[84]
+	mi := &file_cluster_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6861,7 @@ func (x *LostFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostFile.ProtoReflect.Descriptor instead.
 func (*LostFile) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LostFile) GetPath() string {
@@ -6759,7 +6904,7 @@ type WorkerHealth_Disk struct {
 
 func (x *WorkerHealth_Disk) Reset() {
 	*x = WorkerHealth_Disk{}
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6771,7 +6916,7 @@ func (x *WorkerHealth_Disk) String() string {
 func (*WorkerHealth_Disk) ProtoMessage() {}
 
 func (x *WorkerHealth_Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[85]
+	mi := &file_cluster_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6825,7 +6970,7 @@ type WorkerHealth_Source struct {
 
 func (x *WorkerHealth_Source) Reset() {
 	*x = WorkerHealth_Source{}
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6837,7 +6982,7 @@ func (x *WorkerHealth_Source) String() string {
 func (*WorkerHealth_Source) ProtoMessage() {}
 
 func (x *WorkerHealth_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[86]
+	mi := &file_cluster_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6878,7 +7023,7 @@ type RecoveryPlan_Member struct {
 
 func (x *RecoveryPlan_Member) Reset() {
 	*x = RecoveryPlan_Member{}
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6890,7 +7035,7 @@ func (x *RecoveryPlan_Member) String() string {
 func (*RecoveryPlan_Member) ProtoMessage() {}
 
 func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_cluster_proto_msgTypes[88]
+	mi := &file_cluster_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6903,7 +7048,7 @@ func (x *RecoveryPlan_Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryPlan_Member.ProtoReflect.Descriptor instead.
 func (*RecoveryPlan_Member) Descriptor() ([]byte, []int) {
-	return file_cluster_cluster_proto_rawDescGZIP(), []int{73, 0}
+	return file_cluster_cluster_proto_rawDescGZIP(), []int{75, 0}
 }
 
 func (x *RecoveryPlan_Member) GetJournalAddress() string {
@@ -6993,7 +7138,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\x97\a\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xba\a\n" +
 	"\fWorkerReport\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\x03R\bworkerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x19\n" +
@@ -7023,7 +7168,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\vfills_parts\x18Z \x01(\bR\n" +
 	"fillsParts\x128\n" +
 	"\x06health\x18[ \x01(\v2 .goosefs.cluster.v1.WorkerHealthR\x06health\x123\n" +
-	"\x05lists\x18d \x03(\v2\x1d.goosefs.cluster.v1.BlockListR\x05lists\"K\n" +
+	"\x05lists\x18d \x03(\v2\x1d.goosefs.cluster.v1.BlockListR\x05lists\x12!\n" +
+	"\fsends_ranges\x18n \x01(\bR\vsendsRanges\"K\n" +
 	"\tBlockList\x12\x12\n" +
 	"\x04tier\x18\x01 \x01(\x05R\x04tier\x12\x14\n" +
 	"\x05steps\x18\x02 \x03(\x12R\x05steps\x12\x14\n" +
@@ -7155,13 +7301,16 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tTakeOrder\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\x9d\x01\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\xfc\x01\n" +
 	"\vUploadOrder\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x126\n" +
 	"\x06source\x18\x02 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x12\n" +
 	"\x04info\x18\x03 \x01(\fR\x04info\x12\x14\n" +
 	"\x05parts\x18\x04 \x03(\tR\x05parts\x12\x14\n" +
-	"\x05cache\x18\x05 \x01(\bR\x05cache\"\xb6\x01\n" +
+	"\x05cache\x18\x05 \x01(\bR\x05cache\x12\x10\n" +
+	"\x03put\x18\x06 \x01(\fR\x03put\x125\n" +
+	"\x06ranges\x18\a \x03(\v2\x1d.goosefs.cluster.v1.PartRangeR\x06ranges\x12\x14\n" +
+	"\x05early\x18\b \x01(\bR\x05early\"\xb6\x01\n" +
 	"\tLoadOrder\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +
@@ -7236,7 +7385,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x12DestinationRequest\x12\x19\n" +
 	"\bmount_id\x18\x01 \x01(\x03R\amountId\x12\x19\n" +
 	"\bufs_path\x18\x02 \x01(\tR\aufsPath\x12\x16\n" +
-	"\x06upload\x18\x03 \x01(\bR\x06upload\"\x8a\x02\n" +
+	"\x06upload\x18\x03 \x01(\bR\x06upload\"\xa6\x02\n" +
 	"\x10PersistedRequest\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
@@ -7248,7 +7397,14 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x06upload\x18\b \x01(\tR\x06upload\x12\x18\n" +
 	"\areceipt\x18\t \x01(\tR\areceipt\x12\x18\n" +
 	"\acontent\x18\n" +
-	" \x01(\fR\acontent\"\x10\n" +
+	" \x01(\fR\acontent\x12\x1a\n" +
+	"\breceipts\x18\v \x03(\tR\breceipts\"+\n" +
+	"\x11ConfirmPutRequest\x12\x16\n" +
+	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\"M\n" +
+	"\tPartRange\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"\x10\n" +
 	"\x0ePersistedReply\"/\n" +
 	"\x12WhereaboutsRequest\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\"a\n" +
@@ -7533,12 +7689,14 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x04Raft\x12H\n" +
 	"\bMessages\x12\x1d.goosefs.cluster.v1.RaftBatch\x1a\x1b.goosefs.cluster.v1.RaftAck(\x01\x12L\n" +
 	"\bSnapshot\x12!.goosefs.cluster.v1.SnapshotChunk\x1a\x1b.goosefs.cluster.v1.RaftAck(\x01\x12:\n" +
-	"\x04Meet\x12\x18.goosefs.cluster.v1.Peer\x1a\x18.goosefs.cluster.v1.Peer2\x81\x04\n" +
+	"\x04Meet\x12\x18.goosefs.cluster.v1.Peer\x1a\x18.goosefs.cluster.v1.Peer2\xda\x04\n" +
 	"\aWorkers\x12P\n" +
 	"\x06Report\x12 .goosefs.cluster.v1.WorkerReport\x1a .goosefs.cluster.v1.WorkerOrders(\x010\x01\x12K\n" +
 	"\x06Source\x12!.goosefs.cluster.v1.SourceRequest\x1a\x1e.goosefs.cluster.v1.FileSource\x12U\n" +
 	"\vDestination\x12&.goosefs.cluster.v1.DestinationRequest\x1a\x1e.goosefs.cluster.v1.FileSource\x12U\n" +
-	"\tPersisted\x12$.goosefs.cluster.v1.PersistedRequest\x1a\".goosefs.cluster.v1.PersistedReply\x12L\n" +
+	"\tPersisted\x12$.goosefs.cluster.v1.PersistedRequest\x1a\".goosefs.cluster.v1.PersistedReply\x12W\n" +
+	"\n" +
+	"ConfirmPut\x12%.goosefs.cluster.v1.ConfirmPutRequest\x1a\".goosefs.cluster.v1.PersistedReply\x12L\n" +
 	"\x06Loaded\x12!.goosefs.cluster.v1.LoadedRequest\x1a\x1f.goosefs.cluster.v1.LoadedReply\x12[\n" +
 	"\vWhereabouts\x12&.goosefs.cluster.v1.WhereaboutsRequest\x1a$.goosefs.cluster.v1.BlockWhereabouts2\x8f\x04\n" +
 	"\aCluster\x12N\n" +
@@ -7577,7 +7735,7 @@ func file_cluster_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
+var file_cluster_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_cluster_cluster_proto_goTypes = []any{
 	(Peer_Standing)(0),               // 0: goosefs.cluster.v1.Peer.Standing
 	(PackRequest_Part)(0),            // 1: goosefs.cluster.v1.PackRequest.Part
@@ -7622,57 +7780,59 @@ var file_cluster_cluster_proto_goTypes = []any{
 	(*BlockOwner)(nil),               // 40: goosefs.cluster.v1.BlockOwner
 	(*DestinationRequest)(nil),       // 41: goosefs.cluster.v1.DestinationRequest
 	(*PersistedRequest)(nil),         // 42: goosefs.cluster.v1.PersistedRequest
-	(*PersistedReply)(nil),           // 43: goosefs.cluster.v1.PersistedReply
-	(*WhereaboutsRequest)(nil),       // 44: goosefs.cluster.v1.WhereaboutsRequest
-	(*BlockWhereabouts)(nil),         // 45: goosefs.cluster.v1.BlockWhereabouts
-	(*BlockHolder)(nil),              // 46: goosefs.cluster.v1.BlockHolder
-	(*HandoutRequest)(nil),           // 47: goosefs.cluster.v1.HandoutRequest
-	(*PackRequest)(nil),              // 48: goosefs.cluster.v1.PackRequest
-	(*StoreBlock)(nil),               // 49: goosefs.cluster.v1.StoreBlock
-	(*HandoutReply)(nil),             // 50: goosefs.cluster.v1.HandoutReply
-	(*LoadTreeRequest)(nil),          // 51: goosefs.cluster.v1.LoadTreeRequest
-	(*TreeLoaded)(nil),               // 52: goosefs.cluster.v1.TreeLoaded
-	(*SourcesRequest)(nil),           // 53: goosefs.cluster.v1.SourcesRequest
-	(*SourcesReport)(nil),            // 54: goosefs.cluster.v1.SourcesReport
-	(*PendingChange)(nil),            // 55: goosefs.cluster.v1.PendingChange
-	(*PersistenceRequest)(nil),       // 56: goosefs.cluster.v1.PersistenceRequest
-	(*PersistenceTries)(nil),         // 57: goosefs.cluster.v1.PersistenceTries
-	(*StatusRequest)(nil),            // 58: goosefs.cluster.v1.StatusRequest
-	(*ClusterStatus)(nil),            // 59: goosefs.cluster.v1.ClusterStatus
-	(*Master)(nil),                   // 60: goosefs.cluster.v1.Master
-	(*ListWorkersRequest)(nil),       // 61: goosefs.cluster.v1.ListWorkersRequest
-	(*WorkerList)(nil),               // 62: goosefs.cluster.v1.WorkerList
-	(*WorkerStatus)(nil),             // 63: goosefs.cluster.v1.WorkerStatus
-	(*InvalidationsRequest)(nil),     // 64: goosefs.cluster.v1.InvalidationsRequest
-	(*Invalidation)(nil),             // 65: goosefs.cluster.v1.Invalidation
-	(*StartLoadRequest)(nil),         // 66: goosefs.cluster.v1.StartLoadRequest
-	(*LoadSelection)(nil),            // 67: goosefs.cluster.v1.LoadSelection
-	(*StartCopyRequest)(nil),         // 68: goosefs.cluster.v1.StartCopyRequest
-	(*StartPersistRequest)(nil),      // 69: goosefs.cluster.v1.StartPersistRequest
-	(*GetJobRequest)(nil),            // 70: goosefs.cluster.v1.GetJobRequest
-	(*ListJobsRequest)(nil),          // 71: goosefs.cluster.v1.ListJobsRequest
-	(*JobList)(nil),                  // 72: goosefs.cluster.v1.JobList
-	(*CancelJobRequest)(nil),         // 73: goosefs.cluster.v1.CancelJobRequest
-	(*Job)(nil),                      // 74: goosefs.cluster.v1.Job
-	(*JobFailure)(nil),               // 75: goosefs.cluster.v1.JobFailure
-	(*JobTask)(nil),                  // 76: goosefs.cluster.v1.JobTask
-	(*RecoverRequest)(nil),           // 77: goosefs.cluster.v1.RecoverRequest
-	(*RecoveryPlan)(nil),             // 78: goosefs.cluster.v1.RecoveryPlan
-	(*DecommissionRequest)(nil),      // 79: goosefs.cluster.v1.DecommissionRequest
-	(*DecommissionReply)(nil),        // 80: goosefs.cluster.v1.DecommissionReply
-	(*QuorumChange)(nil),             // 81: goosefs.cluster.v1.QuorumChange
-	(*QuorumChanged)(nil),            // 82: goosefs.cluster.v1.QuorumChanged
-	(*CheckpointRequest)(nil),        // 83: goosefs.cluster.v1.CheckpointRequest
-	(*CheckpointDone)(nil),           // 84: goosefs.cluster.v1.CheckpointDone
-	(*BackupRequest)(nil),            // 85: goosefs.cluster.v1.BackupRequest
-	(*BackupDone)(nil),               // 86: goosefs.cluster.v1.BackupDone
-	(*LostFilesRequest)(nil),         // 87: goosefs.cluster.v1.LostFilesRequest
-	(*LostFileList)(nil),             // 88: goosefs.cluster.v1.LostFileList
-	(*LostFile)(nil),                 // 89: goosefs.cluster.v1.LostFile
-	(*WorkerHealth_Disk)(nil),        // 90: goosefs.cluster.v1.WorkerHealth.Disk
-	(*WorkerHealth_Source)(nil),      // 91: goosefs.cluster.v1.WorkerHealth.Source
-	nil,                              // 92: goosefs.cluster.v1.FileSource.OptionsEntry
-	(*RecoveryPlan_Member)(nil),      // 93: goosefs.cluster.v1.RecoveryPlan.Member
+	(*ConfirmPutRequest)(nil),        // 43: goosefs.cluster.v1.ConfirmPutRequest
+	(*PartRange)(nil),                // 44: goosefs.cluster.v1.PartRange
+	(*PersistedReply)(nil),           // 45: goosefs.cluster.v1.PersistedReply
+	(*WhereaboutsRequest)(nil),       // 46: goosefs.cluster.v1.WhereaboutsRequest
+	(*BlockWhereabouts)(nil),         // 47: goosefs.cluster.v1.BlockWhereabouts
+	(*BlockHolder)(nil),              // 48: goosefs.cluster.v1.BlockHolder
+	(*HandoutRequest)(nil),           // 49: goosefs.cluster.v1.HandoutRequest
+	(*PackRequest)(nil),              // 50: goosefs.cluster.v1.PackRequest
+	(*StoreBlock)(nil),               // 51: goosefs.cluster.v1.StoreBlock
+	(*HandoutReply)(nil),             // 52: goosefs.cluster.v1.HandoutReply
+	(*LoadTreeRequest)(nil),          // 53: goosefs.cluster.v1.LoadTreeRequest
+	(*TreeLoaded)(nil),               // 54: goosefs.cluster.v1.TreeLoaded
+	(*SourcesRequest)(nil),           // 55: goosefs.cluster.v1.SourcesRequest
+	(*SourcesReport)(nil),            // 56: goosefs.cluster.v1.SourcesReport
+	(*PendingChange)(nil),            // 57: goosefs.cluster.v1.PendingChange
+	(*PersistenceRequest)(nil),       // 58: goosefs.cluster.v1.PersistenceRequest
+	(*PersistenceTries)(nil),         // 59: goosefs.cluster.v1.PersistenceTries
+	(*StatusRequest)(nil),            // 60: goosefs.cluster.v1.StatusRequest
+	(*ClusterStatus)(nil),            // 61: goosefs.cluster.v1.ClusterStatus
+	(*Master)(nil),                   // 62: goosefs.cluster.v1.Master
+	(*ListWorkersRequest)(nil),       // 63: goosefs.cluster.v1.ListWorkersRequest
+	(*WorkerList)(nil),               // 64: goosefs.cluster.v1.WorkerList
+	(*WorkerStatus)(nil),             // 65: goosefs.cluster.v1.WorkerStatus
+	(*InvalidationsRequest)(nil),     // 66: goosefs.cluster.v1.InvalidationsRequest
+	(*Invalidation)(nil),             // 67: goosefs.cluster.v1.Invalidation
+	(*StartLoadRequest)(nil),         // 68: goosefs.cluster.v1.StartLoadRequest
+	(*LoadSelection)(nil),            // 69: goosefs.cluster.v1.LoadSelection
+	(*StartCopyRequest)(nil),         // 70: goosefs.cluster.v1.StartCopyRequest
+	(*StartPersistRequest)(nil),      // 71: goosefs.cluster.v1.StartPersistRequest
+	(*GetJobRequest)(nil),            // 72: goosefs.cluster.v1.GetJobRequest
+	(*ListJobsRequest)(nil),          // 73: goosefs.cluster.v1.ListJobsRequest
+	(*JobList)(nil),                  // 74: goosefs.cluster.v1.JobList
+	(*CancelJobRequest)(nil),         // 75: goosefs.cluster.v1.CancelJobRequest
+	(*Job)(nil),                      // 76: goosefs.cluster.v1.Job
+	(*JobFailure)(nil),               // 77: goosefs.cluster.v1.JobFailure
+	(*JobTask)(nil),                  // 78: goosefs.cluster.v1.JobTask
+	(*RecoverRequest)(nil),           // 79: goosefs.cluster.v1.RecoverRequest
+	(*RecoveryPlan)(nil),             // 80: goosefs.cluster.v1.RecoveryPlan
+	(*DecommissionRequest)(nil),      // 81: goosefs.cluster.v1.DecommissionRequest
+	(*DecommissionReply)(nil),        // 82: goosefs.cluster.v1.DecommissionReply
+	(*QuorumChange)(nil),             // 83: goosefs.cluster.v1.QuorumChange
+	(*QuorumChanged)(nil),            // 84: goosefs.cluster.v1.QuorumChanged
+	(*CheckpointRequest)(nil),        // 85: goosefs.cluster.v1.CheckpointRequest
+	(*CheckpointDone)(nil),           // 86: goosefs.cluster.v1.CheckpointDone
+	(*BackupRequest)(nil),            // 87: goosefs.cluster.v1.BackupRequest
+	(*BackupDone)(nil),               // 88: goosefs.cluster.v1.BackupDone
+	(*LostFilesRequest)(nil),         // 89: goosefs.cluster.v1.LostFilesRequest
+	(*LostFileList)(nil),             // 90: goosefs.cluster.v1.LostFileList
+	(*LostFile)(nil),                 // 91: goosefs.cluster.v1.LostFile
+	(*WorkerHealth_Disk)(nil),        // 92: goosefs.cluster.v1.WorkerHealth.Disk
+	(*WorkerHealth_Source)(nil),      // 93: goosefs.cluster.v1.WorkerHealth.Source
+	nil,                              // 94: goosefs.cluster.v1.FileSource.OptionsEntry
+	(*RecoveryPlan_Member)(nil),      // 95: goosefs.cluster.v1.RecoveryPlan.Member
 }
 var file_cluster_cluster_proto_depIdxs = []int32{
 	9,  // 0: goosefs.cluster.v1.Peer.members:type_name -> goosefs.cluster.v1.Member
@@ -7691,8 +7851,8 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	29, // 13: goosefs.cluster.v1.WorkerReport.retained:type_name -> goosefs.cluster.v1.RetainedBlocks
 	16, // 14: goosefs.cluster.v1.WorkerReport.health:type_name -> goosefs.cluster.v1.WorkerHealth
 	15, // 15: goosefs.cluster.v1.WorkerReport.lists:type_name -> goosefs.cluster.v1.BlockList
-	90, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
-	91, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
+	92, // 16: goosefs.cluster.v1.WorkerHealth.disks:type_name -> goosefs.cluster.v1.WorkerHealth.Disk
+	93, // 17: goosefs.cluster.v1.WorkerHealth.sources:type_name -> goosefs.cluster.v1.WorkerHealth.Source
 	24, // 18: goosefs.cluster.v1.Counters.requests:type_name -> goosefs.cluster.v1.SourceRequests
 	23, // 19: goosefs.cluster.v1.Counters.shares:type_name -> goosefs.cluster.v1.ShareUsage
 	21, // 20: goosefs.cluster.v1.CacheShares.shares:type_name -> goosefs.cluster.v1.CacheShare
@@ -7706,95 +7866,98 @@ var file_cluster_cluster_proto_depIdxs = []int32{
 	26, // 28: goosefs.cluster.v1.WorkerOrders.probe:type_name -> goosefs.cluster.v1.ProbeOrder
 	39, // 29: goosefs.cluster.v1.ProbeOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
 	39, // 30: goosefs.cluster.v1.UploadOrder.source:type_name -> goosefs.cluster.v1.FileSource
-	39, // 31: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
-	33, // 32: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
-	39, // 33: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
-	34, // 34: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
-	36, // 35: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
-	92, // 36: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
-	40, // 37: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
-	46, // 38: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
-	49, // 39: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
-	48, // 40: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
-	1,  // 41: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
-	24, // 42: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
-	55, // 43: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
-	60, // 44: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
-	63, // 45: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
-	18, // 46: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
-	20, // 47: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
-	17, // 48: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
-	16, // 49: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
-	67, // 50: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
-	74, // 51: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
-	75, // 52: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
-	76, // 53: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
-	2,  // 54: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
-	93, // 55: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
-	4,  // 56: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
-	89, // 57: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
-	46, // 58: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
-	3,  // 59: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
-	8,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
-	11, // 61: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
-	13, // 62: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
-	6,  // 63: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
-	14, // 64: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
-	38, // 65: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
-	41, // 66: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
-	42, // 67: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
-	35, // 68: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
-	44, // 69: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
-	58, // 70: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
-	61, // 71: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
-	64, // 72: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
-	53, // 73: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
-	56, // 74: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
-	51, // 75: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
-	66, // 76: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
-	68, // 77: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
-	69, // 78: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
-	70, // 79: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
-	71, // 80: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
-	73, // 81: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
-	81, // 82: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
-	83, // 83: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
-	85, // 84: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
-	87, // 85: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
-	79, // 86: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
-	77, // 87: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
-	12, // 88: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
-	12, // 89: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
-	6,  // 90: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
-	25, // 91: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
-	39, // 92: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
-	39, // 93: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
-	43, // 94: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
-	37, // 95: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
-	45, // 96: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
-	59, // 97: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
-	62, // 98: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
-	65, // 99: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
-	54, // 100: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
-	57, // 101: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
-	52, // 102: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
-	74, // 103: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
-	74, // 104: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
-	74, // 105: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
-	74, // 106: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
-	72, // 107: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
-	74, // 108: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
-	82, // 109: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
-	84, // 110: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
-	86, // 111: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
-	88, // 112: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
-	80, // 113: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
-	78, // 114: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
-	88, // [88:115] is the sub-list for method output_type
-	61, // [61:88] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	44, // 31: goosefs.cluster.v1.UploadOrder.ranges:type_name -> goosefs.cluster.v1.PartRange
+	39, // 32: goosefs.cluster.v1.LoadOrder.mounts:type_name -> goosefs.cluster.v1.FileSource
+	33, // 33: goosefs.cluster.v1.LoadOrder.pieces:type_name -> goosefs.cluster.v1.LoadPiece
+	39, // 34: goosefs.cluster.v1.LoadPiece.source:type_name -> goosefs.cluster.v1.FileSource
+	34, // 35: goosefs.cluster.v1.LoadPiece.copy:type_name -> goosefs.cluster.v1.CopyTarget
+	36, // 36: goosefs.cluster.v1.LoadedRequest.pieces:type_name -> goosefs.cluster.v1.LoadedPiece
+	94, // 37: goosefs.cluster.v1.FileSource.options:type_name -> goosefs.cluster.v1.FileSource.OptionsEntry
+	40, // 38: goosefs.cluster.v1.FileSource.owners:type_name -> goosefs.cluster.v1.BlockOwner
+	48, // 39: goosefs.cluster.v1.BlockWhereabouts.holders:type_name -> goosefs.cluster.v1.BlockHolder
+	51, // 40: goosefs.cluster.v1.HandoutRequest.store:type_name -> goosefs.cluster.v1.StoreBlock
+	50, // 41: goosefs.cluster.v1.HandoutRequest.pack:type_name -> goosefs.cluster.v1.PackRequest
+	1,  // 42: goosefs.cluster.v1.PackRequest.open:type_name -> goosefs.cluster.v1.PackRequest.Part
+	24, // 43: goosefs.cluster.v1.SourcesReport.requests:type_name -> goosefs.cluster.v1.SourceRequests
+	57, // 44: goosefs.cluster.v1.SourcesReport.changes:type_name -> goosefs.cluster.v1.PendingChange
+	62, // 45: goosefs.cluster.v1.ClusterStatus.masters:type_name -> goosefs.cluster.v1.Master
+	65, // 46: goosefs.cluster.v1.WorkerList.workers:type_name -> goosefs.cluster.v1.WorkerStatus
+	18, // 47: goosefs.cluster.v1.WorkerStatus.tiers:type_name -> goosefs.cluster.v1.TierUsage
+	20, // 48: goosefs.cluster.v1.WorkerStatus.counters:type_name -> goosefs.cluster.v1.Counters
+	17, // 49: goosefs.cluster.v1.WorkerStatus.departure:type_name -> goosefs.cluster.v1.Departure
+	16, // 50: goosefs.cluster.v1.WorkerStatus.health:type_name -> goosefs.cluster.v1.WorkerHealth
+	69, // 51: goosefs.cluster.v1.StartLoadRequest.selection:type_name -> goosefs.cluster.v1.LoadSelection
+	76, // 52: goosefs.cluster.v1.JobList.jobs:type_name -> goosefs.cluster.v1.Job
+	77, // 53: goosefs.cluster.v1.Job.failures:type_name -> goosefs.cluster.v1.JobFailure
+	78, // 54: goosefs.cluster.v1.Job.tasks:type_name -> goosefs.cluster.v1.JobTask
+	2,  // 55: goosefs.cluster.v1.RecoverRequest.mode:type_name -> goosefs.cluster.v1.RecoverRequest.Mode
+	95, // 56: goosefs.cluster.v1.RecoveryPlan.members:type_name -> goosefs.cluster.v1.RecoveryPlan.Member
+	4,  // 57: goosefs.cluster.v1.QuorumChange.action:type_name -> goosefs.cluster.v1.QuorumChange.Action
+	91, // 58: goosefs.cluster.v1.LostFileList.files:type_name -> goosefs.cluster.v1.LostFile
+	48, // 59: goosefs.cluster.v1.LostFile.holder:type_name -> goosefs.cluster.v1.BlockHolder
+	3,  // 60: goosefs.cluster.v1.RecoveryPlan.Member.journal:type_name -> goosefs.cluster.v1.RecoveryPlan.Member.Journal
+	8,  // 61: goosefs.cluster.v1.RecoveryPlan.Member.last:type_name -> goosefs.cluster.v1.Position
+	11, // 62: goosefs.cluster.v1.Raft.Messages:input_type -> goosefs.cluster.v1.RaftBatch
+	13, // 63: goosefs.cluster.v1.Raft.Snapshot:input_type -> goosefs.cluster.v1.SnapshotChunk
+	6,  // 64: goosefs.cluster.v1.Raft.Meet:input_type -> goosefs.cluster.v1.Peer
+	14, // 65: goosefs.cluster.v1.Workers.Report:input_type -> goosefs.cluster.v1.WorkerReport
+	38, // 66: goosefs.cluster.v1.Workers.Source:input_type -> goosefs.cluster.v1.SourceRequest
+	41, // 67: goosefs.cluster.v1.Workers.Destination:input_type -> goosefs.cluster.v1.DestinationRequest
+	42, // 68: goosefs.cluster.v1.Workers.Persisted:input_type -> goosefs.cluster.v1.PersistedRequest
+	43, // 69: goosefs.cluster.v1.Workers.ConfirmPut:input_type -> goosefs.cluster.v1.ConfirmPutRequest
+	35, // 70: goosefs.cluster.v1.Workers.Loaded:input_type -> goosefs.cluster.v1.LoadedRequest
+	46, // 71: goosefs.cluster.v1.Workers.Whereabouts:input_type -> goosefs.cluster.v1.WhereaboutsRequest
+	60, // 72: goosefs.cluster.v1.Cluster.Status:input_type -> goosefs.cluster.v1.StatusRequest
+	63, // 73: goosefs.cluster.v1.Cluster.ListWorkers:input_type -> goosefs.cluster.v1.ListWorkersRequest
+	66, // 74: goosefs.cluster.v1.Cluster.Invalidations:input_type -> goosefs.cluster.v1.InvalidationsRequest
+	55, // 75: goosefs.cluster.v1.Cluster.Sources:input_type -> goosefs.cluster.v1.SourcesRequest
+	58, // 76: goosefs.cluster.v1.Cluster.Persistence:input_type -> goosefs.cluster.v1.PersistenceRequest
+	53, // 77: goosefs.cluster.v1.Cluster.LoadTree:input_type -> goosefs.cluster.v1.LoadTreeRequest
+	68, // 78: goosefs.cluster.v1.Jobs.StartLoad:input_type -> goosefs.cluster.v1.StartLoadRequest
+	70, // 79: goosefs.cluster.v1.Jobs.StartCopy:input_type -> goosefs.cluster.v1.StartCopyRequest
+	71, // 80: goosefs.cluster.v1.Jobs.StartPersist:input_type -> goosefs.cluster.v1.StartPersistRequest
+	72, // 81: goosefs.cluster.v1.Jobs.GetJob:input_type -> goosefs.cluster.v1.GetJobRequest
+	73, // 82: goosefs.cluster.v1.Jobs.ListJobs:input_type -> goosefs.cluster.v1.ListJobsRequest
+	75, // 83: goosefs.cluster.v1.Jobs.CancelJob:input_type -> goosefs.cluster.v1.CancelJobRequest
+	83, // 84: goosefs.cluster.v1.Admin.ChangeQuorum:input_type -> goosefs.cluster.v1.QuorumChange
+	85, // 85: goosefs.cluster.v1.Admin.Checkpoint:input_type -> goosefs.cluster.v1.CheckpointRequest
+	87, // 86: goosefs.cluster.v1.Admin.Backup:input_type -> goosefs.cluster.v1.BackupRequest
+	89, // 87: goosefs.cluster.v1.Admin.LostFiles:input_type -> goosefs.cluster.v1.LostFilesRequest
+	81, // 88: goosefs.cluster.v1.Admin.Decommission:input_type -> goosefs.cluster.v1.DecommissionRequest
+	79, // 89: goosefs.cluster.v1.Admin.Recover:input_type -> goosefs.cluster.v1.RecoverRequest
+	12, // 90: goosefs.cluster.v1.Raft.Messages:output_type -> goosefs.cluster.v1.RaftAck
+	12, // 91: goosefs.cluster.v1.Raft.Snapshot:output_type -> goosefs.cluster.v1.RaftAck
+	6,  // 92: goosefs.cluster.v1.Raft.Meet:output_type -> goosefs.cluster.v1.Peer
+	25, // 93: goosefs.cluster.v1.Workers.Report:output_type -> goosefs.cluster.v1.WorkerOrders
+	39, // 94: goosefs.cluster.v1.Workers.Source:output_type -> goosefs.cluster.v1.FileSource
+	39, // 95: goosefs.cluster.v1.Workers.Destination:output_type -> goosefs.cluster.v1.FileSource
+	45, // 96: goosefs.cluster.v1.Workers.Persisted:output_type -> goosefs.cluster.v1.PersistedReply
+	45, // 97: goosefs.cluster.v1.Workers.ConfirmPut:output_type -> goosefs.cluster.v1.PersistedReply
+	37, // 98: goosefs.cluster.v1.Workers.Loaded:output_type -> goosefs.cluster.v1.LoadedReply
+	47, // 99: goosefs.cluster.v1.Workers.Whereabouts:output_type -> goosefs.cluster.v1.BlockWhereabouts
+	61, // 100: goosefs.cluster.v1.Cluster.Status:output_type -> goosefs.cluster.v1.ClusterStatus
+	64, // 101: goosefs.cluster.v1.Cluster.ListWorkers:output_type -> goosefs.cluster.v1.WorkerList
+	67, // 102: goosefs.cluster.v1.Cluster.Invalidations:output_type -> goosefs.cluster.v1.Invalidation
+	56, // 103: goosefs.cluster.v1.Cluster.Sources:output_type -> goosefs.cluster.v1.SourcesReport
+	59, // 104: goosefs.cluster.v1.Cluster.Persistence:output_type -> goosefs.cluster.v1.PersistenceTries
+	54, // 105: goosefs.cluster.v1.Cluster.LoadTree:output_type -> goosefs.cluster.v1.TreeLoaded
+	76, // 106: goosefs.cluster.v1.Jobs.StartLoad:output_type -> goosefs.cluster.v1.Job
+	76, // 107: goosefs.cluster.v1.Jobs.StartCopy:output_type -> goosefs.cluster.v1.Job
+	76, // 108: goosefs.cluster.v1.Jobs.StartPersist:output_type -> goosefs.cluster.v1.Job
+	76, // 109: goosefs.cluster.v1.Jobs.GetJob:output_type -> goosefs.cluster.v1.Job
+	74, // 110: goosefs.cluster.v1.Jobs.ListJobs:output_type -> goosefs.cluster.v1.JobList
+	76, // 111: goosefs.cluster.v1.Jobs.CancelJob:output_type -> goosefs.cluster.v1.Job
+	84, // 112: goosefs.cluster.v1.Admin.ChangeQuorum:output_type -> goosefs.cluster.v1.QuorumChanged
+	86, // 113: goosefs.cluster.v1.Admin.Checkpoint:output_type -> goosefs.cluster.v1.CheckpointDone
+	88, // 114: goosefs.cluster.v1.Admin.Backup:output_type -> goosefs.cluster.v1.BackupDone
+	90, // 115: goosefs.cluster.v1.Admin.LostFiles:output_type -> goosefs.cluster.v1.LostFileList
+	82, // 116: goosefs.cluster.v1.Admin.Decommission:output_type -> goosefs.cluster.v1.DecommissionReply
+	80, // 117: goosefs.cluster.v1.Admin.Recover:output_type -> goosefs.cluster.v1.RecoveryPlan
+	90, // [90:118] is the sub-list for method output_type
+	62, // [62:90] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_cluster_cluster_proto_init() }
@@ -7804,16 +7967,16 @@ func file_cluster_cluster_proto_init() {
 	}
 	file_cluster_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[13].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[46].OneofWrappers = []any{}
-	file_cluster_cluster_proto_msgTypes[61].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[48].OneofWrappers = []any{}
 	file_cluster_cluster_proto_msgTypes[63].OneofWrappers = []any{}
+	file_cluster_cluster_proto_msgTypes[65].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_cluster_proto_rawDesc), len(file_cluster_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   89,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

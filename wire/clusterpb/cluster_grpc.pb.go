@@ -202,6 +202,7 @@ const (
 	Workers_Source_FullMethodName      = "/goosefs.cluster.v1.Workers/Source"
 	Workers_Destination_FullMethodName = "/goosefs.cluster.v1.Workers/Destination"
 	Workers_Persisted_FullMethodName   = "/goosefs.cluster.v1.Workers/Persisted"
+	Workers_ConfirmPut_FullMethodName  = "/goosefs.cluster.v1.Workers/ConfirmPut"
 	Workers_Loaded_FullMethodName      = "/goosefs.cluster.v1.Workers/Loaded"
 	Workers_Whereabouts_FullMethodName = "/goosefs.cluster.v1.Workers/Whereabouts"
 )
@@ -221,6 +222,8 @@ type WorkersClient interface {
 	Destination(ctx context.Context, in *DestinationRequest, opts ...grpc.CallOption) (*FileSource, error)
 	// Persisted tells what came of an order to persist a file. Leader only.
 	Persisted(ctx context.Context, in *PersistedRequest, opts ...grpc.CallOption) (*PersistedReply, error)
+	// ConfirmPut is called right before a worker makes the request of UploadOrder.put. It fails unless the leader still wants that.
+	ConfirmPut(ctx context.Context, in *ConfirmPutRequest, opts ...grpc.CallOption) (*PersistedReply, error)
 	// Loaded tells what came of pieces of files that a worker was ordered to load. Leader only.
 	Loaded(ctx context.Context, in *LoadedRequest, opts ...grpc.CallOption) (*LoadedReply, error)
 	// Whereabouts tells who holds a block, or did when he was last heard of. Leader only.
@@ -278,6 +281,16 @@ func (c *workersClient) Persisted(ctx context.Context, in *PersistedRequest, opt
 	return out, nil
 }
 
+func (c *workersClient) ConfirmPut(ctx context.Context, in *ConfirmPutRequest, opts ...grpc.CallOption) (*PersistedReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PersistedReply)
+	err := c.cc.Invoke(ctx, Workers_ConfirmPut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *workersClient) Loaded(ctx context.Context, in *LoadedRequest, opts ...grpc.CallOption) (*LoadedReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LoadedReply)
@@ -313,6 +326,8 @@ type WorkersServer interface {
 	Destination(context.Context, *DestinationRequest) (*FileSource, error)
 	// Persisted tells what came of an order to persist a file. Leader only.
 	Persisted(context.Context, *PersistedRequest) (*PersistedReply, error)
+	// ConfirmPut is called right before a worker makes the request of UploadOrder.put. It fails unless the leader still wants that.
+	ConfirmPut(context.Context, *ConfirmPutRequest) (*PersistedReply, error)
 	// Loaded tells what came of pieces of files that a worker was ordered to load. Leader only.
 	Loaded(context.Context, *LoadedRequest) (*LoadedReply, error)
 	// Whereabouts tells who holds a block, or did when he was last heard of. Leader only.
@@ -338,6 +353,9 @@ func (UnimplementedWorkersServer) Destination(context.Context, *DestinationReque
 }
 func (UnimplementedWorkersServer) Persisted(context.Context, *PersistedRequest) (*PersistedReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Persisted not implemented")
+}
+func (UnimplementedWorkersServer) ConfirmPut(context.Context, *ConfirmPutRequest) (*PersistedReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmPut not implemented")
 }
 func (UnimplementedWorkersServer) Loaded(context.Context, *LoadedRequest) (*LoadedReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Loaded not implemented")
@@ -427,6 +445,24 @@ func _Workers_Persisted_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Workers_ConfirmPut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmPutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WorkersServer).ConfirmPut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Workers_ConfirmPut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WorkersServer).ConfirmPut(ctx, req.(*ConfirmPutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Workers_Loaded_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LoadedRequest)
 	if err := dec(in); err != nil {
@@ -481,6 +517,10 @@ var Workers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Persisted",
 			Handler:    _Workers_Persisted_Handler,
+		},
+		{
+			MethodName: "ConfirmPut",
+			Handler:    _Workers_ConfirmPut_Handler,
 		},
 		{
 			MethodName: "Loaded",

@@ -772,6 +772,7 @@ type PatchRequest struct {
 	Rewrite       bool                   `protobuf:"varint,17,opt,name=rewrite,proto3" json:"rewrite,omitempty"`
 	Replaces      bool                   `protobuf:"varint,18,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	Withholding   uint32                 `protobuf:"varint,19,opt,name=withholding,proto3" json:"withholding,omitempty"` // see metastore.Withholding
+	Early         *EarlyUpload           `protobuf:"bytes,30,opt,name=early,proto3" json:"early,omitempty"`              // has parts of the version that the patch makes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +938,13 @@ func (x *PatchRequest) GetWithholding() uint32 {
 		return x.Withholding
 	}
 	return 0
+}
+
+func (x *PatchRequest) GetEarly() *EarlyUpload {
+	if x != nil {
+		return x.Early
+	}
+	return nil
 }
 
 type PatchedFile struct {
@@ -1355,6 +1363,234 @@ func (x *LayoutPart) GetStored() bool {
 	return false
 }
 
+type EarlyUpload struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int64                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // of the file
+	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	Parts         []*EarlyPart           `protobuf:"bytes,3,rep,name=parts,proto3" json:"parts,omitempty"`
+	Through       bool                   `protobuf:"varint,4,opt,name=through,proto3" json:"through,omitempty"`                      // the cache has no room for the file: its writer waits for the parts, and its patch has no other bytes
+	WrittenMs     int64                  `protobuf:"varint,5,opt,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"` // when the file was last written
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlyUpload) Reset() {
+	*x = EarlyUpload{}
+	mi := &file_cluster_files_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlyUpload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlyUpload) ProtoMessage() {}
+
+func (x *EarlyUpload) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlyUpload.ProtoReflect.Descriptor instead.
+func (*EarlyUpload) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *EarlyUpload) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *EarlyUpload) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *EarlyUpload) GetParts() []*EarlyPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *EarlyUpload) GetThrough() bool {
+	if x != nil {
+		return x.Through
+	}
+	return false
+}
+
+func (x *EarlyUpload) GetWrittenMs() int64 {
+	if x != nil {
+		return x.WrittenMs
+	}
+	return 0
+}
+
+type EarlyPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         int32                  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Source        int64                  `protobuf:"varint,2,opt,name=source,proto3" json:"source,omitempty"` // the reserved id under which workers have, or are about to have, its bytes
+	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"` // in that
+	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	Receipt       string                 `protobuf:"bytes,5,opt,name=receipt,proto3" json:"receipt,omitempty"` // empty: the bucket does not have it
+	Failure       string                 `protobuf:"bytes,6,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlyPart) Reset() {
+	*x = EarlyPart{}
+	mi := &file_cluster_files_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlyPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlyPart) ProtoMessage() {}
+
+func (x *EarlyPart) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlyPart.ProtoReflect.Descriptor instead.
+func (*EarlyPart) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *EarlyPart) GetIndex() int32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *EarlyPart) GetSource() int64 {
+	if x != nil {
+		return x.Source
+	}
+	return 0
+}
+
+func (x *EarlyPart) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *EarlyPart) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *EarlyPart) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
+}
+
+func (x *EarlyPart) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+type EarlyLayout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // see uploads.Layout
+	Grows         bool                   `protobuf:"varint,3,opt,name=grows,proto3" json:"grows,omitempty"`
+	Parallel      int32                  `protobuf:"varint,4,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlyLayout) Reset() {
+	*x = EarlyLayout{}
+	mi := &file_cluster_files_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlyLayout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlyLayout) ProtoMessage() {}
+
+func (x *EarlyLayout) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlyLayout.ProtoReflect.Descriptor instead.
+func (*EarlyLayout) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *EarlyLayout) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *EarlyLayout) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *EarlyLayout) GetGrows() bool {
+	if x != nil {
+		return x.Grows
+	}
+	return false
+}
+
+func (x *EarlyLayout) GetParallel() int32 {
+	if x != nil {
+		return x.Parallel
+	}
+	return 0
+}
+
 var File_cluster_files_proto protoreflect.FileDescriptor
 
 const file_cluster_files_proto_rawDesc = "" +
@@ -1423,7 +1659,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\bNewBytes\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x18\n" +
-	"\acontent\x18\x03 \x01(\fR\acontent\"\x9a\x04\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\xd1\x04\n" +
 	"\fPatchRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x122\n" +
 	"\x05bytes\x18\x02 \x01(\v2\x1c.goosefs.cluster.v1.NewBytesR\x05bytes\x12\x12\n" +
@@ -1445,7 +1681,8 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x05timed\x18\x10 \x01(\bR\x05timed\x12\x18\n" +
 	"\arewrite\x18\x11 \x01(\bR\arewrite\x12\x1a\n" +
 	"\breplaces\x18\x12 \x01(\bR\breplaces\x12 \n" +
-	"\vwithholding\x18\x13 \x01(\rR\vwithholdingB\x06\n" +
+	"\vwithholding\x18\x13 \x01(\rR\vwithholding\x125\n" +
+	"\x05early\x18\x1e \x01(\v2\x1f.goosefs.cluster.v1.EarlyUploadR\x05earlyB\x06\n" +
 	"\x04_cut\"\xf2\x01\n" +
 	"\vPatchedFile\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12!\n" +
@@ -1482,11 +1719,35 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
 	"LayoutPart\x12>\n" +
 	"\x04info\x18\x01 \x01(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\x04info\x12\x16\n" +
-	"\x06stored\x18\x02 \x01(\bR\x06stored2\x85\x03\n" +
+	"\x06stored\x18\x02 \x01(\bR\x06stored\"\xa3\x01\n" +
+	"\vEarlyUpload\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x123\n" +
+	"\x05parts\x18\x03 \x03(\v2\x1d.goosefs.cluster.v1.EarlyPartR\x05parts\x12\x18\n" +
+	"\athrough\x18\x04 \x01(\bR\athrough\x12\x1d\n" +
+	"\n" +
+	"written_ms\x18\x05 \x01(\x03R\twrittenMs\"\x99\x01\n" +
+	"\tEarlyPart\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\x03R\x06source\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x18\n" +
+	"\areceipt\x18\x05 \x01(\tR\areceipt\x12\x18\n" +
+	"\afailure\x18\x06 \x01(\tR\afailure\"e\n" +
+	"\vEarlyLayout\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x14\n" +
+	"\x05grows\x18\x03 \x01(\bR\x05grows\x12\x1a\n" +
+	"\bparallel\x18\x04 \x01(\x05R\bparallel2\xf4\x04\n" +
 	"\x05Files\x12S\n" +
 	"\aSession\x12!.goosefs.cluster.v1.SessionReport\x1a!.goosefs.cluster.v1.SessionNotice(\x010\x01\x12F\n" +
 	"\x04Find\x12\x1f.goosefs.cluster.v1.FindRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12J\n" +
-	"\x05Patch\x12 .goosefs.cluster.v1.PatchRequest\x1a\x1f.goosefs.cluster.v1.PatchedFile\x12F\n" +
+	"\x05Patch\x12 .goosefs.cluster.v1.PatchRequest\x1a\x1f.goosefs.cluster.v1.PatchedFile\x12N\n" +
+	"\n" +
+	"BeginEarly\x12\x1f.goosefs.cluster.v1.EarlyUpload\x1a\x1f.goosefs.cluster.v1.EarlyLayout\x12M\n" +
+	"\tSendEarly\x12\x1f.goosefs.cluster.v1.EarlyUpload\x1a\x1f.goosefs.cluster.v1.EarlyUpload\x12N\n" +
+	"\n" +
+	"AbortEarly\x12\x1f.goosefs.cluster.v1.EarlyUpload\x1a\x1f.goosefs.cluster.v1.EarlyUpload\x12F\n" +
 	"\x04Link\x12\x1f.goosefs.cluster.v1.LinkRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12K\n" +
 	"\x06Layout\x12!.goosefs.cluster.v1.LayoutRequest\x1a\x1e.goosefs.cluster.v1.FileLayoutB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
@@ -1503,7 +1764,7 @@ func file_cluster_files_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_files_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_cluster_files_proto_goTypes = []any{
 	(Subscription_Scope)(0), // 0: goosefs.cluster.v1.Subscription.Scope
 	(*SessionReport)(nil),   // 1: goosefs.cluster.v1.SessionReport
@@ -1521,7 +1782,10 @@ var file_cluster_files_proto_goTypes = []any{
 	(*FileLayout)(nil),      // 13: goosefs.cluster.v1.FileLayout
 	(*LayoutPiece)(nil),     // 14: goosefs.cluster.v1.LayoutPiece
 	(*LayoutPart)(nil),      // 15: goosefs.cluster.v1.LayoutPart
-	(*pb.FileInfo)(nil),     // 16: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(*EarlyUpload)(nil),     // 16: goosefs.cluster.v1.EarlyUpload
+	(*EarlyPart)(nil),       // 17: goosefs.cluster.v1.EarlyPart
+	(*EarlyLayout)(nil),     // 18: goosefs.cluster.v1.EarlyLayout
+	(*pb.FileInfo)(nil),     // 19: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_files_proto_depIdxs = []int32{
 	2,  // 0: goosefs.cluster.v1.SessionReport.subscribe:type_name -> goosefs.cluster.v1.Subscription
@@ -1529,28 +1793,36 @@ var file_cluster_files_proto_depIdxs = []int32{
 	5,  // 2: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
 	3,  // 3: goosefs.cluster.v1.SessionNotice.confirmed:type_name -> goosefs.cluster.v1.Confirmation
 	5,  // 4: goosefs.cluster.v1.SessionNotice.under_way:type_name -> goosefs.cluster.v1.Demand
-	16, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	19, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
 	8,  // 6: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	16, // 7: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	8,  // 8: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	14, // 9: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
-	15, // 10: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
-	16, // 11: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	1,  // 12: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
-	6,  // 13: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
-	9,  // 14: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
-	11, // 15: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
-	12, // 16: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
-	4,  // 17: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
-	7,  // 18: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
-	10, // 19: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
-	7,  // 20: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
-	13, // 21: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	16, // 7: goosefs.cluster.v1.PatchRequest.early:type_name -> goosefs.cluster.v1.EarlyUpload
+	19, // 8: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	8,  // 9: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
+	14, // 10: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
+	15, // 11: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
+	19, // 12: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	17, // 13: goosefs.cluster.v1.EarlyUpload.parts:type_name -> goosefs.cluster.v1.EarlyPart
+	1,  // 14: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
+	6,  // 15: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
+	9,  // 16: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
+	16, // 17: goosefs.cluster.v1.Files.BeginEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	16, // 18: goosefs.cluster.v1.Files.SendEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	16, // 19: goosefs.cluster.v1.Files.AbortEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	11, // 20: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
+	12, // 21: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
+	4,  // 22: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
+	7,  // 23: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
+	10, // 24: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
+	18, // 25: goosefs.cluster.v1.Files.BeginEarly:output_type -> goosefs.cluster.v1.EarlyLayout
+	16, // 26: goosefs.cluster.v1.Files.SendEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	16, // 27: goosefs.cluster.v1.Files.AbortEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	7,  // 28: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
+	13, // 29: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
+	22, // [22:30] is the sub-list for method output_type
+	14, // [14:22] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_cluster_files_proto_init() }
@@ -1566,7 +1838,7 @@ func file_cluster_files_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_files_proto_rawDesc), len(file_cluster_files_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   15,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,11 +19,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Files_Session_FullMethodName = "/goosefs.cluster.v1.Files/Session"
-	Files_Find_FullMethodName    = "/goosefs.cluster.v1.Files/Find"
-	Files_Patch_FullMethodName   = "/goosefs.cluster.v1.Files/Patch"
-	Files_Link_FullMethodName    = "/goosefs.cluster.v1.Files/Link"
-	Files_Layout_FullMethodName  = "/goosefs.cluster.v1.Files/Layout"
+	Files_Session_FullMethodName    = "/goosefs.cluster.v1.Files/Session"
+	Files_Find_FullMethodName       = "/goosefs.cluster.v1.Files/Find"
+	Files_Patch_FullMethodName      = "/goosefs.cluster.v1.Files/Patch"
+	Files_BeginEarly_FullMethodName = "/goosefs.cluster.v1.Files/BeginEarly"
+	Files_SendEarly_FullMethodName  = "/goosefs.cluster.v1.Files/SendEarly"
+	Files_AbortEarly_FullMethodName = "/goosefs.cluster.v1.Files/AbortEarly"
+	Files_Link_FullMethodName       = "/goosefs.cluster.v1.Files/Link"
+	Files_Layout_FullMethodName     = "/goosefs.cluster.v1.Files/Layout"
 )
 
 // FilesClient is the client API for Files service.
@@ -39,6 +42,12 @@ type FilesClient interface {
 	Find(ctx context.Context, in *FindRequest, opts ...grpc.CallOption) (*FoundFile, error)
 	// Patch changes a part of a file, whichever version it has by now.
 	Patch(ctx context.Context, in *PatchRequest, opts ...grpc.CallOption) (*PatchedFile, error)
+	// BeginEarly begins the upload of a file that is still being written. ENOTSUP unless a bucket is to get the file.
+	BeginEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyLayout, error)
+	// SendEarly has workers send those of the parts that are not on their way yet. It soon answers with those that have ended.
+	SendEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyUpload, error)
+	// AbortEarly gives up an upload that no patch has taken.
+	AbortEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyUpload, error)
 	// Link gives a file another name.
 	Link(ctx context.Context, in *LinkRequest, opts ...grpc.CallOption) (*FoundFile, error)
 	// Layout says what a version consists of.
@@ -86,6 +95,36 @@ func (c *filesClient) Patch(ctx context.Context, in *PatchRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *filesClient) BeginEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyLayout, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EarlyLayout)
+	err := c.cc.Invoke(ctx, Files_BeginEarly_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *filesClient) SendEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyUpload, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EarlyUpload)
+	err := c.cc.Invoke(ctx, Files_SendEarly_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *filesClient) AbortEarly(ctx context.Context, in *EarlyUpload, opts ...grpc.CallOption) (*EarlyUpload, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EarlyUpload)
+	err := c.cc.Invoke(ctx, Files_AbortEarly_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *filesClient) Link(ctx context.Context, in *LinkRequest, opts ...grpc.CallOption) (*FoundFile, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FoundFile)
@@ -119,6 +158,12 @@ type FilesServer interface {
 	Find(context.Context, *FindRequest) (*FoundFile, error)
 	// Patch changes a part of a file, whichever version it has by now.
 	Patch(context.Context, *PatchRequest) (*PatchedFile, error)
+	// BeginEarly begins the upload of a file that is still being written. ENOTSUP unless a bucket is to get the file.
+	BeginEarly(context.Context, *EarlyUpload) (*EarlyLayout, error)
+	// SendEarly has workers send those of the parts that are not on their way yet. It soon answers with those that have ended.
+	SendEarly(context.Context, *EarlyUpload) (*EarlyUpload, error)
+	// AbortEarly gives up an upload that no patch has taken.
+	AbortEarly(context.Context, *EarlyUpload) (*EarlyUpload, error)
 	// Link gives a file another name.
 	Link(context.Context, *LinkRequest) (*FoundFile, error)
 	// Layout says what a version consists of.
@@ -141,6 +186,15 @@ func (UnimplementedFilesServer) Find(context.Context, *FindRequest) (*FoundFile,
 }
 func (UnimplementedFilesServer) Patch(context.Context, *PatchRequest) (*PatchedFile, error) {
 	return nil, status.Error(codes.Unimplemented, "method Patch not implemented")
+}
+func (UnimplementedFilesServer) BeginEarly(context.Context, *EarlyUpload) (*EarlyLayout, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginEarly not implemented")
+}
+func (UnimplementedFilesServer) SendEarly(context.Context, *EarlyUpload) (*EarlyUpload, error) {
+	return nil, status.Error(codes.Unimplemented, "method SendEarly not implemented")
+}
+func (UnimplementedFilesServer) AbortEarly(context.Context, *EarlyUpload) (*EarlyUpload, error) {
+	return nil, status.Error(codes.Unimplemented, "method AbortEarly not implemented")
 }
 func (UnimplementedFilesServer) Link(context.Context, *LinkRequest) (*FoundFile, error) {
 	return nil, status.Error(codes.Unimplemented, "method Link not implemented")
@@ -212,6 +266,60 @@ func _Files_Patch_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Files_BeginEarly_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EarlyUpload)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FilesServer).BeginEarly(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Files_BeginEarly_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FilesServer).BeginEarly(ctx, req.(*EarlyUpload))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Files_SendEarly_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EarlyUpload)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FilesServer).SendEarly(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Files_SendEarly_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FilesServer).SendEarly(ctx, req.(*EarlyUpload))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Files_AbortEarly_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EarlyUpload)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FilesServer).AbortEarly(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Files_AbortEarly_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FilesServer).AbortEarly(ctx, req.(*EarlyUpload))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Files_Link_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LinkRequest)
 	if err := dec(in); err != nil {
@@ -262,6 +370,18 @@ var Files_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Patch",
 			Handler:    _Files_Patch_Handler,
+		},
+		{
+			MethodName: "BeginEarly",
+			Handler:    _Files_BeginEarly_Handler,
+		},
+		{
+			MethodName: "SendEarly",
+			Handler:    _Files_SendEarly_Handler,
+		},
+		{
+			MethodName: "AbortEarly",
+			Handler:    _Files_AbortEarly_Handler,
 		},
 		{
 			MethodName: "Link",

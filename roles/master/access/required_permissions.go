@@ -221,6 +221,9 @@ func open(method string) bool {
 		clusterpb.Files_Session_FullMethodName,
 		clusterpb.Files_Find_FullMethodName, // these find the paths first, and then check them
 		clusterpb.Files_Patch_FullMethodName,
+		clusterpb.Files_BeginEarly_FullMethodName,
+		clusterpb.Files_SendEarly_FullMethodName,
+		clusterpb.Files_AbortEarly_FullMethodName,
 		clusterpb.Files_Link_FullMethodName,
 		clusterpb.Files_Layout_FullMethodName,
 		clusterpb.Writes_HoldClaim_FullMethodName, // only its holder knows the id

@@ -55,6 +55,7 @@ type worker struct {
 	loads        bool         // it obeys orders to load
 	copies       bool         // and to copy
 	takes        bool         // and to take blocks from other workers
+	sendsRanges  bool         // it makes single requests and parts for the leader
 	fillsParts   bool         // it sends the parts of an upload to an under file system
 	assembles    bool         // it puts patched versions together, and obeys a RetainOrder
 	retained     []*clusterpb.RetainedBlocks
@@ -79,7 +80,7 @@ type Session struct {
 }
 
 // commandQueue is how many orders wait for one worker.
-const commandQueue = 256
+const commandQueue = 4096
 
 func NewSession() *Session {
 	return &Session{Commands: make(chan *clusterpb.WorkerOrders, commandQueue), Wake: make(chan struct{}, 1)}
@@ -135,7 +136,7 @@ func (r *Registry) Report(s *Session, in *clusterpb.WorkerReport, now time.Time)
 		r.mu.ring = nil
 	}
 	w.loads, w.copies, w.departure = in.GetLoads(), in.GetCopies(), in.GetDeparture()
-	w.fillsParts = in.GetFillsParts()
+	w.fillsParts, w.sendsRanges = in.GetFillsParts(), in.GetSendsRanges()
 	w.takes, w.assembles, w.retained = in.GetTakes(), in.GetAssembles(), in.GetRetained()
 	if in.GetReset_() {
 		w.reportedAll = false

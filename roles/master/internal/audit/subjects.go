@@ -31,6 +31,7 @@ func routine(method string) bool {
 		clusterpb.Certificates_ListRevoked_FullMethodName,
 		clusterpb.AccessKeys_FindAccessKey_FullMethodName,
 		clusterpb.Files_Session_FullMethodName,
+		clusterpb.Files_SendEarly_FullMethodName,
 		clusterpb.Locks_KeepLocks_FullMethodName,
 		clusterpb.Writes_Reserve_FullMethodName,
 		clusterpb.Writes_HoldClaim_FullMethodName,

@@ -27,7 +27,7 @@ func (l *Log) setWait(file int64, w wait) {
 	}
 	if len(l.mu.waits) > 2*len(l.mu.entries)+1024 { // versions were replaced before their turn
 		maps.DeleteFunc(l.mu.waits, func(id int64, w wait) bool {
-			return time.Since(w.given) > burstEnd && l.Store.RecordOf(id, metastore.Put) == nil
+			return time.Since(w.given) > quietWait && l.Store.RecordOf(id, metastore.Put) == nil
 		})
 	}
 	if r == nil {
@@ -36,7 +36,7 @@ func (l *Log) setWait(file int64, w wait) {
 	if e := l.mu.entry(r); !w.until.IsZero() && e.failures > 0 { // the caller may have mended what it failed of
 		e.next = w.until
 	} else if w.given.IsZero() {
-		e.closed = time.Now()
+		e.changed = time.Now()
 	}
 	l.mu.again = append(l.mu.again, r.Seq)
 	l.wake()

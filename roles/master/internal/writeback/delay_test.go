@@ -25,7 +25,7 @@ func TestPutAwaitsAPatch(t *testing.T) {
 			} else {
 				time.Sleep(patchWait / 2)
 			}
-			if time.Sleep(burstEnd); !s.has("f") {
+			if time.Sleep(quietWait); !s.has("f") {
 				t.Errorf("it still waits; the patch has come: %t", comes)
 			}
 		})

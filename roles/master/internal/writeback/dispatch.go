@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/uploads"
 	"goosefs/metastore"
 	"goosefs/ufs"
 )
@@ -38,10 +39,9 @@ func (l *Log) dispatchLocked(mount int64, now time.Time, workers int) {
 		return
 	}
 	for n := range lanes {
-		tries, most := n.limits(workers)
-		for len(q.ready[n]) > 0 && len(q.tries[n]) < tries && !now.Before(q.rest) {
+		for len(q.ready[n]) > 0 && q.hasRoom(n, workers) && !now.Before(q.rest) {
 			var records []*metastore.Record
-			for ; len(q.ready[n]) > 0 && len(records) < most; q.ready[n] = q.ready[n][1:] {
+			for ; len(q.ready[n]) > 0 && len(records) < n.batch(); q.ready[n] = q.ready[n][1:] {
 				if r := l.takeLocked(q.ready[n][0]); r != nil && laneOf(r) == n {
 					records = append(records, r)
 				} else if r != nil { // a merge has made it another kind
@@ -82,14 +82,18 @@ func (l *Log) startLocked(m metastore.Mount, q *queue, n lane, records []*metast
 		if e.try = t; e.began.IsZero() {
 			e.began = time.Now()
 		}
-		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, late: e.late, failures: e.failures, restarts: e.restarts, err: e.withdraw})
+		e.growth = l.growthOf(r)
+		e.growth.awaited = e.awaited
+		t.tasks = append(t.tasks, &task{Record: r, first: !r.Tried && !r.Older, repeated: r.Claimed() && r.Tried, unsure: e.unsure, yielded: e.yielded, late: e.late, failures: e.failures, restarts: e.restarts, err: e.withdraw})
 	}
 	q.tries[n][t] = true
+	q.sending += charge(records[0])
 	l.running.Go(func() {
 		t.run()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(q.tries[n], t)
+		q.sending -= charge(records[0])
 		l.endLocked(t, q)
 	})
 }
@@ -107,7 +111,10 @@ func (l *Log) endLocked(t *try, q *queue) {
 		}
 		switch {
 		case k.skipped:
+		case k.verdict == superseded:
+			e.yielded = true
 		case k.err == nil:
+			l.mu.noteGrowth(e.growth, !l.mu.waits[k.File].given.IsZero(), now)
 			*e = entry{seen: e.seen, born: e.born, began: e.began, urgent: k.Held != "", aside: e.aside}
 			q.fails, q.rest, q.outage = 0, time.Time{}, outage{}
 			delete(l.mu.waits, k.File)
@@ -172,4 +179,15 @@ func (l *Log) Halt(ctx context.Context, mount int64) error {
 		}
 	}
 	return nil
+}
+
+// noteStore widens the lanes of a mount once its store is known to be a bucket.
+func (l *Log) noteStore(mount int64, s store) {
+	_, bucket := s.plain.(uploads.Bucket)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if q := l.mu.queue(mount); q.bucket != bucket {
+		q.bucket = bucket
+		l.wake()
+	}
 }

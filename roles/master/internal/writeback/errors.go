@@ -22,6 +22,7 @@ const (
 	refused                   // the store will say the same
 	lost                      // the bytes are gone
 	unverified                // a record of a backup does not fit the store
+	superseded                // the put was stopped, and the store has none of it
 )
 
 // judged is an error that knows its verdict.

@@ -34,7 +34,7 @@ func TestLateRemovalDoesNotTakeTheNextFile(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStand(t, hanging{mem.New(), new(atomic.Bool)})
 			s.publish("/f", "old", false)
-			time.Sleep(burstMost)
+			time.Sleep(busyWait)
 			_, err := s.Apply(s.ctx, Change{Path: "/f", Header: s.Header(), Wait: wait, Command: func(h metastore.Header) Command {
 				return metastore.Delete{Header: h, Path: "/f"}
 			}})
@@ -44,7 +44,7 @@ func TestLateRemovalDoesNotTakeTheNextFile(t *testing.T) {
 			for _, r := range s.store.HeldRecords() {
 				s.must(nil, s.AwaitHeld(s.ctx, &metastore.HeldError{Seq: r.Seq}))
 			}
-			time.Sleep(2 * burstEnd)
+			time.Sleep(2 * quietWait)
 			s.publish("/f", "new", false)
 			time.Sleep(5 * time.Minute)
 			if changes, _ := s.store.Backlog(1); changes != 0 || !s.has("f") {

@@ -3,8 +3,8 @@
 // What there is to do is in the metastore: its records ([metastore.Record]), their order and their merging. A [Log] carries them out
 // for one leadership:
 //
-//	schedule.go   which record starts when; delay.go has the waits that writers ask for
-//	dispatch.go   starts and stops tries, within the limits of their lanes
+//	schedule.go   where each record waits; start.go decides until when, and delay.go has the waits that writers ask for
+//	dispatch.go   starts and stops tries, within the limits of their lanes (lanes.go)
 //	try.go        one try: claim, perform, and say what came of it
 //	confirm.go    whether this master still leads, right before a request
 //	put.go, move.go, remove.go, perform.go   the requests to the store
@@ -14,7 +14,8 @@
 //	doubt.go      what a failed request of a waiting caller has done
 //	late.go       removals that a store may still carry out after they have failed
 //	known_names.go, confirm_listing.go   stores whose listings lag
-//	send.go       the bytes of files, which workers send
+//	send.go       the bytes of files, which workers send; orders.go waits for them, and put_via.go is for single requests
+//	early.go, early_parts.go, early_put.go   files that are uploaded while they are written
 //
 // Every request names the version that it may replace, and can be repeated. So a new leader just goes on, and the late request of a
 // former one finds another version. How often a record has failed is known to the leader only; that it is parked is in the log.
@@ -24,10 +25,10 @@
 //
 // # Decisions
 //
-//   - What puts it into the bucket? The leader's write-back log. It waits 1 to 15 s for further changes, and then sends one PUT itself, on
-//     the condition that the bucket still has the version that it knows (schedule.go, put.go).
-//   - Which pending change runs next? Those with a waiting caller, then the oldest. Each source runs 64 small ones at once, and 4 large
-//     ones for each worker (schedule.go).
+//   - What puts it into the bucket? The leader's write-back log. It waits a second for further changes of the file. Then it has a worker send
+//     one PUT, on the condition that the bucket still has the version that it knows. Bytes that are in the journal it sends itself (put.go).
+//   - Which pending change runs next? Those with a waiting caller, then the oldest. A bucket gets as many as fill the links of the
+//     workers (lanes.go).
 package writeback
 
 import (
@@ -69,6 +70,9 @@ type Leader interface {
 type Workers interface {
 	// Uploaders are the workers that live, and whether each obeys an UploadOrder.
 	Uploaders() map[int64]bool
+	// SendRanges reports whether they all know its put and its ranges.
+	SendRanges() bool
+	HolderOf(block int64) (worker int64, found bool)
 	CachedBytes(file int64) map[int64]int64
 	FilesBeingWritten() map[int64]bool
 	// OrderOn gives a worker an order, and says whether it could.
@@ -100,7 +104,7 @@ type Options struct {
 
 	// The bounds of one mount's backlog, at which writers wait.
 	MostChanges, MostBytes int64
-	SmallBytes             int64 // above which small files do not wait for the end of their burst
+	SmallBytes             int64 // above which small files do not wait for further changes
 }
 
 // Log carries out the records during one leadership. Its methods may be called from many goroutines.
@@ -111,12 +115,13 @@ type Log struct {
 	waking  chan struct{}
 	steps   chan *steps
 	senders senders
+	early   earlyUploads
 
 	sharedUploads singleflight.Group // by multipart upload: its parts wait for one upload of the bucket to begin
 	writeChecks   sync.Map           // of a *writeCheck by the id of its mount
 	newLinks      sync.Map           // the paths that [Log.learnLink] works on
 
-	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the metastore.
+	// Locks are taken in this order: the round of an olderMount, olderPuts, gate, mu, that of the early uploads, that of the metastore.
 
 	// olderPuts is held in part while files of a closed log are persisted, and whole while the log opens.
 	olderPuts *semaphore.Weighted

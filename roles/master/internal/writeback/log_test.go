@@ -129,19 +129,19 @@ func (s *stand) has(name string) bool {
 
 // A file waits for the end of its burst. One that changes all the time arrives all the same, within the stated time.
 func TestWhenFilesArrive(t *testing.T) {
-	for open, wait := range map[bool]time.Duration{false: burstMost, true: openWait} {
+	for open, wait := range map[bool]time.Duration{false: busyWait, true: openWait} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStand(t, mem.New())
 			s.publish("/once", "x", false)
-			if time.Sleep(burstEnd / 2); s.has("once") {
+			if time.Sleep(quietWait / 2); s.has("once") {
 				t.Error("it did not wait for more")
 			}
-			if time.Sleep(burstEnd); !s.has("once") {
+			if time.Sleep(quietWait); !s.has("once") {
 				t.Error("it has not arrived after its burst")
 			}
 			began := time.Now()
-			for ; !s.has("busy"); time.Sleep(burstEnd / 3) {
-				if s.publish("/busy", time.Now().String(), open); time.Since(began) > wait+burstEnd {
+			for ; !s.has("busy"); time.Sleep(quietWait / 3) {
+				if s.publish("/busy", time.Now().String(), open); time.Since(began) > wait+quietWait {
 					t.Fatal("a busy file does not arrive")
 				}
 			}
@@ -158,7 +158,7 @@ func TestOpenLogGivesWayToAMarker(t *testing.T) {
 		s := newStand(t, mem.New())
 		s.publish("/log", "line", true)
 		s.publish("/_SUCCESS", "x", false)
-		if time.Sleep(burstMost + burstEnd); !s.has("_SUCCESS") {
+		if time.Sleep(busyWait + quietWait); !s.has("_SUCCESS") {
 			t.Error("the marker has not arrived")
 		}
 	})
@@ -172,14 +172,14 @@ func TestRemovalBecomesAPutAsItStarts(t *testing.T) {
 			for _, name := range names {
 				s.publish("/"+name, "old", false)
 			}
-			time.Sleep(2 * burstEnd)
+			time.Sleep(2 * quietWait)
 			for _, name := range names {
 				s.must(s.Apply(s.ctx, Change{Path: "/" + name, Header: s.Header(), Command: func(h metastore.Header) Command {
 					return metastore.Delete{Header: h, Path: "/" + name}
 				}}))
 			}
 			s.beforeSteps.Store(new(func() { s.publish("/"+again, "newer", false) }))
-			time.Sleep(burstMost)
+			time.Sleep(busyWait)
 			for _, name := range names {
 				if info, err := s.ufs.Stat(s.ctx, name); (err == nil) != (name == again) || err == nil && info.Size != int64(len("newer")) {
 					t.Errorf("%s is made again, and the store has %d bytes of %s; %v", again, info.Size, name, err)

@@ -30,9 +30,9 @@ func TestChangesPassAConflictOnceAllMastersKnowHow(t *testing.T) {
 		})
 		s.publish("/config", "ours", false)
 		store.Put("config", []byte("theirs"))
-		time.Sleep(burstMost)
+		time.Sleep(busyWait)
 		s.publish("/1.pt", "x", false)
-		time.Sleep(burstMost)
+		time.Sleep(busyWait)
 		s.publish("/2.pt", "x", false)
 		s.must(s.Apply(s.ctx, Change{Path: "/1.pt", Header: s.Header(), Command: func(h metastore.Header) Command {
 			return metastore.Delete{Header: h, Path: "/1.pt"}
@@ -75,7 +75,7 @@ func TestFlushHearsOfAConflictWhenTheRestHasArrived(t *testing.T) {
 			s.must(nil, err)
 			return report.Mounts[0].Parked
 		}
-		time.Sleep(burstMost)
+		time.Sleep(busyWait)
 		if flush, report := parked(true), parked(false); flush != 0 || report != 1 {
 			t.Errorf("during the upload, a flush hears of %d parked changes and a report of %d", flush, report)
 		}

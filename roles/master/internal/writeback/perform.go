@@ -12,6 +12,7 @@ import (
 
 // perform makes the requests for claimed tasks, which are of one lane, and leaves in each what came of it.
 func (t *try) perform(s store, tasks []*task) {
+	t.noteStore(t.mount.ID, s)
 	k := tasks[0]
 	if k.Doubted {
 		k.err = t.findOut(s, k)

@@ -2,14 +2,16 @@ package writeback
 
 import (
 	"context"
+	"errors"
 	"syscall"
 
+	"goosefs/internal/uploads"
 	"goosefs/metastore"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 )
 
-// mostRelayed is the length of the longest file whose bytes the leader writes itself, in one request. An upload takes three.
+// mostRelayed is the length of the longest file whose bytes the leader writes itself, where no worker may make that request. An upload takes three.
 const mostRelayed = 1 << 20
 
 func draftOf(r *metastore.Record) ufs.Draft {
@@ -124,6 +126,14 @@ func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 	if err != nil {
 		return ufs.Info{}, err
 	}
+	if bucket, is := s.plain.(uploads.Bucket); is && t.older == nil && t.Workers.SendRanges() {
+		if early := t.earlyOf(k); early != nil {
+			return t.finishEarly(s, bucket, k, d, early, worker)
+		}
+		if info, err := t.putVia(bucket, k, d, worker); !errors.Is(err, uploads.ErrNotSent) {
+			return info, err
+		}
+	}
 	if current && k.Length > mostRelayed {
 		if k.upload, err = s.Begin(t.ctx, d); err != nil {
 			return ufs.Info{}, err
@@ -144,11 +154,16 @@ func (t *try) upload(s store, k *task, d ufs.Draft) (ufs.Info, error) {
 		}
 		return t.putFile(s, k, d, sent.GetContent())
 	}
-	if err := t.note(k, sent.GetReceipt()); err != nil {
+	return t.completeFilled(s, k, d, sent.GetReceipt())
+}
+
+// completeFilled logs the receipt of an upload that this try has filled, and completes it.
+func (t *try) completeFilled(s store, k *task, d ufs.Draft, receipt string) (ufs.Info, error) {
+	if err := t.note(k, receipt); err != nil {
 		return ufs.Info{}, err
 	}
 	k.filled = true
-	info, err := t.complete(s, k, d, sent.GetReceipt())
+	info, err := t.complete(s, k, d, receipt)
 	if ufs.Errno(err) == syscall.ENOENT { // the next try begins anew
 		k.restarts++
 		if k.restarts >= restartsToPark {

@@ -130,6 +130,9 @@ func (l *Log) Backlog(ctx context.Context, req *clusterpb.BacklogRequest) (*clus
 	if err != nil {
 		return nil, err
 	}
+	if req.GetFlush() && len(all) == 0 && !req.GetNeedsRoom() {
+		l.awaitAborts(ctx)
+	}
 	if l.Store.MountAt(req.GetPath()).Path != req.GetPath() { // changes wait only for those of their mount
 		all = append(all, l.obstacles(all)...)
 	}

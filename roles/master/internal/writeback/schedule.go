@@ -7,59 +7,15 @@ import (
 	"time"
 
 	"goosefs/metastore"
-	"goosefs/ufs"
 )
 
-// Many files are renamed, changed or removed right after they are written, and to persist a small one costs several times as much as
-// to publish it. So records wait for the end of their burst, in which they merge. They are durable meanwhile.
 const (
-	burstEnd  = time.Second            // without a new record
-	burstMost = 15 * time.Second       // that a record waits
-	largeWait = 250 * time.Millisecond // of a large file, for a rename
-	openWait  = time.Minute            // of a file of which another version follows
-
 	mostPause     = time.Minute     // between two tries of a record
 	refilledPause = time.Hour       // before an upload is filled again that the store has refused at its end
 	failsToRest   = 8               // in a row, after which a whole mount rests
 	mostRest      = 5 * time.Second // of a mount
 	tickLength    = 50 * time.Millisecond
 )
-
-// lane is a kind of work of which a bounded number runs at once.
-type lane uint8
-
-const (
-	smallLane lane = iota // one request or a few
-	largeLane             // uploads and trees
-	fileLane              // removals of files, many in one try
-	dirLane               // of directories, likewise
-	lanes
-)
-
-func laneOf(r *metastore.Record) lane {
-	switch {
-	case r.Doubted:
-		return smallLane
-	case r.Kind == metastore.Remove && r.Dir:
-		return dirLane
-	case r.Kind == metastore.Remove:
-		return fileLane
-	case r.Bytes() > mostRelayed, r.Kind == metastore.Put && r.Multipart != 0, r.Kind == metastore.RemoveTree, r.Copies:
-		return largeLane
-	}
-	return smallLane
-}
-
-// limits are how many tries of a lane run at once in one mount, and how many records each takes.
-func (n lane) limits(workers int) (tries, records int) {
-	switch n {
-	case smallLane:
-		return 64, 1
-	case largeLane:
-		return 4 * max(workers, 1), 1
-	}
-	return 4, ufs.MostRemoved
-}
 
 // schedule is what the leader knows of the records besides the log. A record is in one place: with a blocker, asleep, in a lane,
 // running, or parked. Only events move it, so it costs the same however many others wait.
@@ -71,6 +27,8 @@ type schedule struct {
 	mounts    map[int64]*queue
 	waits     map[int64]wait      // by file
 	bases     map[int64]time.Time // by file number: until when, see [Log.AwaitPatch]
+	grown     map[int64]growth    // by file number
+	pruned    time.Time           // when old ones were last taken out of grown
 	again     []uint64            // to be looked at
 	inherited uint64              // the last record that another leader may have tried
 	removals  blockedRemovals
@@ -86,7 +44,8 @@ type wait struct {
 // entry is about one record.
 type entry struct {
 	seen    time.Time
-	closed  time.Time // when its file was, or it was seen
+	changed time.Time // when it was seen or merged, or its file was closed
+	growth  growth    // of its running try
 	born    uint64    // by the clock
 	blocker uint64    // with which it is listed
 	tick    int64     // at which it is listed as asleep
@@ -97,6 +56,7 @@ type entry struct {
 	aside   bool // somebody decides about it: no try starts
 	unsure  bool // a try may have had its effect
 	caching bool // it waits for workers to cache an open file
+	yielded bool // an upload has been stopped for a newer version
 	late    lateness
 
 	failures int
@@ -119,8 +79,10 @@ type queue struct {
 	ready    [lanes][]uint64
 	urgent   []uint64
 	tries    [lanes]map[*try]bool
-	last     time.Time // when a record came
-	bursting bool      // that was less than burstEnd ago
+	sending  int64     // what the tries of the large lane count for, see [charge]
+	bucket   bool      // the store has a link that paces writes
+	removed  time.Time // when a removal came
+	removing bool      // that was less than quietWait ago
 	hurried  uint64    // records up to this one do not wait for more to come
 	fails    int       // in a row
 	outage   outage
@@ -131,7 +93,7 @@ func newSchedule() schedule {
 	return schedule{
 		entries: map[uint64]*entry{}, blocked: map[uint64][]uint64{}, sleeping: map[int64][]uint64{}, held: map[uint64]bool{},
 		mounts: map[int64]*queue{}, waits: map[int64]wait{}, bases: map[int64]time.Time{},
-		removals: blockedRemovals{seqs: map[uint64]bool{}},
+		grown: map[int64]growth{}, removals: blockedRemovals{seqs: map[uint64]bool{}},
 	}
 }
 
@@ -150,9 +112,9 @@ func (s *schedule) queue(mount int64) *queue {
 func (s *schedule) entry(r *metastore.Record) *entry {
 	e := s.entries[r.Seq]
 	if e == nil {
-		e = &entry{seen: time.Now(), closed: time.Now(), born: s.now(), unsure: r.Claimed() && r.Tried && r.Seq <= s.inherited}
+		e = &entry{seen: time.Now(), changed: time.Now(), born: s.now(), unsure: r.Claimed() && r.Tried && r.Seq <= s.inherited}
 		if r.Park != metastore.NotParked {
-			e.next = e.seen.Add(burstEnd)
+			e.next = e.seen.Add(quietWait)
 		}
 		s.entries[r.Seq] = e
 	}
@@ -171,41 +133,6 @@ func (s *schedule) now() uint64 {
 	return s.clock
 }
 
-// start decides when a record that has no blocker may start. crowded says that the masters have little room for more small files.
-func start(r *metastore.Record, e *entry, q *queue, w wait, crowded bool) time.Time {
-	switch {
-	case e.failures > 0 || !e.next.IsZero():
-		return e.next
-	case e.urgent || r.Held != "" || r.Tried || r.Copies || r.Older || !r.IsChange() || r.Kind == metastore.RemoveTree:
-		return time.Time{}
-	case r.Seq <= q.hurried || !e.began.IsZero():
-		return time.Time{}
-	case !w.until.IsZero():
-		return w.until
-	case !w.given.IsZero() && r.Bytes() > mostRelayed:
-		return e.seen.Add(openWait)
-	case r.Bytes() > mostRelayed:
-		return earlier(e.seen.Add(openWait), e.closed.Add(largeWait))
-	case crowded:
-		return time.Time{}
-	case !w.given.IsZero() && !e.awaited:
-		return e.seen.Add(openWait)
-	case !w.given.IsZero():
-		return e.seen.Add(burstMost)
-	}
-	if q.bursting {
-		return e.seen.Add(burstMost) // or when the burst ends: see turn
-	}
-	return time.Time{}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
-}
-
 // turn looks at the records that have changed or are due, and starts what can run. It returns how long nothing is due.
 func (l *Log) turn(changed []uint64) time.Duration {
 	crowded, workers := l.Store.ContentBytes() > l.SmallBytes, len(l.Workers.Uploaders())
@@ -214,17 +141,19 @@ func (l *Log) turn(changed []uint64) time.Duration {
 	s, now := &l.mu.schedule, time.Now()
 	for _, seq := range changed {
 		if r, _ := l.Store.Record(seq); r != nil && r.Held == "" && r.IsChange() && !r.Tried && r.Park == metastore.NotParked {
-			q := s.queue(r.Mount)
-			q.last, q.bursting = now, true
+			s.entry(r).changed = now
+			if q := s.queue(r.Mount); r.Kind == metastore.Remove {
+				q.removed, q.removing = now, true
+			}
 		}
 	}
 	s.again = append(s.again, changed...)
 	next := now.Add(l.Every)
 	for _, q := range s.mounts {
-		if end := q.last.Add(burstEnd); q.bursting && end.After(now) {
+		if end := q.removed.Add(quietWait); q.removing && end.After(now) {
 			next = earlier(next, end)
-		} else if q.bursting {
-			q.bursting = false
+		} else if q.removing {
+			q.removing = false
 			s.rouse()
 		}
 	}
@@ -281,6 +210,7 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	if r == nil {
 		if e := s.entries[seq]; e != nil && e.try == nil {
 			delete(s.entries, seq)
+			l.early.forget(seq)
 		}
 		return
 	}
@@ -288,13 +218,17 @@ func (l *Log) examineLocked(seq uint64, now time.Time, crowded bool) {
 	if r.Park == metastore.NotParked && !r.Claimed() && !r.Tried && !e.putOff {
 		e.failures, e.failure, e.next = 0, nil, time.Time{} // a merge has made it another one
 	}
-	at := start(r, e, q, s.waits[r.File], crowded)
+	at := start(r, e, q, s.waits[r.File], l.lastGrowthLocked(r), crowded)
 	if until := l.patchDueLocked(r); until.After(at) {
 		at = until
 	}
 	e.caching = false
 	switch {
-	case e.try != nil || e.aside || !l.wanted(r):
+	case e.try != nil || e.aside:
+	case !l.wanted(r):
+		if r.Early != 0 { // no event tells that its writer or its version is gone
+			s.sleep(seq, e, now.Add(quietWait))
+		}
 	case blocker != 0 && e.withdraw == nil:
 		if e.blocker != blocker {
 			e.blocker, s.blocked[blocker] = blocker, append(s.blocked[blocker], seq)
@@ -352,6 +286,9 @@ func (l *Log) secureLocked(r *metastore.Record, e *entry) bool {
 
 // wanted says whether a record is to be tried once it is its turn.
 func (l *Log) wanted(r *metastore.Record) bool {
+	if r.Early != 0 {
+		return l.abandoned(r)
+	}
 	if r.Kind == metastore.Upload {
 		n, _, err := l.Store.Get(r.File)
 		return r.Multipart == 0 && (err != nil || n.Completed)

@@ -3,36 +3,14 @@ package writeback
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"maps"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
 
 	"goosefs/metastore"
 	"goosefs/wire/clusterpb"
 )
-
-const (
-	silenceLimit = 10 * time.Second // without a word of it, a worker is taken not to work on an order
-	cancelLimit  = 5 * time.Second
-)
-
-// senders are the orders that workers have not answered yet.
-type senders struct {
-	mu struct {
-		sync.Mutex
-		orders map[uint64]*order // by ticket
-	}
-}
-
-type order struct {
-	worker, file int64
-	current      bool // the worker knows tickets
-	answer       chan *clusterpb.PersistedRequest
-}
 
 // chooseSender chooses the worker that holds most of a file, of those that obey an UploadOrder if there are any.
 func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err error) {
@@ -61,37 +39,49 @@ func (t *try) chooseSender(r *metastore.Record) (worker int64, current bool, err
 }
 
 // send has a worker fill the upload of a task, or answer with the bytes if it has none.
-func (t *try) send(k *task, worker int64, current bool) (*clusterpb.PersistedRequest, error) {
-	o := &order{worker: worker, file: k.File, current: current, answer: make(chan *clusterpb.PersistedRequest, 1)}
-	ticket := t.senders.add(o)
-	defer t.senders.remove(ticket)
-	orders := &clusterpb.WorkerOrders{Persist: []int64{k.File}}
+func (t *try) send(k *task, worker int64, current bool) (answer *clusterpb.PersistedRequest, err error) {
 	if current {
-		upload, err := t.Leader.UploadOrder(t.mount, k.Record)
-		if err != nil {
-			return nil, err
-		}
-		upload.Ticket, upload.Source.Upload, upload.Parts = ticket, k.upload, k.parts
-		upload.Cache = t.worthCaching(k)
-		orders = &clusterpb.WorkerOrders{Uploads: []*clusterpb.UploadOrder{upload}}
+		answer, err = t.sendOrder(k, worker, func(o *clusterpb.UploadOrder) {
+			o.Source.Upload, o.Parts, o.Cache = k.upload, k.parts, t.worthCaching(k)
+		})
+	} else if answer, err = t.delegate(t.ctx, &order{worker: worker, file: k.File}, nil); err == nil {
+		err = t.failureIn(k, answer)
 	}
-	if !t.Workers.OrderOn(worker, orders) {
-		return nil, judged{errorf(k.Name, syscall.EIO, "the worker takes no orders"), later}
+	if err == nil && (answer.GetLength() != k.Length || current && k.upload == "" && int64(len(answer.GetContent())) != k.Length) {
+		err = errShort(t.pathOf(k.Record), answer.GetLength(), k.Length)
 	}
-	answer, err := t.awaitAnswer(o)
-	switch {
-	case err != nil:
-		t.Workers.OrderOn(worker, &clusterpb.WorkerOrders{StopUploads: []uint64{ticket}})
+	return answer, err
+}
+
+// sendOrder has a worker do with the file of a task what set says.
+func (t *try) sendOrder(k *task, worker int64, set func(*clusterpb.UploadOrder)) (*clusterpb.PersistedRequest, error) {
+	body, err := t.Leader.UploadOrder(t.mount, k.Record)
+	if err != nil {
 		return nil, err
-	case k.Patched != 0 && syscall.Errno(answer.GetErrno()) == syscall.ESTALE:
-		at := t.pathOf(k.Record)
-		return nil, judged{errorf(at, syscall.EIO, "%s was changed in part, and the under file system has lost the rest: %s", at, answer.GetFailure()), lost}
-	case answer.GetFailure() != "":
-		return nil, failureOf(t.pathOf(k.Record), answer)
-	case answer.GetLength() != k.Length || current && k.upload == "" && int64(len(answer.GetContent())) != k.Length:
-		return nil, errShort(t.pathOf(k.Record), answer.GetLength(), k.Length)
 	}
-	return answer, nil
+	o := &order{worker: worker, file: k.File, needless: func() bool { return t.needless(k) }}
+	if set(body); body.Put != nil {
+		o.confirm = func() error { return t.confirm() }
+	}
+	answer, err := t.delegate(t.ctx, o, body)
+	if !o.state.CompareAndSwap(ordered, withdrawn) && o.state.Load() == confirmed {
+		k.asked, k.askedAt = true, time.Now()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return answer, t.failureIn(k, answer)
+}
+
+func (t *try) failureIn(k *task, answer *clusterpb.PersistedRequest) error {
+	if answer.GetFailure() == "" {
+		return nil
+	}
+	at := t.pathOf(k.Record)
+	if k.Patched != 0 && syscall.Errno(answer.GetErrno()) == syscall.ESTALE {
+		return judged{errorf(at, syscall.EIO, "%s was changed in part, and the under file system has lost the rest: %s", at, answer.GetFailure()), lost}
+	}
+	return failureOf(at, answer)
 }
 
 // mostRecached is the length of the longest version that a worker copies within the cache when it is stored.
@@ -134,63 +124,18 @@ func failureOf(path string, answer *clusterpb.PersistedRequest) error {
 	return judged{err, passing}
 }
 
-func (t *try) awaitAnswer(o *order) (*clusterpb.PersistedRequest, error) {
-	look := time.NewTicker(t.Every)
-	defer look.Stop()
-	for heard := time.Now(); ; {
-		select {
-		case answer := <-o.answer:
-			return answer, nil
-		case <-t.ctx.Done():
-			return nil, context.Cause(t.ctx)
-		case <-look.C:
-		}
-		if t.Workers.FilesBeingWritten()[o.file] {
-			heard = time.Now()
-		}
-		if _, lives := t.Workers.Uploaders()[o.worker]; !lives || time.Since(heard) > silenceLimit {
-			return nil, judged{errorf("", syscall.EIO, "the worker that was to send the file is gone"), later}
-		}
-	}
-}
-
-// add gives an order a ticket, which no order of another leader has.
-func (s *senders) add(o *order) (ticket uint64) {
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	ticket = binary.BigEndian.Uint64(b[:]) | 1
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.orders[ticket] = o
-	return ticket
-}
-
-func (s *senders) remove(ticket uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.mu.orders, ticket)
-}
-
-// deliver hands an answer to its order, and says whether there is one.
-func (s *senders) deliver(answer *clusterpb.PersistedRequest) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	o := s.mu.orders[answer.GetTicket()]
-	if answer.GetTicket() == 0 {
-		for _, other := range s.mu.orders {
-			if !other.current && other.file == answer.GetFileId() {
-				o = other
-			}
-		}
-	}
-	if o == nil || o.file != answer.GetFileId() {
+// needless reports whether the put of a task should stop, because its file has been removed or replaced. It gives way to a newer version
+// only once, or a file that is rewritten faster than it is sent would never arrive.
+func (t *try) needless(k *task) bool {
+	if k.unsure || k.Multipart != 0 || !k.Claimed() || t.older != nil {
 		return false
 	}
-	select {
-	case o.answer <- answer:
-	default: // it was told twice
-	}
-	return true
+	later := t.Store.SupersededBy(k.Record)
+	return later != nil && (later.Kind != metastore.Put || !k.yielded) && t.Leader.AwaitFormat(t.ctx, metastore.EarlyFormat)
+}
+
+func errSuperseded() error {
+	return judged{errorf("", syscall.EAGAIN, "the file has been removed or replaced"), superseded}
 }
 
 // Sent hears what came of an order to a worker, or of a file that a client wrote through it.

@@ -35,6 +35,7 @@ type task struct {
 	failures int  // so far
 	restarts int  // uploads that were filled and then of no use
 	filled   bool // this try has sent all bytes of an upload
+	yielded  bool // see [entry]
 	first    bool // the store has not been asked about it before
 
 	upload  string    // that is to be canceled if the task fails
@@ -138,6 +139,12 @@ func (t *try) conclude(k *task) metastore.Step {
 	path := t.pathOf(k.Record)
 	if k.verdict = judge(k.Record, k.err); t.ctx.Err() != nil {
 		k.err, k.verdict = context.Cause(t.ctx), later
+	}
+	if k.verdict == superseded {
+		if t.cancelUpload(k) {
+			return metastore.Step{Kind: metastore.Abandon}
+		}
+		k.verdict = later
 	}
 	k.outage = ufs.Retryable(k.err) && ufs.Errno(k.err) != syscall.EACCES
 	k.err = forCallers(k.Record, path, k.err)
@@ -248,7 +255,7 @@ func (l *Log) propose(list []metastore.Step) error {
 	var sent []int64
 	for _, s := range list {
 		r, _ := l.Store.Record(s.Seq)
-		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note {
+		if r == nil || s.Kind == metastore.Claim || s.Kind == metastore.Overtake || s.Kind == metastore.Note || s.Kind == metastore.Abandon {
 			continue
 		}
 		ended = append(ended, outcome{

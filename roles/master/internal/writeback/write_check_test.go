@@ -61,7 +61,7 @@ func TestWritesFailOnceTheStoreRefusesForGood(t *testing.T) {
 		}
 		s.must(nil, s.mkdir("/closed", false))
 		want("/closed/first", nil, 0)
-		time.Sleep(burstMost)
+		time.Sleep(busyWait)
 		want("/closed/a", syscall.EACCES, 1)
 		want("/closed/b", syscall.EACCES, 1)
 		want("/open", nil, 2)

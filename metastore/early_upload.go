@@ -1,0 +1,143 @@
+package metastore
+
+import (
+	"cmp"
+	"slices"
+	"syscall"
+)
+
+// EarlyFormat is the first format with [EarlyParts] and the step [Abandon].
+const EarlyFormat = 14
+
+// EarlyParts says that a bucket has got parts of a patch while they were written.
+//
+// Such an early upload is an [Upload] record, so that any leader can abort it. It has no File until a patch attaches it to the version
+// that it makes. The put of that version may complete it, which ends the record. Otherwise the leader aborts it.
+//
+// A bucket takes attributes at the start of an upload. So the object has the Mode of the record, and the bucket's own time. If a program has
+// set anything else by the time of the put, a change of attributes follows.
+type EarlyParts struct {
+	Seq     uint64 // of the record; 0: there is none
+	Written int64  // the time of the last write; any other time of the file was set by a program
+	// KeepsName says that much of the file is sent. So its put does not merge with a rename, which would send it again.
+	KeepsName bool
+	// Receipt is that of the whole file, if the cache has none of it. Nobody could read such a version before the bucket has it, so the
+	// patch is held.
+	Receipt string
+}
+
+func needsEarly(c any) bool {
+	switch c := c.(type) {
+	case BeginUpload:
+		return c.Early != 0
+	case PatchFile:
+		return c.Early.Seq != 0
+	case Advance:
+		return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.Kind == Abandon })
+	}
+	return false
+}
+
+// beginEarly returns the number of the record as Reserved.
+func (c BeginUpload) beginEarly(t *tree) (*Result, error) {
+	r := t.placeOfEarly(c.Early)
+	if r == nil || r.Name != c.Name {
+		return nil, errorf(c.name(), c.Name, syscall.ESTALE, "File %d was removed, renamed or linked while it was written", c.Early)
+	}
+	r.Early, r.Mode, r.Token, r.Upload = c.Early, c.Mode, c.Token, c.Upload
+	t.appendRecord(r)
+	return &Result{Reserved: int64(r.Seq)}, nil
+}
+
+// placeOfEarly begins a record for the only name of a file; nil if no UFS has such a one.
+func (t *tree) placeOfEarly(number int64) *Record {
+	if names := t.namesOf(number); len(names) == 1 && t.logging() {
+		if r := t.recordAt(Upload, names[0].path); r.Mount != 0 {
+			return r
+		}
+	}
+	return nil
+}
+
+// earlyOf returns the early upload that a patch can attach, or nil.
+func (t *tree) earlyOf(c PatchFile) *Record {
+	u := t.log().records[c.Early.Seq]
+	if u == nil || u.Early != c.Number || u.File != 0 || u.Tried || u.Restored || !c.Persist {
+		return nil
+	}
+	if place := t.placeOfEarly(c.Number); place == nil || place.Mount != u.Mount || place.Name != u.Name {
+		return nil
+	}
+	return u
+}
+
+func (t *tree) attachEarly(c PatchFile, version int64) {
+	if u := t.earlyOf(c); u != nil {
+		attached := *u
+		attached.File, attached.ModTime, attached.KeepsName = version, c.Early.Written, c.Early.KeepsName
+		t.setRecord(&attached)
+	}
+}
+
+func (t *tree) keepsName(put *Record) bool {
+	u := t.log().recordOf(put.File, Upload)
+	return u != nil && u.KeepsName && !u.Tried && put.Park == NotParked
+}
+
+// Describes reports whether an early upload was begun with all attributes of its file.
+func (r *Record) Describes(n *Inode) bool {
+	return r.Mode == n.StoredMode() && r.ModTime == n.ModTime && len(n.UserXattr()) == 0
+}
+
+// settleEarly ends the early upload that a put has completed. A change of attributes takes the place of the put, if one is due.
+func (t *tree) settleEarly(put *Record) {
+	u := t.log().recordOf(put.File, Upload)
+	if put.Kind != Put || u == nil || u.Early == 0 || u.Upload != put.Upload {
+		return
+	}
+	t.endRecord(u)
+	if n := t.inode(put.File); n != nil && !u.Describes(n) && t.log().records[put.Seq] == nil {
+		t.setRecord(&Record{Seq: put.Seq, Mount: put.Mount, Kind: Attributes, Name: put.Name, File: n.ID, Over: t.stored(n), Client: put.Client, Time: put.Time})
+	}
+}
+
+// plan is the put of a version whose bytes are only in its early upload.
+func (c PatchFile) plan(t *tree) (*Record, error) {
+	u := t.earlyOf(c)
+	if u == nil || c.Early.Receipt == "" {
+		return nil, nil
+	}
+	c.BlockSize = cmp.Or(c.BlockSize, t.s.options.BlockSize)
+	versions, err := c.decide(t)
+	if err != nil {
+		return nil, err
+	}
+	v := versions[0]
+	// A put that waits for the close of the version before would never end: the held record keeps that command out.
+	if v.length != c.Size || c.Writes.Bytes() != c.Size || len(c.Writes) != 1 || len(c.Content) > 0 || v.inode.Withheld && t.log().putOf(v.inode.ID) != nil {
+		return nil, nil
+	}
+	r := t.putRecord(v.path, &Inode{ID: c.ID, Mode: v.inode.Mode, Length: c.Size, BlockSize: c.BlockSize, ModTime: c.ModTime}, t.stored(v.inode))
+	r.Token, r.Upload, r.Receipt = u.Token, u.Upload, c.Early.Receipt
+	return r, nil
+}
+
+// patchStored applies a held patch whose version the UFS has now.
+type patchStored struct {
+	PatchFile
+	settled Step
+}
+
+func (c patchStored) apply(t *tree) (*Result, error) {
+	c.Early, c.Persist = EarlyParts{}, false
+	result, err := c.PatchFile.apply(t)
+	if err != nil {
+		return nil, err
+	}
+	n := result.Inode
+	Entry{}.markArchived(&n)
+	t.update(&n)
+	t.notePersisted(&Record{File: n.ID}, c.settled)
+	result.Inode = *t.inode(n.ID)
+	return result, nil
+}

@@ -30,6 +30,8 @@ type changes struct {
 
 	Inherited bool `json:",omitempty"` // an older process has made those below Least, see older_process.go
 
+	Released extent.Spans `json:",omitempty"` // of Written: only an upload has them, see through.go
+
 	OnlyMapped extent.Spans `json:",omitempty"` // of Written: no write call has changed them, see mapped.go
 	Unchanged  unchanged    `json:",omitempty"` // of those
 
@@ -85,7 +87,7 @@ func (c *changes) byMapping(s extent.Span) {
 func (c *changes) resize(to, length int64) {
 	if to < length {
 		c.Cut, c.Written, c.OnlyMapped = new(c.kept(to)), c.Written.Cut(to), c.OnlyMapped.Cut(to)
-		c.Records = c.Records[:c.recordsBelow(to)]
+		c.Records, c.Released = c.Records[:c.recordsBelow(to)], c.Released.Within(0, to)
 	}
 	if c.Tail != nil && to <= *c.Tail {
 		c.Tail = nil

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"goosefs/client"
+	"goosefs/internal/extent"
 )
 
 // checksums are of the bytes in a data file, as programs gave them. So a fault of this host's disk does not get valid checksums on a
@@ -91,12 +92,16 @@ func (c *checksums) check(p []byte, off int64) error {
 
 // checkedData reads a data file and checks what it reads.
 type checkedData struct {
-	data io.ReaderAt
-	sums *checksums
+	data     io.ReaderAt
+	sums     *checksums
+	released extent.Spans
 }
 
 // ReadAt implements [io.ReaderAt].
 func (d checkedData) ReadAt(p []byte, off int64) (int, error) {
+	if len(d.released.Within(off, off+int64(len(p)))) > 0 {
+		return 0, errReleased
+	}
 	n, err := d.data.ReadAt(p, off)
 	if err := d.sums.check(p[:n], off); err != nil {
 		return 0, err
@@ -105,4 +110,4 @@ func (d checkedData) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // checked is the data file. The caller holds the file's lock.
-func (f *File) checked() io.ReaderAt { return checkedData{f.data, &f.sums} }
+func (f *File) checked() io.ReaderAt { return checkedData{f.data, &f.sums, f.Released} }

@@ -51,7 +51,7 @@ func TestAFlippedBitIsNotRead(t *testing.T) {
 	}
 	for _, at := range []int{0, client.ChecksumPiece, len(data) - 1} {
 		data[at] ^= 1
-		if n, err := (checkedData{bytes.NewReader(data), &sums}).ReadAt(make([]byte, len(data)), 0); n != 0 || !errors.Is(err, syscall.EIO) {
+		if n, err := (checkedData{bytes.NewReader(data), &sums, nil}).ReadAt(make([]byte, len(data)), 0); n != 0 || !errors.Is(err, syscall.EIO) {
 			t.Errorf("byte %d: %d, %v", at, n, err)
 		}
 		data[at] ^= 1

@@ -65,6 +65,7 @@ func (f *File) free() {
 }
 
 func (f *File) dropChanges() {
+	f.endEarly(errDropped)
 	data := f.data
 	f.changes, f.rewriting, f.doubt, f.time = changes{}, nil, nil, f.info.Modified
 	f.data, f.held, f.cache, f.piece, f.sent, f.mapped = nil, 0, 0, 0, 0, false

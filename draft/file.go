@@ -46,14 +46,15 @@ type File struct {
 	outdated   bool // its changes were dropped
 
 	changes
-	data     *dataFile // what was written; nil: nothing
-	held     int64     // bytes that were written to it
-	looked   int64     // see [File.crowded]
-	sums     checksums // of data
-	time     time.Time // of the last change
-	since    time.Time // of the first change that is not published
-	mapped   bool      // pages of a mapping were written, see [File.Mapped]
-	appended uint64    // the last request that has appended, see [File.Append]
+	data      *dataFile // what was written; nil: nothing
+	held      int64     // bytes that were written to it
+	looked    int64     // see [File.crowded]
+	sums      checksums // of data
+	time      time.Time // of the last change
+	lastWrite time.Time // the same, whatever time a program has set
+	since     time.Time // of the first change that is not published
+	mapped    bool      // pages of a mapping were written, see [File.Mapped]
+	appended  uint64    // the last request that has appended, see [File.Append]
 
 	cached   cached
 	given    given       // of the pages that other hosts write too
@@ -65,6 +66,7 @@ type File struct {
 	followers int // reads during which nothing is appended, see read_placed.go
 
 	upload  *upload  // under way; nil: none
+	early   *early   // nil: none has begun since the last version
 	filling *filling // of that one, or of one that a turn makes; nil: none
 	cache   int64    // not 0: the workers have been full since it was opened, and hold so many bytes, see room.go
 	piece   int64    // not 0: the file is larger than the cache, and is published in pieces of so many bytes, see spill.go

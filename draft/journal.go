@@ -58,9 +58,10 @@ type state struct {
 	Dropped   bool  `json:",omitempty"`
 	Time      time.Time
 	changes
-	Doubt    *doubt   `json:",omitempty"`
-	Appended uint64   `json:",omitempty"`
-	Filling  *filling `json:",omitempty"`
+	Doubt    *doubt    `json:",omitempty"`
+	Appended uint64    `json:",omitempty"`
+	Filling  *filling  `json:",omitempty"`
+	Streamed *streamed `json:",omitempty"`
 
 	// Length is that of the file, and Based how much it has of its version. Older programs noted no other changes than Written: Patches
 	// is false then.

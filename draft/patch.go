@@ -83,9 +83,13 @@ func (f *File) patchOnce(ctx context.Context, upTo int64, why occasion) error {
 	if repeated && errors.Is(err, syscall.EAGAIN) {
 		done, err = f.applied(ctx, p, err)
 	}
-	if refused(err) {
+	if refused(err) || p.Early != nil && errors.Is(err, syscall.EEXIST) { // a conflict of a file that goes through
 		f.doubt = nil
 		f.noteIfPossible()
+		if p.Early != nil && f.earlyRefused(p.Early, err) {
+			f.beginPieces()
+			return f.patchOnce(ctx, upTo, why)
+		}
 		if !d.Inline && p.Bytes.Size > 0 {
 			go f.files.fs.Discard(context.Background(), client.Info{ID: p.Bytes.ID, Length: p.Bytes.Size, BlockSize: f.info.BlockSize})
 		}
@@ -114,6 +118,12 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 	if f.orderAgainst(f.latest()); f.emptying.overtaken {
 		return errOvertaken
 	}
+	if f.goesThrough() {
+		if err := f.prepareThrough(ctx); err != nil || f.doubt != nil {
+			return err
+		}
+		f.beginPieces()
+	}
 	if upTo, err = f.nextPiece(ctx, min(upTo, f.size())); err != nil {
 		return err
 	}
@@ -129,6 +139,7 @@ func (f *File) prepare(ctx context.Context, upTo int64) (err error) {
 		return err
 	}
 	p.Exact = p.Exact || f.Inherited
+	p.Early = f.takeEarly(f.Written.Common(p.Writes))
 	f.doubt = &doubt{Patch: p, UpTo: upTo, Inline: len(p.Bytes.Content) > 0}
 	f.noteIfPossible()
 	return nil

@@ -153,6 +153,7 @@ func (f *File) publishInTurn(ctx context.Context, path string, why occasion) err
 func (f *File) settle(info client.Info, upTo int64, foreign bool) {
 	defer f.countCut(f.size())
 	emptied := f.Anew && info.Length == 0
+	f.endEarly(errDropped)
 	f.rewritten(info, upTo)
 	f.changes, f.sent, f.since = f.rest(upTo), 0, time.Now()
 	f.mapped = f.mapped && f.Dirty

@@ -13,7 +13,10 @@ import (
 func (f *File) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
 	for try := 0; ; try++ {
 		var version int64
-		if n, version, err = f.read(ctx, p, off); !errors.Is(err, syscall.ESTALE) || !f.reload(ctx, version, try) {
+		if n, version, err = f.read(ctx, p, off); err == errReleased && try == 0 && f.Share(ctx, "") == nil {
+			continue
+		}
+		if !errors.Is(err, syscall.ESTALE) || !f.reload(ctx, version, try) {
 			return n, err
 		}
 	}

@@ -47,6 +47,7 @@ func (x *Files) Resume(dir string, known map[int64]bool) error {
 		if f.older { // what follows in the journal is of this program
 			f.noteIfPossible()
 		}
+		f.resumeThrough(s.Streamed)
 	}
 	x.releaseEarlierClaims()
 	x.removeUnusedDataLocked(names)
@@ -79,7 +80,7 @@ func (x *Files) resume(number int64, s *state, names []string) (*File, error) {
 		return f, nil
 	}
 	f.data, f.held = x.newData(number, f.info.BlockSize), f.Written.Bytes()
-	return f, f.data.resume(names, f.Written)
+	return f, f.data.resume(names, f.local())
 }
 
 // Resumed says whether an earlier process had the file open, and this one goes on with it.
@@ -113,7 +114,7 @@ func (f *File) noteAs(info client.Info, c changes) error {
 	s := &state{
 		Published: versionOf(info), Sent: f.sent, Removed: f.stage == removed, Whole: f.whole, Dropped: f.dropped, Time: f.time,
 		changes: c, Doubt: f.doubt, Appended: f.appended, Based: c.kept(info.Length), Length: c.length(info.Length), Patches: true,
-		Unannounced: f.made.Load(), Filling: f.filling, Unnumbered: f.unnumbered, Outdated: f.outdated,
+		Unannounced: f.made.Load(), Filling: f.filling, Streamed: f.streamed(c), Unnumbered: f.unnumbered, Outdated: f.outdated,
 	}
 	return f.files.journal.note(s.entry(f.number))
 }

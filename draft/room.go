@@ -22,6 +22,9 @@ func isNoRoom(err error) bool {
 func (f *File) awaitRoom(ctx context.Context, s *room.Shortage) (again bool) {
 	f.measureCache(ctx)
 	smaller, needed := f.beginPieces() || f.shrinkPieces(), f.unsent().Bytes()
+	if f.goesThrough() {
+		return true
+	}
 	if f.piece != 0 {
 		needed = min(needed, f.piece)
 	}

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file may be larger than this host's folder for temporary files, and than the cache. What does not fit is published before its close,
-// and the rest is added to that. A piece leaves the cache when the under file system has it.
+// A file may be larger than this host's folder for temporary files, and than the cache. One that is written in order goes through to its
+// bucket (through.go). Of any other, what does not fit is published before its close, and the rest is added to that.
+// A piece leaves the cache when the under file system has it.
 const (
 	spareRoom  = 64 << 20 // bytes that are left free in the folder, or a quarter of a small one
 	leastPiece = 1 << 20
@@ -22,6 +23,7 @@ const (
 // makeRoom is called before a write.
 func (f *File) makeRoom() error {
 	if err := f.awaitWorkers(); err != nil {
+		_ = f.announceAlone(context.Background()) // or its publication does
 		if f.measureCache(context.Background()); f.cache == 0 || !f.stored() {
 			return err
 		}
@@ -29,7 +31,13 @@ func (f *File) makeRoom() error {
 			f.endUpload(nil) // its bytes wait here, for the close or for a whole piece
 		}
 	}
-	if f.beginPieces(); (f.piece != 0 && f.unsent().Bytes() >= f.piece || f.crowded()) && f.maySpill() {
+	if f.beginPieces(); f.goesThrough() {
+		return f.makeRoomThrough()
+	}
+	if err := f.lostParts(); err != nil {
+		return err
+	}
+	if (f.piece != 0 && f.unsent().Bytes() >= f.piece || f.crowded()) && f.maySpill() {
 		return f.spill()
 	}
 	return nil
@@ -63,13 +71,15 @@ func tight(dir string) bool {
 	return int64(st.Bavail)*st.Bsize < min(spareRoom, int64(st.Blocks)*st.Bsize/4)
 }
 
-// beginPieces has a file published in pieces from now on, if the workers have been full and it takes much of their room. A smaller one waits
+// beginPieces has a file go through, or else be published in pieces, if the workers have been full and it takes much of their room. A smaller one waits
 // for room instead, and replaces its old version in one step.
 func (f *File) beginPieces() bool {
-	if f.piece != 0 || f.cache == 0 || !f.stored() || f.unsent().Bytes() <= f.cache/3 {
+	if f.piece != 0 || f.cache == 0 || !f.stored() || f.unsent().Bytes() <= f.cache/3 || f.goesThrough() {
 		return false
 	}
-	f.piece = max(leastPiece, f.cache/4)
+	if !f.beginThrough() {
+		f.piece = max(leastPiece, f.cache/4)
+	}
 	return true
 }
 

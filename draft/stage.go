@@ -32,6 +32,9 @@ func (s stage) after(e event) stage {
 
 // step moves the file on. The caller holds its lock, and notes the change in the journal.
 func (f *File) step(e event) {
+	if e == lostName {
+		f.endEarly(errDropped)
+	}
 	was := f.stage
 	if f.stage = was.after(e); was != unannounced {
 		return

@@ -50,11 +50,14 @@ func (x *Files) openFiles() []*File {
 // isLog says whether the file has only new bytes at its end, which may be published though no program has asked for it.
 func (f *File) isLog() bool {
 	streaming := f.inOneGo() && (f.piece != 0 || time.Since(f.time) < publishAfter)
-	return f.Dirty && !f.Edited && !f.replaces(f.info) && !streaming && f.stage != removed
+	uploading := f.goesThrough() || f.early.active() && f.Tail == nil
+	return f.Dirty && !f.Edited && !uploading && !f.replaces(f.info) && !streaming && f.stage != removed
 }
 
 // inOneGo says whether a large file is being written, which is best published as a whole. Appended records never are, however many come.
-func (f *File) inOneGo() bool { return f.Tail == nil && (f.upload != nil || f.piece != 0) }
+func (f *File) inOneGo() bool {
+	return f.Tail == nil && (f.upload != nil || f.piece != 0 || f.early.active())
+}
 
 // WrittenWhole says whether the file is being written anew, or in one go. Only its writer can say when such a file is worth publishing.
 func (f *File) WrittenWhole() bool {

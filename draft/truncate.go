@@ -25,6 +25,7 @@ func (f *File) Truncate(length int64) error {
 		return errOutdated
 	}
 	if length == 0 {
+		f.endEarly(errDropped)
 		f.Anew, f.AnewAt, f.emptying = true, f.latest().Revision, emptying{began: time.Now()}
 		f.whole, f.mapped, f.rewriting, f.Inherited, f.outdated = true, false, &rewriting{}, false, false
 	}
@@ -60,7 +61,7 @@ func (f *File) ShareCut(ctx context.Context) error {
 
 // awaitResizable returns when nothing is being published, and the appended bytes below a length have their place.
 func (f *File) awaitResizable(length int64) error {
-	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail); f.awaitTurn() {
+	for f.awaitTurn(); f.stage != removed && (f.Behind || f.doubt != nil || f.Tail != nil && length > *f.Tail || length > 0 && f.isReleased(length, noEnd)); f.awaitTurn() {
 		if err := f.publish(context.Background(), "", placing); err != nil {
 			return err
 		}

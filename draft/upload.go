@@ -1,6 +1,7 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -156,6 +157,9 @@ func (x *Files) discard(u *upload) {
 
 // send makes new bytes of some spans of the file, in its turn. With inline a few of them go to no worker.
 func (f *File) send(ctx context.Context, from io.ReaderAt, spans extent.Spans, inline bool) (b client.NewBytes, err error) {
+	if len(f.Released) > 0 {
+		return b, cmp.Or(f.lostParts(), errReleased)
+	}
 	if len(f.Unchanged) > 0 { // the data file does not have the bytes that are to be sent
 		f.endUpload(nil)
 	}

@@ -73,6 +73,7 @@ func (f *File) wrote(p []byte, e entry) error {
 		return err
 	}
 	f.sendAhead(e.Written.From)
+	f.considerEarly()
 	return nil
 }
 
@@ -94,7 +95,7 @@ func (f *File) awaitWritable(at *int64, n int64) error {
 			return f.moveTail()
 		case f.stage == removed:
 			return nil
-		case inTail, off < f.SentTo, f.doubt != nil && off < f.doubt.UpTo:
+		case inTail, off < f.SentTo, f.doubt != nil && off < f.doubt.UpTo, f.isReleased(off, off+n):
 			if err := f.publish(context.Background(), "", placing); err != nil {
 				return err
 			}
@@ -109,6 +110,9 @@ func (f *File) writeData(p []byte, off int64) error {
 		f.data = f.files.newData(f.number, f.info.BlockSize)
 	}
 	f.held += int64(len(p))
+	if f.early != nil {
+		f.early.change(off, off+int64(len(p)))
+	}
 	if _, err := f.data.WriteAt(p, off); err != nil {
 		f.sums.cut(off) // some of it may be written
 		return err
@@ -122,6 +126,7 @@ func (f *File) touch() {
 	if f.time = time.Now(); !f.Dirty {
 		f.since = f.time
 	}
+	f.lastWrite = f.time
 }
 
 // SetTime sets when the file was changed last. It is false if the masters are to be told: nothing is kept from them.

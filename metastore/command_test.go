@@ -2,11 +2,12 @@ package metastore
 
 import (
 	"errors"
-	"goosefs/internal/extent"
 	"math/rand/v2"
 	"reflect"
 	"syscall"
 	"testing"
+
+	"goosefs/internal/extent"
 )
 
 // everyCommand is one of each, with no field left zero.
@@ -41,8 +42,8 @@ func everyCommand() []command {
 		OpenLog{h, []int64{9, 8}, true, true},
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why", NamespaceOnly}}, []RecentKey{{1, "d\xff/"}}},
 		PersistLinks{h, []int64{9, 8}},
-		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5},
-		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true, WithheldClosing},
+		BeginUpload{h, 9, "n\xff", "t", "u", "r", 5, 4, 0o600},
+		PatchFile{h, 9, 8, 7, 6, []byte("content"), 5, new(int64(0)), true, 4, extent.Spans{{From: 1, To: 3}}, true, true, true, true, 2, 1, true, WithheldClosing, EarlyParts{3, 2, true, "r"}},
 		Link{h, 9, 8, "/l\xff", 7, 6, []byte("content"), true},
 		Release{h, []int64{9, 8}},
 		ShareFiles{h, "/d", 7, []Inode{{ID: idOf(9), Name: "f", Length: 1}}},

@@ -63,13 +63,15 @@ func (s *logScene) run(script string) {
 		w := append(strings.Fields(step), "")
 		p := "/" + w[1]
 		switch w[0] {
-		case "put", "touch":
+		case "put", "touch", "large":
 			c := PublishFile{Header: s.h, Path: p, Persist: true}
 			if n := s.at(p).Inode; n != nil {
 				c.Replaces = n.ID
 			}
 			if w[0] == "put" {
 				c.ID, c.Length, c.Content, s.next = s.next, 1, []byte("x"), NextReserved(s.next)
+			} else if w[0] == "large" {
+				c.ID, c.Length, s.next = s.next, 2*OwnBytes, NextReserved(s.next)
 			}
 			s.must(c)
 		case "write": // anew, with the file still open
@@ -104,6 +106,8 @@ func (s *logScene) run(script string) {
 			s.run("claim " + w[1])
 			r := s.first(w[1])
 			s.must(Advance{Steps: []Step{{Seq: r.Seq, Kind: Settle, Token: r.Token, Version: w[2], Copied: r.Kind == Move}}})
+		case "abandon":
+			s.must(Advance{Steps: []Step{{Seq: s.first(w[1]).Seq, Kind: Abandon, Token: "t"}}})
 		case "park":
 			s.run("claim " + w[1])
 			s.must(Advance{Steps: []Step{{Seq: s.first(w[1]).Seq, Kind: Stall, Token: "t", Copied: true, Park: Conflict}}})

@@ -1,0 +1,272 @@
+package write
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"goosefs/client"
+	"goosefs/draft"
+	"goosefs/roles/rolestest"
+	"goosefs/test/need"
+	"goosefs/test/standin"
+	"goosefs/test/wait"
+)
+
+func TestEarlyUploads(t *testing.T) {
+	t.Parallel()
+	data := randomBytes(1, 20*mib+5)
+	edited := slices.Concat([]byte("header"), data[6:])
+	for name, then := range map[string]func(*testing.T, *farBucket, *draft.File){
+		"closed": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.want("f", nil, 0)
+			b.close(d)
+			b.flush()
+			b.want("f", data, 1)
+			if b.wantSent(len(data)); b.Asked(standin.Complete) != 1 {
+				t.Errorf("%d uploads were completed", b.Asked(standin.Complete))
+			}
+		},
+		"header": func(t *testing.T, b *farBucket, d *draft.File) {
+			longer := slices.Concat(edited, data[:4*mib])
+			succeeds(t, writeOn(d, edited[:6], 0), writeOn(d, longer, len(data)))
+			b.awaitSent(24 * mib)
+			b.close(d)
+			b.flush()
+			b.want("f", longer, 1)
+			b.wantSent(len(longer) + mib)
+		},
+		"cut and extended": func(t *testing.T, b *farBucket, d *draft.File) {
+			succeeds(t, d.Truncate(17*mib+1), d.Truncate(19*mib))
+			b.close(d)
+			b.flush()
+			b.want("f", slices.Concat(data[:17*mib+1], make([]byte, 2*mib-1)), 1)
+		},
+		"renamed": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.close(d)
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			b.flush()
+			b.want("f", nil, 1)
+			b.want("g", data, 1)
+			b.wantSent(len(data))
+		},
+		"renamed while open": func(t *testing.T, b *farBucket, d *draft.File) {
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			b.close(d)
+			b.flush()
+			b.want("f", nil, 0)
+			b.want("g", data, 1)
+		},
+		"given a time": func(t *testing.T, b *farBucket, d *draft.File) {
+			d.SetTime(time.Unix(1234, 0))
+			b.close(d)
+			b.flush()
+			b.want("f", data, 2)
+			if got := b.Objects()["f"].Header.Get("X-Amz-Meta-Mtime"); !strings.HasPrefix(got, "1234") {
+				t.Errorf("the object's time is %q", got)
+			}
+			b.wantSent(len(data))
+		},
+		"removed": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.close(d)
+			succeeds(t, b.fs.Remove(t.Context(), "/b/f", client.RemoveOptions{}))
+			b.flush()
+			if b.want("f", nil, 0); b.Uploads() > 0 {
+				t.Error("an upload has outlasted the flush")
+			}
+		},
+		"silent writer": func(t *testing.T, b *farBucket, d *draft.File) {
+			wait.Until(t, "the upload is aborted", func() bool { return b.Uploads() == 0 })
+			b.close(d)
+			b.flush()
+			b.want("f", data, 2) // the leader has stored what was published
+		},
+		"new leader": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.close(d)
+			b.cluster.StopMaster(0)
+			b.cluster.StartMaster(0)
+			b.flush()
+			b.want("f", data, 1)
+		},
+		"refused parts": func(t *testing.T, b *farBucket, d *draft.File) {
+			longer := slices.Concat(data, data[:4*mib])
+			b.refuse(standin.Part)
+			succeeds(t, writeOn(d, longer, len(data)))
+			time.Sleep(500 * time.Millisecond)
+			b.setFault(nil)
+			b.close(d)
+			b.flush()
+			b.want("f", longer, 1)
+			b.wantSent(len(longer))
+		},
+		"another program": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.Put("f", []byte("theirs"))
+			b.close(d)
+			b.awaitParked()
+			b.want("f", []byte("theirs"), 0)
+			same(t, b.fs, "/b/f", data)
+		},
+		"another host": func(t *testing.T, b *farBucket, d *draft.File) {
+			other, both := draft.New(b.cluster.Client(), draft.Options{Dir: t.TempDir()}).Open(stat(t, b.fs, "/b/f")), slices.Concat(data, data[:mib])
+			succeeds(t, writeOn(other, both, len(data)))
+			b.close(other)
+			b.close(d)
+			b.flush()
+			b.want("f", both, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFarBucket(t, "amazon", rolestest.Options{}, func(t *testing.T, b *farBucket) {
+				d := b.open("f", data)
+				b.awaitSent(20 * mib)
+				then(t, b, d)
+			})
+		})
+	}
+}
+
+// Parts that nobody waits for do not hold up a file that is closed.
+func TestClosedFileGoesBeforeEarlyParts(t *testing.T) {
+	withFarBucket(t, "amazon", rolestest.Options{}, func(t *testing.T, b *farBucket) {
+		data := randomBytes(1, 40*mib)
+		b.proveConditions()
+		held, release := b.hold(standin.Part)
+		defer release()
+		defer b.open("f", data).Close()
+		<-held
+		b.close(b.open("photo", data[:mib]))
+		time.Sleep(2 * time.Second)
+		b.want("photo", data[:mib], 1)
+	})
+}
+
+func TestFilesLargerThanTheCache(t *testing.T) {
+	t.Parallel()
+	const cache = 12 * mib
+	old, data := []byte("old"), randomBytes(1, 3*cache+5)
+	for name, then := range map[string]func(*testing.T, *farBucket, *draft.File){
+		"closed": func(t *testing.T, b *farBucket, d *draft.File) {
+			edited := slices.Concat([]byte("header"), data[6:])
+			succeeds(t, writeOn(d, edited[:6], 0))
+			b.close(d)
+			b.want("f", edited, 1)
+			b.wantSent(len(data) + mib)
+			same(t, b.fs, "/b/f", edited)
+		},
+		"given up": func(t *testing.T, b *farBucket, d *draft.File) {
+			d.Close()
+			b.flush()
+			b.want("f", old, 0)
+		},
+		"new leader and worker": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.cluster.StopWorker(0)
+			b.cluster.StopMaster(0)
+			b.cluster.StartMaster(0)
+			b.cluster.StartWorker(0)
+			b.close(d)
+			b.want("f", data, 1)
+		},
+		"renamed while open": func(t *testing.T, b *farBucket, d *draft.File) {
+			succeeds(t, b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			b.close(d)
+			b.flush()
+			b.want("f", nil, 0)
+			b.want("g", data, math.MaxInt)
+		},
+		"another program": func(t *testing.T, b *farBucket, d *draft.File) {
+			defer d.Close()
+			b.Put("f", []byte("theirs"))
+			if d.Publish(t.Context(), "") == nil {
+				t.Error("the close has succeeded")
+			}
+			b.want("f", []byte("theirs"), 0)
+		},
+		"refused parts": func(t *testing.T, b *farBucket, d *draft.File) {
+			defer d.Close()
+			b.refuse(standin.Part)
+			wants(t, d.Publish(t.Context(), ""), syscall.ENOSPC, "does not take it")
+			b.want("f", old, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFarBucket(t, "amazon", rolestest.Options{Quota: cache}, func(t *testing.T, b *farBucket) {
+				b.Put("f", old)
+				d := b.open("f", data)
+				b.awaitSent(cache)
+				b.want("f", old, 0)
+				same(t, b.fs, "/b/f", old)
+				then(t, b, d)
+			})
+		})
+	}
+}
+
+func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
+	need.Root(t)
+	t.Parallel()
+	data := randomBytes(1, 40*mib+5)
+	for name, then := range map[string]func(*testing.T, *farBucket, *draft.File, string){
+		"header": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			succeeds(t, writeOn(d, []byte("header"), 0))
+			b.close(d)
+			b.want("f", slices.Concat([]byte("header"), data[6:]), 1)
+		},
+		"read back": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			if !bytes.Equal(content(t, d), data) {
+				t.Error("it reads other bytes")
+			}
+			b.close(d)
+			b.want("f", data, 1)
+		},
+		"changed in the middle": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			edited := slices.Concat(data[:2*mib], []byte("middle"), data[2*mib+6:])
+			succeeds(t, writeOn(d, edited[:2*mib+6], 2*mib))
+			b.close(d)
+			b.flush()
+			b.want("f", edited, 2)
+		},
+		"renamed here": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			succeeds(t, b.files.PublishStreamed(t.Context(), "/b/f"), b.fs.Rename(t.Context(), "/b/f", "/b/g"))
+			b.close(d)
+			b.flush()
+			b.want("g", data, 1)
+		},
+		"upload lost": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
+			defer d.Close()
+			wait.Until(t, "the upload is aborted", func() bool { return b.Uploads() == 0 })
+			wants(t, d.Publish(t.Context(), ""), syscall.EIO, "larger than the cache")
+			_, err := d.ReadAt(t.Context(), make([]byte, 1), 2*mib)
+			wants(t, err, syscall.EIO, "larger than the cache")
+			b.want("f", []byte("old"), 0)
+		},
+		"next process": func(t *testing.T, b *farBucket, d *draft.File, dir string) {
+			defer d.Close()
+			b.awaitSent(40 * mib)
+			next := draft.New(b.cluster.Client(), draft.Options{})
+			succeeds(t, next.Resume(dir, map[int64]bool{d.Number(): true}))
+			defer next.End()
+			b.close(next.Number(d.Number()))
+			b.want("f", data, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := t.TempDir()
+			if err := syscall.Mount("none", disk, "tmpfs", 0, "size=32m"); err != nil {
+				t.Skipf("cannot mount a tmpfs: %v", err)
+			}
+			defer syscall.Unmount(disk, syscall.MNT_DETACH)
+			withFarBucket(t, "amazon", rolestest.Options{Quota: 12 * mib}, func(t *testing.T, b *farBucket) {
+				b.Put("f", []byte("old"))
+				succeeds(t, b.files.Resume(disk+"/drafts", nil))
+				defer b.files.End()
+				d := b.open("f", data)
+				b.want("f", []byte("old"), 0)
+				then(t, b, d, disk+"/drafts")
+			})
+		})
+	}
+}

@@ -82,6 +82,11 @@ func (l *Log) BeginEarly(ctx context.Context, f metastore.File) (begun *clusterp
 		if f.Linked || !l.Workers.SendRanges() || !l.Leader.AwaitFormat(ctx, metastore.EarlyFormat) {
 			return errorf(f.Path, syscall.ENOTSUP, "%s has several names, or a master or worker runs an older version", f.Path)
 		}
+		if open, _ := l.Store.LogState(); !open {
+			if err := l.open(ctx); err != nil {
+				return err
+			}
+		}
 		if err := l.AwaitPath(ctx, m, f.Path); err != nil { // Amazon completes no upload whose key has changed since it began
 			return err
 		}

@@ -97,7 +97,7 @@
 //
 // # Parts
 //
-// An upload has at most 10,000 parts. A worker keeps five of them in memory, with the default of four that are sent in parallel.
+// An upload has at most 10,000 parts. A worker reserves memory for five of them, and sends more at once as its link and budget allow.
 //
 // The parts, if the file's length
 //

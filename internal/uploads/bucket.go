@@ -48,3 +48,11 @@ type Interruptible interface {
 	// EndWith has the end of a context stop those requests, and fail the calls, until stop is called.
 	EndWith(ctx context.Context) (stop func() bool)
 }
+
+type awaitedKey struct{}
+
+// Awaited returns a context whose [Bucket.SendPut] does not queue behind the files that no program waits for.
+func Awaited(ctx context.Context) context.Context { return context.WithValue(ctx, awaitedKey{}, true) }
+
+// IsAwaited reports whether a context is of [Awaited].
+func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"goosefs/internal/link"
+	"goosefs/internal/memory"
 	"goosefs/ufs"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
@@ -47,7 +48,7 @@ func (s *blockService) receiveFile(ctx context.Context, stream writeStream, o *p
 
 // receiveUpload fills the upload that the masters have begun, and tells them of it. They refuse if the file is gone by now.
 func (s *blockService) receiveUpload(ctx context.Context, stream writeStream, src *source) error {
-	f, err := openUpload(ctx, src)
+	f, err := openUpload(memory.WithPool(ctx, s.uploads.memory), src)
 	if err == nil {
 		err = s.copyStream(ctx, stream, f)
 		f.abort()

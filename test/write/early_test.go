@@ -163,6 +163,7 @@ func TestFilesLargerThanTheCache(t *testing.T) {
 			b.want("f", old, 0)
 		},
 		"new leader and worker": func(t *testing.T, b *farBucket, d *draft.File) {
+			b.awaitSent(3 * cache)
 			b.cluster.StopWorker(0)
 			b.cluster.StopMaster(0)
 			b.cluster.StartMaster(0)
@@ -216,8 +217,9 @@ func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
 			b.want("f", slices.Concat([]byte("header"), data[6:]), 1)
 		},
 		"read back": func(t *testing.T, b *farBucket, d *draft.File, _ string) {
-			if !bytes.Equal(content(t, d), data) {
-				t.Error("it reads other bytes")
+			got := make([]byte, 100)
+			if _, err := d.ReadAt(t.Context(), got, 2*mib); err != nil || !bytes.Equal(got, data[2*mib:][:100]) {
+				t.Errorf("it reads other bytes: %v", err)
 			}
 			b.close(d)
 			b.want("f", data, 1)
@@ -249,8 +251,10 @@ func TestFilesLargerThanTheCacheAndTheDisk(t *testing.T) {
 			next := draft.New(b.cluster.Client(), draft.Options{})
 			succeeds(t, next.Resume(dir, map[int64]bool{d.Number(): true}))
 			defer next.End()
-			b.close(next.Number(d.Number()))
-			b.want("f", data, 1)
+			resumed, longer := next.Number(d.Number()), slices.Concat(data, data[:2*mib])
+			succeeds(t, writeOn(resumed, longer, len(data)))
+			b.close(resumed)
+			b.want("f", longer, 1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

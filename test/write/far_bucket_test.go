@@ -94,7 +94,9 @@ func (l *farLine) RoundTrip(r *http.Request) (*http.Response, error) {
 	b.flying++
 	b.mostFlying = max(b.mostFlying, b.flying)
 	b.mu.Unlock()
-	ufs.Sleep(r.Context(), 20*time.Millisecond)
+	if req.Op == standin.Part { // a read holds the lock of its file, and simulated time stands still while another goroutine waits for that
+		ufs.Sleep(r.Context(), 20*time.Millisecond)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.flying--

@@ -18,12 +18,12 @@ const readyBytes = 32 << 20
 // outbox holds the bodies of requests. It reads them only a little ahead of the link, so a slow line takes little memory however many
 // files wait. A request takes its place here before its memory.
 type outbox struct {
-	ready, readyBulk *memory.Pool             // bytes whose request has not started; speculation must not hold up the others
-	buffers          [bits.UintSize]sync.Pool // of *[]byte, by the logarithm of their capacity
+	awaited, pending, early *memory.Pool             // bytes whose request has not started, by how urgent they are
+	buffers                 [bits.UintSize]sync.Pool // of *[]byte, by the logarithm of their capacity
 }
 
 func newOutbox() *outbox {
-	return &outbox{ready: memory.NewPool(readyBytes), readyBulk: memory.NewPool(readyBytes)}
+	return &outbox{awaited: memory.NewPool(readyBytes), pending: memory.NewPool(readyBytes), early: memory.NewPool(readyBytes)}
 }
 
 // buffer returns size bytes of any content.
@@ -70,9 +70,11 @@ func (o *outbox) send(data []byte, crc bool, started func(), do func(store.Paylo
 
 // readAndSend is send for bytes that are read when it is their turn.
 func (o *outbox) readAndSend(ctx context.Context, size int64, read uploads.Read, crc bool, do func(store.Payload) error) error {
-	ready := o.ready
-	if link.PriorityOf(ctx) == link.Bulk {
-		ready = o.readyBulk
+	ready := o.pending
+	if uploads.IsAwaited(ctx) {
+		ready = o.awaited
+	} else if link.PriorityOf(ctx) == link.Bulk {
+		ready = o.early
 	}
 	leave, err := ready.Acquire(ctx, size)
 	if err != nil {

@@ -2568,14 +2568,15 @@ func (x *TakeOrder) GetCopies() int32 {
 // UploadOrder has a worker send the bytes of a version of a file, which may have been replaced by now. Only the leader makes them visible.
 type UploadOrder struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ticket        uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"` // names the order in the answer; 0: only cache the content of the source, and do not answer
-	Source        *FileSource            `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`  // without an upload, the bytes go to the leader with the answer
-	Info          []byte                 `protobuf:"bytes,3,opt,name=info,proto3" json:"info,omitempty"`      // an encoded FileInfo, which says where the blocks are
-	Parts         []string               `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`    // receipts of parts in the under file system: the bytes are theirs
-	Cache         bool                   `protobuf:"varint,5,opt,name=cache,proto3" json:"cache,omitempty"`   // also cache the patched version whole: a writer is about to build on it
-	Put           []byte                 `protobuf:"bytes,6,opt,name=put,proto3" json:"put,omitempty"`        // a request of a bucket that lacks only the bytes of the file
-	Ranges        []*PartRange           `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`  // only these bytes, each as a part of the upload
-	Early         bool                   `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`   // nobody waits for them yet
+	Ticket        uint64                 `protobuf:"varint,1,opt,name=ticket,proto3" json:"ticket,omitempty"`   // names the order in the answer; 0: only cache the content of the source, and do not answer
+	Source        *FileSource            `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`    // without an upload, the bytes go to the leader with the answer
+	Info          []byte                 `protobuf:"bytes,3,opt,name=info,proto3" json:"info,omitempty"`        // an encoded FileInfo, which says where the blocks are
+	Parts         []string               `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`      // receipts of parts in the under file system: the bytes are theirs
+	Cache         bool                   `protobuf:"varint,5,opt,name=cache,proto3" json:"cache,omitempty"`     // also cache the patched version whole: a writer is about to build on it
+	Put           []byte                 `protobuf:"bytes,6,opt,name=put,proto3" json:"put,omitempty"`          // a request of a bucket that lacks only the bytes of the file
+	Ranges        []*PartRange           `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`    // only these bytes, each as a part of the upload
+	Early         bool                   `protobuf:"varint,8,opt,name=early,proto3" json:"early,omitempty"`     // nobody waits for them yet
+	Awaited       bool                   `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"` // a program waits for the put
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2662,6 +2663,13 @@ func (x *UploadOrder) GetRanges() []*PartRange {
 func (x *UploadOrder) GetEarly() bool {
 	if x != nil {
 		return x.Early
+	}
+	return false
+}
+
+func (x *UploadOrder) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
 	}
 	return false
 }
@@ -7301,7 +7309,7 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\tTakeOrder\x12\x19\n" +
 	"\bblock_id\x18\x01 \x01(\x03R\ablockId\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\xfc\x01\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\x96\x02\n" +
 	"\vUploadOrder\x12\x16\n" +
 	"\x06ticket\x18\x01 \x01(\x04R\x06ticket\x126\n" +
 	"\x06source\x18\x02 \x01(\v2\x1e.goosefs.cluster.v1.FileSourceR\x06source\x12\x12\n" +
@@ -7310,7 +7318,8 @@ const file_cluster_cluster_proto_rawDesc = "" +
 	"\x05cache\x18\x05 \x01(\bR\x05cache\x12\x10\n" +
 	"\x03put\x18\x06 \x01(\fR\x03put\x125\n" +
 	"\x06ranges\x18\a \x03(\v2\x1d.goosefs.cluster.v1.PartRangeR\x06ranges\x12\x14\n" +
-	"\x05early\x18\b \x01(\bR\x05early\"\xb6\x01\n" +
+	"\x05early\x18\b \x01(\bR\x05early\x12\x18\n" +
+	"\aawaited\x18\t \x01(\bR\aawaited\"\xb6\x01\n" +
 	"\tLoadOrder\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x03R\x03job\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x03R\x05batch\x126\n" +

@@ -44,11 +44,14 @@ func (l *Log) SealEarly(req *clusterpb.EarlyUpload, size int64) (metastore.Early
 	return sealed, nil
 }
 
+// noReceipt stands for that of an upload that has ended. The metastore refuses its patch, unless it has applied it before.
+const noReceipt = "none"
+
 // joinEarly returns the receipt of an upload that has all of its file. A repeated patch may have attached it already.
 func (l *Log) joinEarly(req *clusterpb.EarlyUpload, size int64) (receipt string, err error) {
 	r, _ := l.Store.Record(req.GetId())
 	if r == nil || r.Early != req.GetNumber() {
-		return "gone", nil // the metastore knows whether the patch was applied
+		return noReceipt, nil
 	}
 	var receipts []string
 	for _, p := range req.GetParts() {

@@ -34,7 +34,7 @@ type holder struct {
 
 // Send implements [uploads.Holder].
 func (h holder) Send(request []byte) (string, error) {
-	answer, err := h.try.sendOrder(h.task, h.worker, func(o *clusterpb.UploadOrder) { o.Put, o.Cache = request, h.caches() })
+	answer, err := h.try.sendOrder(h.task, h.worker, func(o *clusterpb.UploadOrder) { o.Put, o.Cache, o.Awaited = request, h.caches(), h.try.urgent(h.task) })
 	return answer.GetReceipt(), err
 }
 

@@ -90,10 +90,7 @@ const mostRecached = 1 << 30
 // worthCaching reports whether a patched version should stay in the cache. Its parts are freed when it is stored, so the writer's next
 // version would depend on the object alone, which a consumer may take. The copy can be evicted, fetches nothing, and delays no caller.
 func (t *try) worthCaching(k *task) bool {
-	t.mu.Lock()
-	urgent := t.mu.entry(k.Record).urgent
-	t.mu.Unlock()
-	if _, written := t.writerOf(k.Patched); k.Patched == 0 || !written || urgent || k.Length > mostRecached || t.needsObject(k.Record) {
+	if _, written := t.writerOf(k.Patched); k.Patched == 0 || !written || t.urgent(k) || k.Length > mostRecached || t.needsObject(k.Record) {
 		return false
 	}
 	var filled int64
@@ -101,6 +98,13 @@ func (t *try) worthCaching(k *task) bool {
 		filled += part.Length
 	}
 	return k.Length <= filled+t.Store.ContentBytes() // or it has holes, which take no room so far
+}
+
+// urgent reports whether a caller waits for a task.
+func (t *try) urgent(k *task) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.entry(k.Record).urgent
 }
 
 // needsObject reports whether a put takes bytes from the object that it replaces, and the cache lacks some of those.

@@ -60,7 +60,8 @@ func newSite(t *testing.T) *site {
 		return &master{host: &host{name: name}, disk: d, program: p, logPath: d.dir + ".log", args: args}
 	}
 	for _, name := range []string{"m0", "m1", "m2"} {
-		s.masters = append(s.masters, add("master", name, device, "-Dgoosefs.master.journal.checkpoint.period.entries=2000", "-Dgoosefs.master.journal.space.reserved=1MB"))
+		s.masters = append(s.masters, add("master", name, device, "-Dgoosefs.master.journal.checkpoint.period.entries=2000", "-Dgoosefs.master.journal.space.reserved=1MB",
+			"-Dgoosefs.user.block.size.bytes.default=8MB"))
 	}
 	for _, name := range []string{"w0", "w1"} {
 		const tier = "-Dgoosefs.worker.tieredstore.level0."

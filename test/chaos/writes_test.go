@@ -9,10 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"goosefs/test/workload"
+
+	"github.com/minio/minio-go/v7"
 )
 
 const (
@@ -20,8 +23,8 @@ const (
 	catchesUp  = 5 * time.Minute // when the faults have ended
 )
 
-// TestWrites has programs write through a mount, to a folder and to a bucket, while processes are killed and power is cut. After each
-// round the mount and the stores must have what the programs have left, and nothing else.
+// TestWrites has programs write through a mount, to a folder and to a bucket, while processes are killed or paused and power is cut.
+// After each round the mount and the stores must have what the programs have left, and nothing else. In the end no upload has parts.
 func TestWrites(t *testing.T) {
 	if said.writes == 0 {
 		t.Skip("it takes minutes: make write-chaos")
@@ -56,6 +59,9 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 			if err == nil {
 				err = p.WriteCheckpoints()
 			}
+			if err == nil && store == "bucket" && i == 0 {
+				err = p.WriteLarge()
+			}
 			if err != nil {
 				return err
 			}
@@ -66,6 +72,9 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 		time.Sleep(time.Duration(1000+rng.IntN(3000)) * time.Millisecond)
 		all := s.faults()
 		f := all[rng.IntN(len(all))]
+		if keys, _ := s.uploadsWithParts(); len(keys) > 0 {
+			counts["faults during an upload with parts"]++
+		}
 		fmt.Println(time.Now().Format("15:04:05.000"), f.name)
 		if err := errors.Join(f.inject(rng), s.heal()); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
@@ -83,6 +92,7 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 		}
 		left[dir] = report.Left
 		counts["steps of programs"] += report.Steps
+		counts["large files"] += report.Large
 		counts["calls that failed and were made again"] += report.Failed
 	}
 	if err := s.flush(); err != nil {
@@ -121,15 +131,32 @@ func (s *site) endEmpty() error {
 		entries, err := os.ReadDir(dir)
 		wrong = append(wrong, err)
 		for _, e := range entries {
-			if e.Name() != ".sgwtmp" { // the server's own
+			if e.Name() != ".sgwtmp" && !strings.HasPrefix(e.Name(), ".goosefs-attrs-") { // the server's own, and the root's mark
 				wrong = append(wrong, fmt.Errorf("%s is left over in %s", e.Name(), dir))
 			}
 		}
 	}
-	for upload := range s.s3.Owner.ListIncompleteUploads(context.Background(), s.bucket, "", true) {
-		wrong = append(wrong, errors.Join(upload.Err, fmt.Errorf("an upload of %s is left over", upload.Key)))
+	keys, err := s.uploadsWithParts()
+	for until := time.Now().Add(catchesUp); (len(keys) > 0 || err != nil) && time.Now().Before(until); keys, err = s.uploadsWithParts() {
+		time.Sleep(time.Second) // a flush does not wait for the uploads of a dead mount
 	}
-	return errors.Join(wrong...)
+	if len(keys) > 0 {
+		wrong = append(wrong, fmt.Errorf("uploads with parts are left over: %q", keys))
+	}
+	return errors.Join(append(wrong, err)...)
+}
+
+// uploadsWithParts returns the keys of the unfinished uploads. It leaves out empty ones, which a leader may leave if it dies as it starts one.
+func (s *site) uploadsWithParts() (keys []string, _ error) {
+	ctx, owner := context.Background(), minio.Core{Client: s.s3.Owner}
+	all, err := owner.ListMultipartUploads(ctx, s.bucket, "", "", "", "", 1000)
+	for _, upload := range all.Uploads {
+		parts, failed := owner.ListObjectParts(ctx, s.bucket, upload.Key, upload.UploadID, 0, 1000)
+		if err = errors.Join(err, failed); len(parts.ObjectParts) > 0 {
+			keys = append(keys, upload.Key)
+		}
+	}
+	return keys, err
 }
 
 // siteFault is something that happens to a site. [site.heal] starts what it has ended.
@@ -145,17 +172,36 @@ func (s *site) faults() []siteFault {
 		{"kill-masters", func(*rand.Rand) error { return kill(s.masters...) }},
 		{"kill-worker", func(rng *rand.Rand) error { return kill(worker(rng)) }},
 		{"kill-mount", func(*rand.Rand) error { return s.killMount() }},
-		{"pause-leader", func(*rand.Rand) error {
-			m := s.leader()
-			m.pause()
-			time.Sleep(3 * time.Second)
-			m.resume()
-			return nil
-		}},
+		{"pause-leader", func(*rand.Rand) error { return pauseFor(s.leader(), 3*time.Second) }},
+		{"pause-old-leader", func(*rand.Rand) error { return s.pauseUntilReplaced() }},
+		{"pause-worker", func(rng *rand.Rand) error { return pauseFor(worker(rng), time.Duration(1+rng.IntN(12))*time.Second) }},
 		{"power-cut-leader", func(*rand.Rand) error { return s.blackout(false, s.leader()) }},
 		{"power-cut-worker", func(rng *rand.Rand) error { return s.blackout(false, worker(rng)) }},
 		{"power-cut-all", func(*rand.Rand) error { return s.blackout(true, slices.Concat(s.masters, s.workers)...) }},
 	}
+}
+
+func pauseFor(m *master, d time.Duration) error {
+	defer m.resume()
+	err := m.freeze()
+	time.Sleep(d)
+	return err
+}
+
+// pauseUntilReplaced pauses the leader until another one has had time to repeat its requests, and to go on from there.
+func (s *site) pauseUntilReplaced() error {
+	old := s.leader()
+	defer old.resume()
+	if err := old.freeze(); err != nil {
+		return err
+	}
+	for until := time.Now().Add(catchesUp); s.leader() == old; time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(until) {
+			return errors.New("no other master leads")
+		}
+	}
+	time.Sleep(5 * time.Second)
+	return nil
 }
 
 func kill(all ...*master) error {

@@ -30,7 +30,12 @@ func Main() {
 	w, stop := newWriter(os.Args[1], seed), make(chan struct{})
 	go func() {
 		for orders := bufio.NewScanner(os.Stdin); orders.Scan(); {
-			w.mayCheckpoint.Store(true)
+			switch orders.Text() {
+			case "checkpoints":
+				w.mayCheckpoint.Store(true)
+			case "large":
+				w.mayWriteLarge.Store(true)
+			}
 		}
 		close(stop)
 	}()
@@ -44,6 +49,7 @@ func Main() {
 // Report is how far a program has come.
 type Report struct {
 	Steps   int
+	Large   int    // files, see [Program.WriteLarge]
 	Failed  int    // calls, which it has made again
 	Failure string // of the last of them
 	Left    Tree   // what its directory must have; only in the last report
@@ -99,6 +105,12 @@ func (p *Program) listen(out io.Reader) {
 // WriteCheckpoints has the program also write directories under a temporary name, rename them, and remove the older ones.
 func (p *Program) WriteCheckpoints() error {
 	_, err := fmt.Fprintln(p.stop, "checkpoints")
+	return err
+}
+
+// WriteLarge has the program also write files of several parts slowly, and change, sync, rename or remove some before their close.
+func (p *Program) WriteLarge() error {
+	_, err := fmt.Fprintln(p.stop, "large")
 	return err
 }
 

@@ -31,7 +31,7 @@ type writer struct {
 	checkpoints int
 	err         error // why it has given up
 
-	mayCheckpoint atomic.Bool
+	mayCheckpoint, mayWriteLarge atomic.Bool
 }
 
 func newWriter(dir string, seed uint64) *writer {
@@ -57,6 +57,10 @@ func (w *writer) run(stop <-chan struct{}, out *json.Encoder) error {
 }
 
 func (w *writer) step() {
+	if w.mayWriteLarge.Load() && w.r.IntN(4) == 0 {
+		w.writeLarge()
+		return
+	}
 	files := slices.DeleteFunc(slices.Sorted(maps.Keys(w.tree)), func(name string) bool { return !strings.HasPrefix(name, "f") })
 	fresh := fmt.Sprint("f", w.report.Steps)
 	n := w.r.IntN(10)

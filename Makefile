@@ -186,9 +186,11 @@ mutants:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/sim -mutants
 	$(GO) test -count=1 -timeout 0 -v -run 'TestMutants$$' ./test/writeback -mutants
 
-# writeback checks the promises about writes against a model, for 5,000 seeds, or SEEDS=500, from FIRST=1 on. unit runs a share.
+# writeback checks the promises about writes against a model, for 5,000 seeds, or SEEDS=500, from FIRST=1 on, and for a fifth as many with
+# early uploads and interrupted workers. unit runs a share.
 writeback:
 	$(GO) test -count=1 -timeout 0 -v -run 'TestSeeds$$' ./test/writeback -seeds $(or $(SEEDS),5000) -first $(or $(FIRST),1)
+	$(GO) test -count=1 -timeout 0 -v -run 'TestUploads$$' ./test/writeback -seeds $$((($(or $(SEEDS),5000) + 4) / 5)) -first $(or $(FIRST),1)
 
 # writeback-profiles runs that model against the stand-in for each vendor's store, SEEDS times for each.
 writeback-profiles:
@@ -246,8 +248,8 @@ chaos:
 half-dead:
 	$(GO) test -count=1 -timeout 0 -v -run 'Test(HalfDead|Epochs)$$' ./test/chaos -half-dead '$(or $(FAULTS),.)'
 
-# write-chaos has programs write through a mount to a folder and a bucket, for 15 minutes, or DURATION=1m, while processes are killed and
-# power is cut; needs root.
+# write-chaos has programs write through a mount to a folder and a bucket, for 15 minutes, or DURATION=1m, while processes are killed or
+# paused and power is cut; needs root.
 write-chaos: prepare
 	$(GO) test -count=1 -timeout 0 -v -run 'TestWrites$$' ./test/chaos -writes $(or $(DURATION),15m)
 

@@ -67,6 +67,8 @@ type Options struct {
 	Simulated bool
 	// WrapNetwork changes the network of each host, for example to delay it.
 	WrapNetwork func(wire.Network) wire.Network
+	// OpenUFSOn takes the place of OpenUFS where hosts reach their sources differently.
+	OpenUFSOn func(host string) master.OpenUFS
 
 	Auth        auth.Options // of masters and workers, which log in as who this process runs as
 	Permissions bool
@@ -172,7 +174,7 @@ func (c *Cluster) StartMaster(i int) {
 		RootUFS: c.Root, Restore: c.Restore, BlockSize: c.options.BlockSize, StripeSize: c.options.StripeSize, SyncInterval: c.options.SyncInterval,
 		Election: election, Heartbeat: election / 10, WorkerTimeout: cmp.Or(c.options.WorkerTimeout, Patience/2), UFSTimeout: c.timeout(),
 		ContentBytes: c.options.ContentBytes, MultipartAfter: c.options.MultipartAfter, PersistEvery: c.options.PersistEvery,
-		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.options.OpenUFS, SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
+		AbandonedAfter: c.options.AbandonedAfter, SweepEvery: c.options.SweepEvery, TTLEvery: c.options.TTLEvery, CopiesEvery: c.options.CopiesEvery, OpenUFS: c.openUFS(name), SnapshotEntries: c.options.SnapshotEntries, CatchUpEntries: c.options.CatchUpEntries,
 		FollowInterval: c.options.FollowInterval, EventsToken: c.options.EventsToken, ChangesKept: c.options.ChangesKept,
 		NameLease: c.options.NameLease, ReadThroughRate: c.options.ReadThroughRate, Version: "test", Network: c.network(name), Log: c.options.Log,
 	}
@@ -216,7 +218,7 @@ func (c *Cluster) StartWorker(i int) {
 		Auth: c.options.Auth, Login: c.Login(""), Permissions: c.options.Permissions, Supergroup: c.options.Supergroup, Limits: c.options.Limits,
 		Host: name, Port: 9203, Masters: c.Addresses(), Socket: filepath.Join(c.dir, name+".socket"), Report: 50 * time.Millisecond,
 		Cache: c.cacheOf(name), UFSWait: cmp.Or(c.options.UFSWait, c.timeout()),
-		OpenUFS: worker.OpenUFS(c.options.OpenUFS), Network: c.network(name), Log: c.options.Log,
+		OpenUFS: worker.OpenUFS(c.openUFS(name)), Network: c.network(name), Log: c.options.Log,
 	}
 	if c.options.Simulated {
 		o.Socket, o.Report = "", 2*time.Second
@@ -418,6 +420,13 @@ func (c *Cluster) pause() {
 		time.Sleep(500 * time.Millisecond)
 	}
 	time.Sleep(10 * time.Millisecond)
+}
+
+func (c *Cluster) openUFS(host string) master.OpenUFS {
+	if c.options.OpenUFSOn == nil {
+		return c.options.OpenUFS
+	}
+	return c.options.OpenUFSOn(host)
 }
 
 func (c *Cluster) network(host string) wire.Network {

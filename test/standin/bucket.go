@@ -104,6 +104,19 @@ func (b *Bucket) Objects() map[string]*Object {
 // Keys returns all keys, in order.
 func (b *Bucket) Keys() []string { return slices.Sorted(maps.Keys(b.Objects())) }
 
+// Parts returns how many parts the unfinished uploads of each key have. A key without parts is left out.
+func (b *Bucket) Parts() map[string]int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	parts := map[string]int{}
+	for _, u := range b.mu.uploads {
+		if len(u.parts) > 0 {
+			parts[u.key] += len(u.parts)
+		}
+	}
+	return parts
+}
+
 // Uploads returns how many uploads are neither complete nor aborted.
 func (b *Bucket) Uploads() int {
 	b.mu.Lock()

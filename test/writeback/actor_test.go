@@ -22,6 +22,7 @@ type actor struct {
 	kind   client.WriteType
 	r      *rand.Rand
 	series *series
+	mount  *mount // nil until it is needed
 
 	harm *harm // of the call under way; guarded by the world's lock
 }
@@ -129,6 +130,9 @@ func (a *actor) fresh(in *area, bases ...string) string {
 
 // write writes a file in one of the ways that mounts and other clients have.
 func (a *actor) write(in *area, name string) bool {
+	if a.w.plan.Uploads && !chance(a.r, 4) {
+		return a.upload(in, name)
+	}
 	length := small
 	switch n := a.r.IntN(40); {
 	case n < 2:
@@ -154,7 +158,7 @@ func (a *actor) writeOf(in *area, name string, length int) bool {
 		p.Over = client.OverAnyFile
 	case way == 1:
 		c.verb = create
-		return a.call(in, c, h, " as a stream", func() error { return a.stream(name, data) })
+		return a.call(in, c, h, " as a stream", func() error { return a.w.despiteOutages(func() error { return a.stream(name, data) }) })
 	case way == 2 && length > 0: // the file has its name from the open on
 		var made client.Info
 		opened := a.call(in, change{verb: create, name: name, content: empty}, h, ", unfinished", func() (err error) {
@@ -170,8 +174,10 @@ func (a *actor) writeOf(in *area, name string, length int) bool {
 		c.verb = create
 	}
 	return a.call(in, c, h, fmt.Sprintf(" of %d bytes", length), func() error {
-		_, err := a.publish(p, data)
-		return err
+		return a.w.despiteOutages(func() error {
+			_, err := a.publish(p, data)
+			return err
+		})
 	})
 }
 
@@ -214,10 +220,12 @@ func (a *actor) stream(name string, data []byte) error {
 
 // do makes a change that writes no bytes.
 func (a *actor) do(in *area, c change) bool {
-	if c.from == c.name {
-		return false
-	}
-	return a.call(in, c, a.lookUp(in, c), "", func() error {
+	return c.from != c.name && a.doSeen(in, c, a.lookUp(in, c))
+}
+
+// doSeen is do for a client that has looked at the name already.
+func (a *actor) doSeen(in *area, c change, h *harm) bool {
+	return a.call(in, c, h, "", func() error {
 		switch from, path := "/"+c.from, "/"+c.name; c.verb {
 		case mkdir:
 			return a.fs.Mkdir(a.ctx, path, client.MkdirOptions{})

@@ -38,6 +38,7 @@ const (
 	small   = 40         // goes to the masters with the call
 	medium  = 64<<10 + 1 // goes to a worker
 	large   = 1<<20 + 1  // needs an upload
+	huge    = 18<<20 + 1 // is uploaded while it is written
 	outside = 100        // plus the version's number
 )
 
@@ -58,7 +59,7 @@ type version struct {
 }
 
 var noise = sync.OnceValue(func() []byte {
-	b := make([]byte, large+1<<16)
+	b := make([]byte, huge+1<<16)
 	rand.NewChaCha8([32]byte{}).Read(b)
 	return b
 })

@@ -14,6 +14,10 @@
 // The store is slow, fails, refuses and loses answers. Leaders die or are cut off. With a profile, the bucket is the stand-in for that
 // vendor's store, behind the real client (vendor_test.go).
 //
+// TestUploads has plans of its own, all with a profile (uploads_test.go). Workers send most files. Large ones are written through drafts, so
+// that their parts leave early; some get a new header, or are renamed, removed or abandoned before their close. Workers are killed or paused,
+// and leaders paused, right at a request to the bucket (faults_test.go).
+//
 // # What is checked
 //
 // After each request that changes the store (promises_test.go):
@@ -39,13 +43,13 @@
 //     directory any more. The same holds after a refused change was dropped. The checks at the end still apply.
 //   - A call that writes through, and has changed the namespace already, returns when the store hinders it. The log does the rest.
 //
-// With a profile, the outsider does not write between a comparison and a request that the store does not check itself, and an upload
+// With a profile, the outsider does not write between a comparison and a request that the store does not check itself, and an empty upload
 // may be left whose id never arrived.
 //
 // # Running it
 //
 //	go test ./test/writeback                  a share
-//	make writeback SEEDS=5000                 so many seeds, on all processors
+//	make writeback SEEDS=5000                 so many seeds, and a fifth as many of TestUploads
 //	go test ./test/writeback -seed S -v       one seed, with all that happened; -log adds what the processes log
 //	make writeback-profiles SEEDS=500         so many for each profile
 //	make mutants                              shows that the mistakes in testdata/mutants are noticed

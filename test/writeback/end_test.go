@@ -60,14 +60,27 @@ func (w *world) end() {
 	if wrong != nil {
 		w.fail("at the end %v", wrong)
 	}
-	for until := time.Now().Add(2 * time.Minute); w.owner.Uploads() > w.orphans && !w.failed(); time.Sleep(time.Second) {
+	for until := time.Now().Add(2 * time.Minute); w.uploadsLeft() != nil && !w.failed(); time.Sleep(time.Second) {
 		if time.Now().After(until) {
-			w.fail("%d uploads are left", w.owner.Uploads())
+			w.fail("%v", w.uploadsLeft())
 		}
 	}
 	if w.vendor != nil && !w.failed() {
 		w.compareNewCluster()
 	}
+}
+
+// uploadsLeft excuses only empty uploads, and only as many as have lost their ids.
+func (w *world) uploadsLeft() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.vendor != nil && len(w.vendor.bucket.Parts()) > 0 {
+		return fmt.Errorf("uploads with parts are left: %v", w.vendor.bucket.Parts())
+	}
+	if n := w.owner.Uploads(); n > w.orphans {
+		return fmt.Errorf("%d uploads are left", n)
+	}
+	return nil
 }
 
 // operate does what an operator does meanwhile.
@@ -106,6 +119,7 @@ func (a *actor) backlog(dir string) client.Backlog {
 		for _, c := range left.Changes {
 			switch in := w.areaOf(c.Path[1:]); {
 			case c.Parked == "":
+			case c.Parked == "lost" && w.outages > 0:
 			case c.Parked == "refused" && w.refused:
 			case c.Parked == "unreplaced" && slices.ContainsFunc(w.areas, func(in *area) bool { return in.dropped }):
 			case c.Parked == "conflict" && in != nil && (in.contested && (w.plan.Outsider || w.script != nil) || in.dropped):
@@ -120,7 +134,7 @@ func (a *actor) backlog(dir string) client.Backlog {
 // decide resolves a parked change. A conflict goes either way.
 func (a *actor) decide(c client.LoggedChange, dropRefused bool) {
 	w, in := a.w, a.w.areaOf(c.Path[1:])
-	if w.failed() {
+	if w.failed() || c.Parked == "lost" { // that ends by itself when the worker is back
 		return
 	}
 	if in.name == "x" { // both versions have survived

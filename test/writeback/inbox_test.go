@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"goosefs/client"
-	"goosefs/draft"
 )
 
 const inbox = "inbox"
@@ -90,30 +89,15 @@ func (w *world) deliver(length int, pause time.Duration, all ...style) {
 	}
 }
 
-type deaf struct{}
-
-func (deaf) Changed([]string, []int64, bool) {}
-func (deaf) Settle(context.Context)          {}
-
 // writeSlowly makes the calls of a mount.
 func (a *actor) writeSlowly(name string, d *delivery, pause time.Duration) error {
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, die := context.WithCancel(a.ctx)
-	defer die()
-	session, files := a.fs.NewSession(a.r.Uint64(), deaf{}), draft.New(a.fs, draft.Options{Dir: a.w.t.TempDir(), Type: a.kind})
-	files.UseSession(session)
-	session.Declare(client.Interest{Root: "/", Directories: func() []string { return nil }})
-	running.Go(func() { _ = session.Run(ctx) })
-	running.Go(func() { files.Run(ctx, func(path string, err error) { a.w.tell("%s: %s: %v", a.name, path, err) }) })
+	ctx, m := a.ctx, a.startMount()
+	defer m.stop()
 	allow := func(least int) { a.w.locked(func() { d.least = min(d.least, least) }) }
 	if _, err := a.fs.Stat(ctx, "/"+inbox, client.StatOptions{Sync: true}); err != nil {
 		return err
 	}
-	f, err := files.CreateNumbered(ctx, "/"+name, draft.NewFile{Replace: true}, func(number int64) {
-		session.Open(ctx, number, nil)
-		session.Created(number)
-	})
+	f, err := m.create(ctx, name)
 	if err != nil {
 		return err
 	}

@@ -26,6 +26,9 @@ type plan struct {
 	Refusals bool
 	Deaths   int
 	Drop     bool // refused changes are dropped at the end, not carried out
+
+	Uploads bool // most files need a worker, and some are uploaded while they are written
+	Faults  []fault
 }
 
 func planOf(seed uint64) plan {
@@ -51,7 +54,9 @@ func planOf(seed uint64) plan {
 }
 
 // troubled says whether a call that waits for the store may fail.
-func (p plan) troubled() bool { return p.Outsider || p.Lost || p.Hiccups || p.Refusals || p.Steps == 0 }
+func (p plan) troubled() bool {
+	return p.Outsider || p.Lost || p.Hiccups || p.Refusals || p.Steps == 0 || len(p.Faults) > 0
+}
 
 // lasts is about how long the clients work.
 func (p plan) lasts() time.Duration { return time.Duration(p.Steps) * (p.Pause/2 + p.Latency) }

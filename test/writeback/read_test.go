@@ -56,6 +56,14 @@ func (a *actor) differs(in *area, name, how string) {
 }
 
 func (a *actor) contentOf(name string) (c content, err error) {
+	err = a.w.despiteOutages(func() error {
+		c, err = a.readOnce(name)
+		return err
+	})
+	return c, err
+}
+
+func (a *actor) readOnce(name string) (c content, err error) {
 	f, err := a.fs.Open(a.ctx, "/"+name)
 	if isAbsence(err) {
 		return absent, nil

@@ -26,9 +26,11 @@ type (
 	bucket struct{ store }
 )
 
-func (w *world) open() ufs.UFS {
+func (w *world) open() ufs.UFS { return w.openOn("") }
+
+func (w *world) openOn(host string) ufs.UFS {
 	if w.vendor != nil {
-		return w.vendor.open()
+		return w.vendor.open(host)
 	}
 	if w.plan.Bucket {
 		return bucket{store{w, mem.Bucket{UFS: w.mem}}}

@@ -154,8 +154,11 @@ type vendorMount struct {
 	v *vendor
 }
 
-func (v *vendor) open() ufs.UFS {
-	opt := standInOptions(v.w.plan.Profile, v)
+func (v *vendor) open(host string) ufs.UFS {
+	opt := standInOptions(v.w.plan.Profile, line{v, host})
+	if v.w.plan.Uploads {
+		opt.PartSize = 2 * standin.LeastPart // so that a large file fits one
+	}
 	opt.CRC32C = false // the stand-in lacks it, and the upload that finds that out may not be canceled
 	u, err := object.New(opt)
 	if err != nil {

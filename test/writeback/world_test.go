@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"goosefs/roles/master"
 	"goosefs/roles/rolestest"
 	"goosefs/ufs"
 	"goosefs/ufs/mem"
@@ -43,6 +44,8 @@ type world struct {
 	jobs     []*job
 	series   []*series
 	inbox    map[string]*delivery // by name
+	trap     *trap                // nil: no process is to be interrupted
+	outages  int                  // beginnings and ends of interruptions of workers
 
 	history    []string
 	complaints []string
@@ -89,7 +92,12 @@ func (w *world) run(t *testing.T, logs bool) {
 	o := rolestest.Options{
 		Simulated: true, Masters: w.plan.Masters, Workers: w.plan.Workers, Root: "mem://store", BlockSize: 1 << 20, WorkerTimeout: time.Minute,
 		AbandonedAfter: abandonedAfter,
-		OpenUFS:        func(string, map[string]string) (ufs.UFS, string, error) { return w.open(), "mem", nil },
+		OpenUFSOn: func(host string) master.OpenUFS {
+			return func(string, map[string]string) (ufs.UFS, string, error) { return w.openOn(host), "mem", nil }
+		},
+	}
+	if w.plan.Uploads {
+		o.Quota = 1 << 30
 	}
 	if logs {
 		o.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -118,7 +126,7 @@ func (w *world) run(t *testing.T, logs bool) {
 		all.Go(func() { w.script(w) })
 	}
 	all.Go(w.refuse)
-	all.Go(w.kill)
+	all.Go(func() { w.kill(); w.interrupt() })
 	all.Wait()
 	w.end()
 }

@@ -64,8 +64,10 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// runSeeds runs n seeds on all processors.
-func runSeeds(t *testing.T, from, n uint64) {
+func runSeeds(t *testing.T, from, n uint64) { runPlans(t, from, n, planOf) }
+
+// runPlans runs n seeds on all processors.
+func runPlans(t *testing.T, from, n uint64, planOf func(seed uint64) plan) {
 	began := time.Now()
 	var (
 		next    atomic.Uint64
@@ -110,7 +112,9 @@ func simulate(t *testing.T, w *world) {
 	defer func() {
 		if len(w.complaints) > 0 {
 			test := "TestSeeds"
-			if w.plan.Profile != "" {
+			if w.plan.Uploads {
+				test = "TestUploads"
+			} else if w.plan.Profile != "" {
 				test = "TestProfiles/" + w.plan.Profile
 			}
 			t.Errorf("%s\nrun it with: go test ./test/writeback -run %s -seed %d", w.complaints[0], test, w.plan.Seed)

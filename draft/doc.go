@@ -12,6 +12,7 @@
 //	segments.go            the bytes on this host, which its worker adopts; data_file.go names the files
 //	early.go, through.go   the upload to a bucket while a file is written, also past a full cache
 //	room.go                the wait for room in the cache
+//	copy_stored.go         copies that a bucket makes
 //	follow.go              versions that others have published
 //	mapped.go              what mappings write; shared_pages.go and unclear.go are for pages that other hosts write too
 //	timer.go, yield.go     open files that are published without being asked
@@ -132,7 +133,7 @@
 // version. Any other is published in pieces before it is closed if TMPDIR is nearly full, or if the cache
 // is full and the file takes more than a third of it. So is a smaller new file or append, if no wait makes room for it. The old version
 // is gone with the first piece, even if a later write fails. If the cache is full, the source rewrites its object for each piece. A
-// removed file that is still written must fit into TMPDIR. A hard link needs room in the cache for the whole file.
+// removed file that is still written must fit into TMPDIR. A hard link needs room in the cache for the whole file, unless a bucket copies it.
 //
 // Writers wait for room in the cache while the source takes pending files. They get ENOSPC after about 2 s if nothing is pending, and after
 // 30 s if the source fails. A source that hangs is waited for until its requests time out, which takes a minute or more. No signal ends

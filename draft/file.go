@@ -63,6 +63,8 @@ type File struct {
 
 	rewriting *rewriting // see rival.go; nil: no program writes all of the file
 
+	copied storedCopy // by the last [File.CopyFrom]
+
 	followers int // reads during which nothing is appended, see read_placed.go
 
 	upload  *upload  // under way; nil: none

@@ -91,6 +91,11 @@ func (x *Files) Link(ctx context.Context, number int64, path string) (linked cli
 		if info, err = x.fs.Find(ctx, number); err != nil {
 			break
 		}
+		if copiedInSource(info) {
+			if linked, err = x.fs.CopyStored(ctx, info, client.Info{Path: path}, x.opts.Type); !refused(err) && !errors.Is(err, errors.ErrUnsupported) {
+				break
+			}
+		}
 		all := extent.Span{To: info.Length}
 		if info.Symlink != "" || info.Dir {
 			all.To = 0

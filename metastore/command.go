@@ -107,7 +107,7 @@ func (h Header) head() Header { return h }
 //	11 PutObject, multipart uploads, access keys
 //	12 the step Overtake; links and attributes in buckets; Advance.Recent; PutObject.Implies and Dir; BeginPart; AddMount.Followed
 //	13 Forget, Inode.Origin, the rights of vanished names, LoadEntries.Retain; ShareFiles; JobOptions.List and Hosts
-//	14 withheld files, followed links
+//	14 withheld files, followed links, CopyStored
 const Format = 14
 
 // FormatOf is the oldest format that has a command with all that is set in it.
@@ -120,6 +120,9 @@ func FormatOf(c any) int {
 	}
 	if c, ok := c.(LoadEntries); ok && slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.FollowedLink != "" }) {
 		return FollowedLinkFormat
+	}
+	if _, ok := c.(CopyStored); ok {
+		return copyFormat
 	}
 	if _, ok := c.(ShareFiles); ok {
 		return SharedFormat
@@ -347,6 +350,8 @@ func bodyOf(m *metapb.Command) proto.Message {
 		return b.OpenLog
 	case *metapb.Command_PersistLinks:
 		return b.PersistLinks
+	case *metapb.Command_CopyStored:
+		return b.CopyStored
 	case *metapb.Command_SetWithholding:
 		return b.SetWithholding
 	case *metapb.Command_Advance:
@@ -431,6 +436,8 @@ func commandOf(h Header, body proto.Message) command {
 		return publishFileOf(h, b)
 	case *metapb.OpenLog:
 		return OpenLog{Header: h, Files: b.Files, Last: b.Last, Restored: b.Restored}
+	case *metapb.CopyStored:
+		return copyStoredOf(h, b)
 	case *metapb.SetWithholding:
 		return SetWithholding{Header: h, File: b.File, To: Withholding(b.Withholding)}
 	case *metapb.PersistLinks:

@@ -38,6 +38,7 @@ func everyCommand() []command {
 		RaiseFormat{h, 3, "1.2.3"},
 		ReserveIDs{h},
 		PublishFile{h, "/f\xff", 9, 8, 7, 6, 0o600, 5, 4, true, []byte("content"), WithheldOpen},
+		CopyStored{h, 9, 8, 7, 4, "/a", 6, 5},
 		SetWithholding{h, 9, WithheldClosing},
 		OpenLog{h, []int64{9, 8}, true, true},
 		Advance{h, []Step{{1, Settle, "t", "u", "r", "v\xff", "s", true, true, true, true, Conflict, "why", NamespaceOnly}}, []RecentKey{{1, "d\xff/"}}},

@@ -104,6 +104,9 @@ func (t *tree) disturbs(c command, r *Record) bool {
 			paths = append(paths, p)
 		}
 	}
+	if c, ok := c.(Link); ok && r.IsCopy() { // which gives new bytes to only one name
+		paths = append(paths, t.pathsOfFile(PatchFile{Number: c.Number})...)
+	}
 	root := t.s.mu.mounts.byID(r.Mount).Path
 	if d, ok := c.(Delete); ok && r.Doubted && r.Kind == Put && path.Clean(d.Path) == join(root, r.Name) {
 		return false // the writer takes its incomplete file away
@@ -138,6 +141,10 @@ func changedPaths(c command) (paths []string, trees bool) {
 		return []string{c.Path}, false
 	case Link:
 		return []string{c.Path}, true
+	case CopyStored:
+		if c.Path != "" {
+			return []string{c.Path}, true
+		}
 	case CompleteFile:
 		return []string{c.Path}, false
 	case Delete:
@@ -167,6 +174,8 @@ func (t *tree) applyHeld(r *Record, s Step) error {
 	case CompleteFile:
 		held.Persistence, held.Version, held.Weak = Persisted, s.Version, s.Weak
 		c = held
+	case CopyStored:
+		c = copyMade{held, s}
 	case PutObject:
 		c = putStored{held, s.Version, s.Weak}
 	case PatchFile:

@@ -14,7 +14,7 @@ type RecordKind uint8
 
 // The kinds. They are stored: do not reorder.
 const (
-	Put        RecordKind = iota + 1 // write File to Name; then remove From, if there is one
+	Put        RecordKind = iota + 1 // write File to Name; then remove From, if there is one; but see [CopyStored]
 	Mkdir                            // make the directory Name
 	Move                             // rename From to Name
 	Remove                           // remove a file or an empty directory
@@ -136,7 +136,7 @@ func (r *Record) places() []string {
 
 // Bytes is how much the record has to send. The parts of an upload do not count.
 func (r *Record) Bytes() int64 {
-	if r.Kind != Put || r.Link != "" || r.Multipart != 0 {
+	if r.Kind != Put || r.Link != "" || r.Multipart != 0 || r.IsCopy() {
 		return 0
 	}
 	return r.Length

@@ -117,6 +117,8 @@ func (t *tree) pathsOfFile(c command) (paths []string) {
 		number = c.Number
 	case PublishFile:
 		number = c.Replaces
+	case CopyStored:
+		number = c.Replaces
 	}
 	if number != 0 {
 		for _, f := range t.namesOf(number) {

@@ -510,6 +510,7 @@ type Command struct {
 	//	*Command_AddAccessKey
 	//	*Command_RemoveAccessKey
 	//	*Command_PersistLinks
+	//	*Command_CopyStored
 	//	*Command_BeginPart
 	//	*Command_Forget
 	//	*Command_ShareFiles
@@ -943,6 +944,15 @@ func (x *Command) GetPersistLinks() *PersistLinks {
 	return nil
 }
 
+func (x *Command) GetCopyStored() *CopyStored {
+	if x != nil {
+		if x, ok := x.Body.(*Command_CopyStored); ok {
+			return x.CopyStored
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetBeginPart() *BeginPart {
 	if x != nil {
 		if x, ok := x.Body.(*Command_BeginPart); ok {
@@ -1127,6 +1137,10 @@ type Command_PersistLinks struct {
 	PersistLinks *PersistLinks `protobuf:"bytes,45,opt,name=persist_links,json=persistLinks,oneof"`
 }
 
+type Command_CopyStored struct {
+	CopyStored *CopyStored `protobuf:"bytes,46,opt,name=copy_stored,json=copyStored,oneof"`
+}
+
 type Command_BeginPart struct {
 	BeginPart *BeginPart `protobuf:"bytes,60,opt,name=begin_part,json=beginPart,oneof"`
 }
@@ -1214,6 +1228,8 @@ func (*Command_AddAccessKey) isCommand_Body() {}
 func (*Command_RemoveAccessKey) isCommand_Body() {}
 
 func (*Command_PersistLinks) isCommand_Body() {}
+
+func (*Command_CopyStored) isCommand_Body() {}
 
 func (*Command_BeginPart) isCommand_Body() {}
 
@@ -3484,6 +3500,98 @@ func (x *PublishFile) GetWithholding() uint32 {
 	return 0
 }
 
+type CopyStored struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Original      int64                  `protobuf:"varint,1,opt,name=original" json:"original,omitempty"`
+	Length        int64                  `protobuf:"varint,2,opt,name=length" json:"length,omitempty"`
+	Id            int64                  `protobuf:"varint,3,opt,name=id" json:"id,omitempty"`
+	Path          string                 `protobuf:"bytes,4,opt,name=path" json:"path,omitempty"`
+	Replaces      int64                  `protobuf:"varint,5,opt,name=replaces" json:"replaces,omitempty"`
+	ModTime       int64                  `protobuf:"varint,6,opt,name=mod_time,json=modTime" json:"mod_time,omitempty"`
+	BlockSize     int64                  `protobuf:"varint,7,opt,name=block_size,json=blockSize" json:"block_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyStored) Reset() {
+	*x = CopyStored{}
+	mi := &file_metastore_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyStored) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyStored) ProtoMessage() {}
+
+func (x *CopyStored) ProtoReflect() protoreflect.Message {
+	mi := &file_metastore_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyStored.ProtoReflect.Descriptor instead.
+func (*CopyStored) Descriptor() ([]byte, []int) {
+	return file_metastore_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CopyStored) GetOriginal() int64 {
+	if x != nil {
+		return x.Original
+	}
+	return 0
+}
+
+func (x *CopyStored) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *CopyStored) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *CopyStored) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CopyStored) GetReplaces() int64 {
+	if x != nil {
+		return x.Replaces
+	}
+	return 0
+}
+
+func (x *CopyStored) GetModTime() int64 {
+	if x != nil {
+		return x.ModTime
+	}
+	return 0
+}
+
+func (x *CopyStored) GetBlockSize() int64 {
+	if x != nil {
+		return x.BlockSize
+	}
+	return 0
+}
+
 type SetWithholding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          int64                  `protobuf:"varint,1,opt,name=file" json:"file,omitempty"` // id
@@ -3494,7 +3602,7 @@ type SetWithholding struct {
 
 func (x *SetWithholding) Reset() {
 	*x = SetWithholding{}
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3614,7 @@ func (x *SetWithholding) String() string {
 func (*SetWithholding) ProtoMessage() {}
 
 func (x *SetWithholding) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[26]
+	mi := &file_metastore_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3627,7 @@ func (x *SetWithholding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWithholding.ProtoReflect.Descriptor instead.
 func (*SetWithholding) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{26}
+	return file_metastore_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetWithholding) GetFile() int64 {
@@ -3563,7 +3671,7 @@ type PatchFile struct {
 
 func (x *PatchFile) Reset() {
 	*x = PatchFile{}
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3575,7 +3683,7 @@ func (x *PatchFile) String() string {
 func (*PatchFile) ProtoMessage() {}
 
 func (x *PatchFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[27]
+	mi := &file_metastore_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3588,7 +3696,7 @@ func (x *PatchFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchFile.ProtoReflect.Descriptor instead.
 func (*PatchFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{27}
+	return file_metastore_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PatchFile) GetNumber() int64 {
@@ -3736,7 +3844,7 @@ type EarlyParts struct {
 
 func (x *EarlyParts) Reset() {
 	*x = EarlyParts{}
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3856,7 @@ func (x *EarlyParts) String() string {
 func (*EarlyParts) ProtoMessage() {}
 
 func (x *EarlyParts) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[28]
+	mi := &file_metastore_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3869,7 @@ func (x *EarlyParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyParts.ProtoReflect.Descriptor instead.
 func (*EarlyParts) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{28}
+	return file_metastore_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EarlyParts) GetSeq() uint64 {
@@ -3807,7 +3915,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3927,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[29]
+	mi := &file_metastore_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3940,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{29}
+	return file_metastore_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Link) GetNumber() int64 {
@@ -3908,7 +4016,7 @@ type PutObject struct {
 
 func (x *PutObject) Reset() {
 	*x = PutObject{}
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3920,7 +4028,7 @@ func (x *PutObject) String() string {
 func (*PutObject) ProtoMessage() {}
 
 func (x *PutObject) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[30]
+	mi := &file_metastore_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3933,7 +4041,7 @@ func (x *PutObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObject.ProtoReflect.Descriptor instead.
 func (*PutObject) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{30}
+	return file_metastore_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutObject) GetPath() string {
@@ -4058,7 +4166,7 @@ type StartMultipart struct {
 
 func (x *StartMultipart) Reset() {
 	*x = StartMultipart{}
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4178,7 @@ func (x *StartMultipart) String() string {
 func (*StartMultipart) ProtoMessage() {}
 
 func (x *StartMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[31]
+	mi := &file_metastore_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4191,7 @@ func (x *StartMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMultipart.ProtoReflect.Descriptor instead.
 func (*StartMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{31}
+	return file_metastore_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StartMultipart) GetPath() string {
@@ -4113,7 +4221,7 @@ type BeginPart struct {
 
 func (x *BeginPart) Reset() {
 	*x = BeginPart{}
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4125,7 +4233,7 @@ func (x *BeginPart) String() string {
 func (*BeginPart) ProtoMessage() {}
 
 func (x *BeginPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[32]
+	mi := &file_metastore_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4138,7 +4246,7 @@ func (x *BeginPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginPart.ProtoReflect.Descriptor instead.
 func (*BeginPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{32}
+	return file_metastore_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BeginPart) GetPath() string {
@@ -4187,7 +4295,7 @@ type AddPart struct {
 
 func (x *AddPart) Reset() {
 	*x = AddPart{}
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4307,7 @@ func (x *AddPart) String() string {
 func (*AddPart) ProtoMessage() {}
 
 func (x *AddPart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[33]
+	mi := &file_metastore_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4320,7 @@ func (x *AddPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddPart.ProtoReflect.Descriptor instead.
 func (*AddPart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{33}
+	return file_metastore_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AddPart) GetPath() string {
@@ -4247,7 +4355,7 @@ type AbortMultipart struct {
 
 func (x *AbortMultipart) Reset() {
 	*x = AbortMultipart{}
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4367,7 @@ func (x *AbortMultipart) String() string {
 func (*AbortMultipart) ProtoMessage() {}
 
 func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[34]
+	mi := &file_metastore_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4380,7 @@ func (x *AbortMultipart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortMultipart.ProtoReflect.Descriptor instead.
 func (*AbortMultipart) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{34}
+	return file_metastore_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AbortMultipart) GetPath() string {
@@ -4309,7 +4417,7 @@ type MultipartRecord struct {
 
 func (x *MultipartRecord) Reset() {
 	*x = MultipartRecord{}
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4429,7 @@ func (x *MultipartRecord) String() string {
 func (*MultipartRecord) ProtoMessage() {}
 
 func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[35]
+	mi := &file_metastore_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4442,7 @@ func (x *MultipartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultipartRecord.ProtoReflect.Descriptor instead.
 func (*MultipartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{35}
+	return file_metastore_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MultipartRecord) GetOwner() string {
@@ -4380,7 +4488,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4392,7 +4500,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[36]
+	mi := &file_metastore_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4405,7 +4513,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{36}
+	return file_metastore_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PartRecord) GetNumber() int32 {
@@ -4459,7 +4567,7 @@ type AddAccessKey struct {
 
 func (x *AddAccessKey) Reset() {
 	*x = AddAccessKey{}
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4471,7 +4579,7 @@ func (x *AddAccessKey) String() string {
 func (*AddAccessKey) ProtoMessage() {}
 
 func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[37]
+	mi := &file_metastore_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4484,7 +4592,7 @@ func (x *AddAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddAccessKey.ProtoReflect.Descriptor instead.
 func (*AddAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{37}
+	return file_metastore_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AddAccessKey) GetKey() *AccessKeyRecord {
@@ -4503,7 +4611,7 @@ type RemoveAccessKey struct {
 
 func (x *RemoveAccessKey) Reset() {
 	*x = RemoveAccessKey{}
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4623,7 @@ func (x *RemoveAccessKey) String() string {
 func (*RemoveAccessKey) ProtoMessage() {}
 
 func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[38]
+	mi := &file_metastore_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4636,7 @@ func (x *RemoveAccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessKey.ProtoReflect.Descriptor instead.
 func (*RemoveAccessKey) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{38}
+	return file_metastore_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveAccessKey) GetId() string {
@@ -4550,7 +4658,7 @@ type AccessKeyRecord struct {
 
 func (x *AccessKeyRecord) Reset() {
 	*x = AccessKeyRecord{}
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4670,7 @@ func (x *AccessKeyRecord) String() string {
 func (*AccessKeyRecord) ProtoMessage() {}
 
 func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[39]
+	mi := &file_metastore_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4683,7 @@ func (x *AccessKeyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyRecord.ProtoReflect.Descriptor instead.
 func (*AccessKeyRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{39}
+	return file_metastore_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AccessKeyRecord) GetId() string {
@@ -4617,7 +4725,7 @@ type ShareFiles struct {
 
 func (x *ShareFiles) Reset() {
 	*x = ShareFiles{}
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4629,7 +4737,7 @@ func (x *ShareFiles) String() string {
 func (*ShareFiles) ProtoMessage() {}
 
 func (x *ShareFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[40]
+	mi := &file_metastore_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4642,7 +4750,7 @@ func (x *ShareFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFiles.ProtoReflect.Descriptor instead.
 func (*ShareFiles) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{40}
+	return file_metastore_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ShareFiles) GetDir() string {
@@ -4676,7 +4784,7 @@ type SharedFile struct {
 
 func (x *SharedFile) Reset() {
 	*x = SharedFile{}
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4796,7 @@ func (x *SharedFile) String() string {
 func (*SharedFile) ProtoMessage() {}
 
 func (x *SharedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[41]
+	mi := &file_metastore_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +4809,7 @@ func (x *SharedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedFile.ProtoReflect.Descriptor instead.
 func (*SharedFile) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{41}
+	return file_metastore_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SharedFile) GetName() string {
@@ -4728,7 +4836,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4740,7 +4848,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[42]
+	mi := &file_metastore_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4753,7 +4861,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{42}
+	return file_metastore_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Forget) GetDir() int64 {
@@ -4779,7 +4887,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +4899,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[43]
+	mi := &file_metastore_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +4912,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{43}
+	return file_metastore_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Release) GetFiles() []int64 {
@@ -4823,7 +4931,7 @@ type SetSessions struct {
 
 func (x *SetSessions) Reset() {
 	*x = SetSessions{}
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4835,7 +4943,7 @@ func (x *SetSessions) String() string {
 func (*SetSessions) ProtoMessage() {}
 
 func (x *SetSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[44]
+	mi := &file_metastore_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4848,7 +4956,7 @@ func (x *SetSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSessions.ProtoReflect.Descriptor instead.
 func (*SetSessions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{44}
+	return file_metastore_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetSessions) GetIds() []uint64 {
@@ -4870,7 +4978,7 @@ type ListRecord struct {
 
 func (x *ListRecord) Reset() {
 	*x = ListRecord{}
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +4990,7 @@ func (x *ListRecord) String() string {
 func (*ListRecord) ProtoMessage() {}
 
 func (x *ListRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[45]
+	mi := &file_metastore_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +5003,7 @@ func (x *ListRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecord.ProtoReflect.Descriptor instead.
 func (*ListRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{45}
+	return file_metastore_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListRecord) GetParts() []int64 {
@@ -4933,7 +5041,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5053,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[46]
+	mi := &file_metastore_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5066,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{46}
+	return file_metastore_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SourceRecord) GetNumber() int64 {
@@ -5017,7 +5125,7 @@ type JobOptions struct {
 
 func (x *JobOptions) Reset() {
 	*x = JobOptions{}
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5029,7 +5137,7 @@ func (x *JobOptions) String() string {
 func (*JobOptions) ProtoMessage() {}
 
 func (x *JobOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[47]
+	mi := &file_metastore_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5042,7 +5150,7 @@ func (x *JobOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOptions.ProtoReflect.Descriptor instead.
 func (*JobOptions) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{47}
+	return file_metastore_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JobOptions) GetReplicas() int32 {
@@ -5152,7 +5260,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5272,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[48]
+	mi := &file_metastore_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5285,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{48}
+	return file_metastore_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JobProgress) GetCursor() string {
@@ -5239,7 +5347,7 @@ type JobFailure struct {
 
 func (x *JobFailure) Reset() {
 	*x = JobFailure{}
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5251,7 +5359,7 @@ func (x *JobFailure) String() string {
 func (*JobFailure) ProtoMessage() {}
 
 func (x *JobFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[49]
+	mi := &file_metastore_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5264,7 +5372,7 @@ func (x *JobFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailure.ProtoReflect.Descriptor instead.
 func (*JobFailure) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{49}
+	return file_metastore_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobFailure) GetPath() string {
@@ -5303,7 +5411,7 @@ type SetNamespace struct {
 
 func (x *SetNamespace) Reset() {
 	*x = SetNamespace{}
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5423,7 @@ func (x *SetNamespace) String() string {
 func (*SetNamespace) ProtoMessage() {}
 
 func (x *SetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[50]
+	mi := &file_metastore_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5436,7 @@ func (x *SetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNamespace.ProtoReflect.Descriptor instead.
 func (*SetNamespace) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{50}
+	return file_metastore_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetNamespace) GetName() string {
@@ -5445,7 +5553,7 @@ type LoadEntries struct {
 
 func (x *LoadEntries) Reset() {
 	*x = LoadEntries{}
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5457,7 +5565,7 @@ func (x *LoadEntries) String() string {
 func (*LoadEntries) ProtoMessage() {}
 
 func (x *LoadEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[51]
+	mi := &file_metastore_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5470,7 +5578,7 @@ func (x *LoadEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadEntries.ProtoReflect.Descriptor instead.
 func (*LoadEntries) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{51}
+	return file_metastore_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoadEntries) GetDir() string {
@@ -5550,7 +5658,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5562,7 +5670,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[52]
+	mi := &file_metastore_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5575,7 +5683,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{52}
+	return file_metastore_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Entry) GetName() string {
@@ -5682,7 +5790,7 @@ type EntryAttributes struct {
 
 func (x *EntryAttributes) Reset() {
 	*x = EntryAttributes{}
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5694,7 +5802,7 @@ func (x *EntryAttributes) String() string {
 func (*EntryAttributes) ProtoMessage() {}
 
 func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[53]
+	mi := &file_metastore_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5707,7 +5815,7 @@ func (x *EntryAttributes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryAttributes.ProtoReflect.Descriptor instead.
 func (*EntryAttributes) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{53}
+	return file_metastore_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EntryAttributes) GetMode() uint32 {
@@ -5755,7 +5863,7 @@ type Gone struct {
 
 func (x *Gone) Reset() {
 	*x = Gone{}
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5767,7 +5875,7 @@ func (x *Gone) String() string {
 func (*Gone) ProtoMessage() {}
 
 func (x *Gone) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[54]
+	mi := &file_metastore_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5780,7 +5888,7 @@ func (x *Gone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gone.ProtoReflect.Descriptor instead.
 func (*Gone) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{54}
+	return file_metastore_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Gone) GetName() string {
@@ -5805,7 +5913,7 @@ type Reap struct {
 
 func (x *Reap) Reset() {
 	*x = Reap{}
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5817,7 +5925,7 @@ func (x *Reap) String() string {
 func (*Reap) ProtoMessage() {}
 
 func (x *Reap) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[55]
+	mi := &file_metastore_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5830,7 +5938,7 @@ func (x *Reap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reap.ProtoReflect.Descriptor instead.
 func (*Reap) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{55}
+	return file_metastore_proto_rawDescGZIP(), []int{56}
 }
 
 type CreateSymlink struct {
@@ -5845,7 +5953,7 @@ type CreateSymlink struct {
 
 func (x *CreateSymlink) Reset() {
 	*x = CreateSymlink{}
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5857,7 +5965,7 @@ func (x *CreateSymlink) String() string {
 func (*CreateSymlink) ProtoMessage() {}
 
 func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[56]
+	mi := &file_metastore_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5870,7 +5978,7 @@ func (x *CreateSymlink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSymlink.ProtoReflect.Descriptor instead.
 func (*CreateSymlink) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{56}
+	return file_metastore_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateSymlink) GetPath() string {
@@ -5914,7 +6022,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6034,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[57]
+	mi := &file_metastore_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6047,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{57}
+	return file_metastore_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetACL) GetPath() string {
@@ -5989,7 +6097,7 @@ type ACLEntry struct {
 
 func (x *ACLEntry) Reset() {
 	*x = ACLEntry{}
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6001,7 +6109,7 @@ func (x *ACLEntry) String() string {
 func (*ACLEntry) ProtoMessage() {}
 
 func (x *ACLEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[58]
+	mi := &file_metastore_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6014,7 +6122,7 @@ func (x *ACLEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLEntry.ProtoReflect.Descriptor instead.
 func (*ACLEntry) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{58}
+	return file_metastore_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ACLEntry) GetKind() ACLKind {
@@ -6055,7 +6163,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6067,7 +6175,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[59]
+	mi := &file_metastore_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6080,7 +6188,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{59}
+	return file_metastore_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Pair) GetName() string {
@@ -6146,7 +6254,7 @@ type InodeRecord struct {
 
 func (x *InodeRecord) Reset() {
 	*x = InodeRecord{}
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6266,7 @@ func (x *InodeRecord) String() string {
 func (*InodeRecord) ProtoMessage() {}
 
 func (x *InodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[60]
+	mi := &file_metastore_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6279,7 @@ func (x *InodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InodeRecord.ProtoReflect.Descriptor instead.
 func (*InodeRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{60}
+	return file_metastore_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *InodeRecord) GetContainer() int64 {
@@ -6458,7 +6566,7 @@ type ReservedRecord struct {
 
 func (x *ReservedRecord) Reset() {
 	*x = ReservedRecord{}
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6470,7 +6578,7 @@ func (x *ReservedRecord) String() string {
 func (*ReservedRecord) ProtoMessage() {}
 
 func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[61]
+	mi := &file_metastore_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6483,7 +6591,7 @@ func (x *ReservedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReservedRecord.ProtoReflect.Descriptor instead.
 func (*ReservedRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{61}
+	return file_metastore_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReservedRecord) GetTime() int64 {
@@ -6522,7 +6630,7 @@ type MountRecord struct {
 
 func (x *MountRecord) Reset() {
 	*x = MountRecord{}
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6534,7 +6642,7 @@ func (x *MountRecord) String() string {
 func (*MountRecord) ProtoMessage() {}
 
 func (x *MountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[62]
+	mi := &file_metastore_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6547,7 +6655,7 @@ func (x *MountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountRecord.ProtoReflect.Descriptor instead.
 func (*MountRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{62}
+	return file_metastore_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MountRecord) GetId() int64 {
@@ -6661,7 +6769,7 @@ type Intent struct {
 
 func (x *Intent) Reset() {
 	*x = Intent{}
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6673,7 +6781,7 @@ func (x *Intent) String() string {
 func (*Intent) ProtoMessage() {}
 
 func (x *Intent) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[63]
+	mi := &file_metastore_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6686,7 +6794,7 @@ func (x *Intent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Intent.ProtoReflect.Descriptor instead.
 func (*Intent) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{63}
+	return file_metastore_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Intent) GetFrom() string {
@@ -6735,7 +6843,7 @@ type JobRecord struct {
 
 func (x *JobRecord) Reset() {
 	*x = JobRecord{}
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6747,7 +6855,7 @@ func (x *JobRecord) String() string {
 func (*JobRecord) ProtoMessage() {}
 
 func (x *JobRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[64]
+	mi := &file_metastore_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6760,7 +6868,7 @@ func (x *JobRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRecord.ProtoReflect.Descriptor instead.
 func (*JobRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{64}
+	return file_metastore_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JobRecord) GetId() int64 {
@@ -6845,7 +6953,7 @@ type OpRecord struct {
 
 func (x *OpRecord) Reset() {
 	*x = OpRecord{}
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +6965,7 @@ func (x *OpRecord) String() string {
 func (*OpRecord) ProtoMessage() {}
 
 func (x *OpRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[65]
+	mi := &file_metastore_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +6978,7 @@ func (x *OpRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpRecord.ProtoReflect.Descriptor instead.
 func (*OpRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{65}
+	return file_metastore_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *OpRecord) GetKind() string {
@@ -6912,7 +7020,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +7032,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[66]
+	mi := &file_metastore_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7045,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{66}
+	return file_metastore_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ResultRecord) GetParentId() int64 {
@@ -7022,7 +7130,7 @@ type ErrorRecord struct {
 
 func (x *ErrorRecord) Reset() {
 	*x = ErrorRecord{}
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7034,7 +7142,7 @@ func (x *ErrorRecord) String() string {
 func (*ErrorRecord) ProtoMessage() {}
 
 func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[67]
+	mi := &file_metastore_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7047,7 +7155,7 @@ func (x *ErrorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorRecord.ProtoReflect.Descriptor instead.
 func (*ErrorRecord) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{67}
+	return file_metastore_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ErrorRecord) GetOp() string {
@@ -7110,7 +7218,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7230,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_metastore_proto_msgTypes[68]
+	mi := &file_metastore_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7243,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_metastore_proto_rawDescGZIP(), []int{68}
+	return file_metastore_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *State) GetFormat() uint32 {
@@ -7296,7 +7404,7 @@ var File_metastore_proto protoreflect.FileDescriptor
 
 const file_metastore_proto_rawDesc = "" +
 	"\n" +
-	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xb0\x16\n" +
+	"\x0fmetastore.proto\x12\x11goosefs.metastore\"\xf2\x16\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\fR\x04opId\x12\x17\n" +
@@ -7349,7 +7457,9 @@ const file_metastore_proto_rawDesc = "" +
 	"\x0fabort_multipart\x18* \x01(\v2!.goosefs.metastore.AbortMultipartH\x00R\x0eabortMultipart\x12G\n" +
 	"\x0eadd_access_key\x18+ \x01(\v2\x1f.goosefs.metastore.AddAccessKeyH\x00R\faddAccessKey\x12P\n" +
 	"\x11remove_access_key\x18, \x01(\v2\".goosefs.metastore.RemoveAccessKeyH\x00R\x0fremoveAccessKey\x12F\n" +
-	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinks\x12=\n" +
+	"\rpersist_links\x18- \x01(\v2\x1f.goosefs.metastore.PersistLinksH\x00R\fpersistLinks\x12@\n" +
+	"\vcopy_stored\x18. \x01(\v2\x1d.goosefs.metastore.CopyStoredH\x00R\n" +
+	"copyStored\x12=\n" +
 	"\n" +
 	"begin_part\x18< \x01(\v2\x1c.goosefs.metastore.BeginPartH\x00R\tbeginPart\x123\n" +
 	"\x06forget\x18F \x01(\v2\x19.goosefs.metastore.ForgetH\x00R\x06forget\x12@\n" +
@@ -7568,7 +7678,17 @@ const file_metastore_proto_rawDesc = "" +
 	"\acontent\x18\t \x01(\fR\acontent\x12\x1b\n" +
 	"\tmod_nanos\x18\n" +
 	" \x01(\x03R\bmodNanos\x12 \n" +
-	"\vwithholding\x18\v \x01(\rR\vwithholding\"F\n" +
+	"\vwithholding\x18\v \x01(\rR\vwithholding\"\xba\x01\n" +
+	"\n" +
+	"CopyStored\x12\x1a\n" +
+	"\boriginal\x18\x01 \x01(\x03R\boriginal\x12\x16\n" +
+	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x03R\x02id\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1a\n" +
+	"\breplaces\x18\x05 \x01(\x03R\breplaces\x12\x19\n" +
+	"\bmod_time\x18\x06 \x01(\x03R\amodTime\x12\x1d\n" +
+	"\n" +
+	"block_size\x18\a \x01(\x03R\tblockSize\"F\n" +
 	"\x0eSetWithholding\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x03R\x04file\x12 \n" +
 	"\vwithholding\x18\x02 \x01(\rR\vwithholding\"\x87\x04\n" +
@@ -8008,7 +8128,7 @@ func file_metastore_proto_rawDescGZIP() []byte {
 }
 
 var file_metastore_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_metastore_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_metastore_proto_goTypes = []any{
 	(JobKind)(0),            // 0: goosefs.metastore.JobKind
 	(JobStatus)(0),          // 1: goosefs.metastore.JobStatus
@@ -8044,49 +8164,50 @@ var file_metastore_proto_goTypes = []any{
 	(*LogRecord)(nil),       // 31: goosefs.metastore.LogRecord
 	(*ReserveIDs)(nil),      // 32: goosefs.metastore.ReserveIDs
 	(*PublishFile)(nil),     // 33: goosefs.metastore.PublishFile
-	(*SetWithholding)(nil),  // 34: goosefs.metastore.SetWithholding
-	(*PatchFile)(nil),       // 35: goosefs.metastore.PatchFile
-	(*EarlyParts)(nil),      // 36: goosefs.metastore.EarlyParts
-	(*Link)(nil),            // 37: goosefs.metastore.Link
-	(*PutObject)(nil),       // 38: goosefs.metastore.PutObject
-	(*StartMultipart)(nil),  // 39: goosefs.metastore.StartMultipart
-	(*BeginPart)(nil),       // 40: goosefs.metastore.BeginPart
-	(*AddPart)(nil),         // 41: goosefs.metastore.AddPart
-	(*AbortMultipart)(nil),  // 42: goosefs.metastore.AbortMultipart
-	(*MultipartRecord)(nil), // 43: goosefs.metastore.MultipartRecord
-	(*PartRecord)(nil),      // 44: goosefs.metastore.PartRecord
-	(*AddAccessKey)(nil),    // 45: goosefs.metastore.AddAccessKey
-	(*RemoveAccessKey)(nil), // 46: goosefs.metastore.RemoveAccessKey
-	(*AccessKeyRecord)(nil), // 47: goosefs.metastore.AccessKeyRecord
-	(*ShareFiles)(nil),      // 48: goosefs.metastore.ShareFiles
-	(*SharedFile)(nil),      // 49: goosefs.metastore.SharedFile
-	(*Forget)(nil),          // 50: goosefs.metastore.Forget
-	(*Release)(nil),         // 51: goosefs.metastore.Release
-	(*SetSessions)(nil),     // 52: goosefs.metastore.SetSessions
-	(*ListRecord)(nil),      // 53: goosefs.metastore.ListRecord
-	(*SourceRecord)(nil),    // 54: goosefs.metastore.SourceRecord
-	(*JobOptions)(nil),      // 55: goosefs.metastore.JobOptions
-	(*JobProgress)(nil),     // 56: goosefs.metastore.JobProgress
-	(*JobFailure)(nil),      // 57: goosefs.metastore.JobFailure
-	(*SetNamespace)(nil),    // 58: goosefs.metastore.SetNamespace
-	(*LoadEntries)(nil),     // 59: goosefs.metastore.LoadEntries
-	(*Entry)(nil),           // 60: goosefs.metastore.Entry
-	(*EntryAttributes)(nil), // 61: goosefs.metastore.EntryAttributes
-	(*Gone)(nil),            // 62: goosefs.metastore.Gone
-	(*Reap)(nil),            // 63: goosefs.metastore.Reap
-	(*CreateSymlink)(nil),   // 64: goosefs.metastore.CreateSymlink
-	(*SetACL)(nil),          // 65: goosefs.metastore.SetACL
-	(*ACLEntry)(nil),        // 66: goosefs.metastore.ACLEntry
-	(*Pair)(nil),            // 67: goosefs.metastore.Pair
-	(*InodeRecord)(nil),     // 68: goosefs.metastore.InodeRecord
-	(*ReservedRecord)(nil),  // 69: goosefs.metastore.ReservedRecord
-	(*MountRecord)(nil),     // 70: goosefs.metastore.MountRecord
-	(*Intent)(nil),          // 71: goosefs.metastore.Intent
-	(*JobRecord)(nil),       // 72: goosefs.metastore.JobRecord
-	(*OpRecord)(nil),        // 73: goosefs.metastore.OpRecord
-	(*ResultRecord)(nil),    // 74: goosefs.metastore.ResultRecord
-	(*ErrorRecord)(nil),     // 75: goosefs.metastore.ErrorRecord
-	(*State)(nil),           // 76: goosefs.metastore.State
+	(*CopyStored)(nil),      // 34: goosefs.metastore.CopyStored
+	(*SetWithholding)(nil),  // 35: goosefs.metastore.SetWithholding
+	(*PatchFile)(nil),       // 36: goosefs.metastore.PatchFile
+	(*EarlyParts)(nil),      // 37: goosefs.metastore.EarlyParts
+	(*Link)(nil),            // 38: goosefs.metastore.Link
+	(*PutObject)(nil),       // 39: goosefs.metastore.PutObject
+	(*StartMultipart)(nil),  // 40: goosefs.metastore.StartMultipart
+	(*BeginPart)(nil),       // 41: goosefs.metastore.BeginPart
+	(*AddPart)(nil),         // 42: goosefs.metastore.AddPart
+	(*AbortMultipart)(nil),  // 43: goosefs.metastore.AbortMultipart
+	(*MultipartRecord)(nil), // 44: goosefs.metastore.MultipartRecord
+	(*PartRecord)(nil),      // 45: goosefs.metastore.PartRecord
+	(*AddAccessKey)(nil),    // 46: goosefs.metastore.AddAccessKey
+	(*RemoveAccessKey)(nil), // 47: goosefs.metastore.RemoveAccessKey
+	(*AccessKeyRecord)(nil), // 48: goosefs.metastore.AccessKeyRecord
+	(*ShareFiles)(nil),      // 49: goosefs.metastore.ShareFiles
+	(*SharedFile)(nil),      // 50: goosefs.metastore.SharedFile
+	(*Forget)(nil),          // 51: goosefs.metastore.Forget
+	(*Release)(nil),         // 52: goosefs.metastore.Release
+	(*SetSessions)(nil),     // 53: goosefs.metastore.SetSessions
+	(*ListRecord)(nil),      // 54: goosefs.metastore.ListRecord
+	(*SourceRecord)(nil),    // 55: goosefs.metastore.SourceRecord
+	(*JobOptions)(nil),      // 56: goosefs.metastore.JobOptions
+	(*JobProgress)(nil),     // 57: goosefs.metastore.JobProgress
+	(*JobFailure)(nil),      // 58: goosefs.metastore.JobFailure
+	(*SetNamespace)(nil),    // 59: goosefs.metastore.SetNamespace
+	(*LoadEntries)(nil),     // 60: goosefs.metastore.LoadEntries
+	(*Entry)(nil),           // 61: goosefs.metastore.Entry
+	(*EntryAttributes)(nil), // 62: goosefs.metastore.EntryAttributes
+	(*Gone)(nil),            // 63: goosefs.metastore.Gone
+	(*Reap)(nil),            // 64: goosefs.metastore.Reap
+	(*CreateSymlink)(nil),   // 65: goosefs.metastore.CreateSymlink
+	(*SetACL)(nil),          // 66: goosefs.metastore.SetACL
+	(*ACLEntry)(nil),        // 67: goosefs.metastore.ACLEntry
+	(*Pair)(nil),            // 68: goosefs.metastore.Pair
+	(*InodeRecord)(nil),     // 69: goosefs.metastore.InodeRecord
+	(*ReservedRecord)(nil),  // 70: goosefs.metastore.ReservedRecord
+	(*MountRecord)(nil),     // 71: goosefs.metastore.MountRecord
+	(*Intent)(nil),          // 72: goosefs.metastore.Intent
+	(*JobRecord)(nil),       // 73: goosefs.metastore.JobRecord
+	(*OpRecord)(nil),        // 74: goosefs.metastore.OpRecord
+	(*ResultRecord)(nil),    // 75: goosefs.metastore.ResultRecord
+	(*ErrorRecord)(nil),     // 76: goosefs.metastore.ErrorRecord
+	(*State)(nil),           // 77: goosefs.metastore.State
 }
 var file_metastore_proto_depIdxs = []int32{
 	9,  // 0: goosefs.metastore.Command.create_file:type_name -> goosefs.metastore.CreateFile
@@ -8098,10 +8219,10 @@ var file_metastore_proto_depIdxs = []int32{
 	15, // 6: goosefs.metastore.Command.add_mount:type_name -> goosefs.metastore.AddMount
 	16, // 7: goosefs.metastore.Command.remove_mount:type_name -> goosefs.metastore.RemoveMount
 	17, // 8: goosefs.metastore.Command.update_mount:type_name -> goosefs.metastore.UpdateMount
-	59, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
-	63, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
-	64, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
-	65, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
+	60, // 9: goosefs.metastore.Command.load_entries:type_name -> goosefs.metastore.LoadEntries
+	64, // 10: goosefs.metastore.Command.reap:type_name -> goosefs.metastore.Reap
+	65, // 11: goosefs.metastore.Command.create_symlink:type_name -> goosefs.metastore.CreateSymlink
+	66, // 12: goosefs.metastore.Command.set_acl:type_name -> goosefs.metastore.SetACL
 	20, // 13: goosefs.metastore.Command.finish_intent:type_name -> goosefs.metastore.FinishIntent
 	21, // 14: goosefs.metastore.Command.start_job:type_name -> goosefs.metastore.StartJob
 	22, // 15: goosefs.metastore.Command.advance_job:type_name -> goosefs.metastore.AdvanceJob
@@ -8109,83 +8230,84 @@ var file_metastore_proto_depIdxs = []int32{
 	24, // 17: goosefs.metastore.Command.raise_format:type_name -> goosefs.metastore.RaiseFormat
 	32, // 18: goosefs.metastore.Command.reserve_ids:type_name -> goosefs.metastore.ReserveIDs
 	33, // 19: goosefs.metastore.Command.publish_file:type_name -> goosefs.metastore.PublishFile
-	58, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
+	59, // 20: goosefs.metastore.Command.set_namespace:type_name -> goosefs.metastore.SetNamespace
 	25, // 21: goosefs.metastore.Command.open_log:type_name -> goosefs.metastore.OpenLog
 	26, // 22: goosefs.metastore.Command.advance:type_name -> goosefs.metastore.Advance
 	30, // 23: goosefs.metastore.Command.begin_upload:type_name -> goosefs.metastore.BeginUpload
-	35, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
-	37, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
-	51, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
-	52, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
+	36, // 24: goosefs.metastore.Command.patch_file:type_name -> goosefs.metastore.PatchFile
+	38, // 25: goosefs.metastore.Command.link:type_name -> goosefs.metastore.Link
+	52, // 26: goosefs.metastore.Command.release:type_name -> goosefs.metastore.Release
+	53, // 27: goosefs.metastore.Command.set_sessions:type_name -> goosefs.metastore.SetSessions
 	18, // 28: goosefs.metastore.Command.replace_secrets:type_name -> goosefs.metastore.ReplaceSecrets
-	38, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
-	39, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
-	41, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
-	42, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
-	45, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
-	46, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
+	39, // 29: goosefs.metastore.Command.put_object:type_name -> goosefs.metastore.PutObject
+	40, // 30: goosefs.metastore.Command.start_multipart:type_name -> goosefs.metastore.StartMultipart
+	42, // 31: goosefs.metastore.Command.add_part:type_name -> goosefs.metastore.AddPart
+	43, // 32: goosefs.metastore.Command.abort_multipart:type_name -> goosefs.metastore.AbortMultipart
+	46, // 33: goosefs.metastore.Command.add_access_key:type_name -> goosefs.metastore.AddAccessKey
+	47, // 34: goosefs.metastore.Command.remove_access_key:type_name -> goosefs.metastore.RemoveAccessKey
 	29, // 35: goosefs.metastore.Command.persist_links:type_name -> goosefs.metastore.PersistLinks
-	40, // 36: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
-	50, // 37: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
-	48, // 38: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
-	34, // 39: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
-	4,  // 40: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
-	4,  // 41: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
-	67, // 42: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
-	67, // 43: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
-	5,  // 44: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 45: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	67, // 46: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
-	19, // 47: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
-	47, // 48: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
-	67, // 49: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
-	0,  // 50: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
-	55, // 51: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
-	56, // 52: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
-	1,  // 53: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
-	28, // 54: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
-	27, // 55: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
-	36, // 56: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
-	44, // 57: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
-	47, // 58: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
-	49, // 59: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
-	68, // 60: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
-	5,  // 61: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
-	5,  // 62: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
-	57, // 63: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
-	67, // 64: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
-	5,  // 65: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 66: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 67: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
-	60, // 68: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
-	62, // 69: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
-	61, // 70: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
-	67, // 71: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
-	2,  // 72: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
-	66, // 73: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
-	3,  // 74: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
-	4,  // 75: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
-	67, // 76: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
-	66, // 77: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
-	66, // 78: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
-	67, // 79: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
-	5,  // 80: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
-	6,  // 81: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
-	7,  // 82: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
-	71, // 83: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
-	0,  // 84: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
-	55, // 85: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
-	1,  // 86: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
-	56, // 87: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
-	74, // 88: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
-	75, // 89: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
-	68, // 90: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
-	70, // 91: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	34, // 36: goosefs.metastore.Command.copy_stored:type_name -> goosefs.metastore.CopyStored
+	41, // 37: goosefs.metastore.Command.begin_part:type_name -> goosefs.metastore.BeginPart
+	51, // 38: goosefs.metastore.Command.forget:type_name -> goosefs.metastore.Forget
+	49, // 39: goosefs.metastore.Command.share_files:type_name -> goosefs.metastore.ShareFiles
+	35, // 40: goosefs.metastore.Command.set_withholding:type_name -> goosefs.metastore.SetWithholding
+	4,  // 41: goosefs.metastore.CompleteFile.persistence:type_name -> goosefs.metastore.Persistence
+	4,  // 42: goosefs.metastore.SetAttribute.persistence:type_name -> goosefs.metastore.Persistence
+	68, // 43: goosefs.metastore.SetAttribute.set_xattr:type_name -> goosefs.metastore.Pair
+	68, // 44: goosefs.metastore.AddMount.options:type_name -> goosefs.metastore.Pair
+	5,  // 45: goosefs.metastore.AddMount.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 46: goosefs.metastore.AddMount.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	68, // 47: goosefs.metastore.UpdateMount.options:type_name -> goosefs.metastore.Pair
+	19, // 48: goosefs.metastore.ReplaceSecrets.mounts:type_name -> goosefs.metastore.MountSecrets
+	48, // 49: goosefs.metastore.ReplaceSecrets.keys:type_name -> goosefs.metastore.AccessKeyRecord
+	68, // 50: goosefs.metastore.MountSecrets.options:type_name -> goosefs.metastore.Pair
+	0,  // 51: goosefs.metastore.StartJob.kind:type_name -> goosefs.metastore.JobKind
+	56, // 52: goosefs.metastore.StartJob.options:type_name -> goosefs.metastore.JobOptions
+	57, // 53: goosefs.metastore.AdvanceJob.progress:type_name -> goosefs.metastore.JobProgress
+	1,  // 54: goosefs.metastore.EndJob.status:type_name -> goosefs.metastore.JobStatus
+	28, // 55: goosefs.metastore.Advance.steps:type_name -> goosefs.metastore.Step
+	27, // 56: goosefs.metastore.Advance.recent:type_name -> goosefs.metastore.RecentKey
+	37, // 57: goosefs.metastore.PatchFile.early:type_name -> goosefs.metastore.EarlyParts
+	45, // 58: goosefs.metastore.AddPart.part:type_name -> goosefs.metastore.PartRecord
+	48, // 59: goosefs.metastore.AddAccessKey.key:type_name -> goosefs.metastore.AccessKeyRecord
+	50, // 60: goosefs.metastore.ShareFiles.files:type_name -> goosefs.metastore.SharedFile
+	69, // 61: goosefs.metastore.SharedFile.inode:type_name -> goosefs.metastore.InodeRecord
+	5,  // 62: goosefs.metastore.JobOptions.write_type:type_name -> goosefs.metastore.WritePolicy
+	5,  // 63: goosefs.metastore.JobOptions.default_write_type:type_name -> goosefs.metastore.WritePolicy
+	58, // 64: goosefs.metastore.JobProgress.failures:type_name -> goosefs.metastore.JobFailure
+	68, // 65: goosefs.metastore.SetNamespace.set_options:type_name -> goosefs.metastore.Pair
+	5,  // 66: goosefs.metastore.SetNamespace.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 67: goosefs.metastore.SetNamespace.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 68: goosefs.metastore.SetNamespace.ttl_action:type_name -> goosefs.metastore.TTLAction
+	61, // 69: goosefs.metastore.LoadEntries.entries:type_name -> goosefs.metastore.Entry
+	63, // 70: goosefs.metastore.LoadEntries.gone:type_name -> goosefs.metastore.Gone
+	62, // 71: goosefs.metastore.Entry.attributes:type_name -> goosefs.metastore.EntryAttributes
+	68, // 72: goosefs.metastore.EntryAttributes.xattr:type_name -> goosefs.metastore.Pair
+	2,  // 73: goosefs.metastore.SetACL.action:type_name -> goosefs.metastore.ACLAction
+	67, // 74: goosefs.metastore.SetACL.entries:type_name -> goosefs.metastore.ACLEntry
+	3,  // 75: goosefs.metastore.ACLEntry.kind:type_name -> goosefs.metastore.ACLKind
+	4,  // 76: goosefs.metastore.InodeRecord.persistence:type_name -> goosefs.metastore.Persistence
+	68, // 77: goosefs.metastore.InodeRecord.xattr:type_name -> goosefs.metastore.Pair
+	67, // 78: goosefs.metastore.InodeRecord.acl:type_name -> goosefs.metastore.ACLEntry
+	67, // 79: goosefs.metastore.InodeRecord.default_acl:type_name -> goosefs.metastore.ACLEntry
+	68, // 80: goosefs.metastore.MountRecord.options:type_name -> goosefs.metastore.Pair
+	5,  // 81: goosefs.metastore.MountRecord.write_policy:type_name -> goosefs.metastore.WritePolicy
+	6,  // 82: goosefs.metastore.MountRecord.read_policy:type_name -> goosefs.metastore.ReadPolicy
+	7,  // 83: goosefs.metastore.MountRecord.ttl_action:type_name -> goosefs.metastore.TTLAction
+	72, // 84: goosefs.metastore.MountRecord.intents:type_name -> goosefs.metastore.Intent
+	0,  // 85: goosefs.metastore.JobRecord.kind:type_name -> goosefs.metastore.JobKind
+	56, // 86: goosefs.metastore.JobRecord.options:type_name -> goosefs.metastore.JobOptions
+	1,  // 87: goosefs.metastore.JobRecord.status:type_name -> goosefs.metastore.JobStatus
+	57, // 88: goosefs.metastore.JobRecord.progress:type_name -> goosefs.metastore.JobProgress
+	75, // 89: goosefs.metastore.OpRecord.result:type_name -> goosefs.metastore.ResultRecord
+	76, // 90: goosefs.metastore.OpRecord.error:type_name -> goosefs.metastore.ErrorRecord
+	69, // 91: goosefs.metastore.ResultRecord.inode:type_name -> goosefs.metastore.InodeRecord
+	71, // 92: goosefs.metastore.ResultRecord.mount:type_name -> goosefs.metastore.MountRecord
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_metastore_proto_init() }
@@ -8230,6 +8352,7 @@ func file_metastore_proto_init() {
 		(*Command_AddAccessKey)(nil),
 		(*Command_RemoveAccessKey)(nil),
 		(*Command_PersistLinks)(nil),
+		(*Command_CopyStored)(nil),
 		(*Command_BeginPart)(nil),
 		(*Command_Forget)(nil),
 		(*Command_ShareFiles)(nil),
@@ -8241,7 +8364,7 @@ func file_metastore_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_metastore_proto_rawDesc), len(file_metastore_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -94,7 +94,7 @@ func admitted() map[string]string {
 		{"Feed", owners, "WatchChanges"},
 		{"FileSources", workers, "FindSources"},
 		{"Files", users, "Session"},
-		{"Files", owners, "Find Patch Link Layout"},
+		{"Files", owners, "Find Patch Link Layout CopyStored"},
 		{"Jobs", users, "GetJob ListJobs CancelJob"},
 		{"Jobs", owners, "StartLoad StartCopy StartPersist"},
 		{"Locks", users, "KeepLocks"},

@@ -64,7 +64,12 @@ func (u *UFS) MoveFile(ctx context.Context, from, to ufs.Object) (info ufs.Info,
 }
 
 // copyOver copies an object, which a HEAD has described, in place of a version. ESTALE and ENOENT are about the source.
-func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (o store.Object, err error) {
+func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, source store.Object) (store.Object, error) {
+	return u.copyUnless(ctx, op, from, to, source, func(o store.Object) bool { return u.twins(source, o) })
+}
+
+// copyUnless is copyOver. copied reports whether an object is the result of an earlier try.
+func (u *UFS) copyUnless(ctx context.Context, op, from string, to ufs.Object, source store.Object, copied func(store.Object) bool) (o store.Object, err error) {
 	inPlace := from == to.Name // which changes the attributes
 	inParts := inPlace && u.copyRenewsTime.lacked.Load()
 	ours := func(o store.Object) bool {
@@ -72,7 +77,7 @@ func (u *UFS) copyOver(ctx context.Context, op, from string, to ufs.Object, sour
 			return false
 		}
 		link := s3fs.IsLink(source.Metadata)
-		return u.twins(source, o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata))
+		return copied(o) && s3fs.IsLink(o.Metadata) == link && (!inPlace || sameAttributes(source.Metadata, o.Metadata))
 	}
 	ch := change{
 		op: op, name: to.Name, over: to.Version, request: copying, testable: source.Size <= mostTested && !inPlace,

@@ -1107,6 +1107,90 @@ func (x *LinkRequest) GetOperation() []byte {
 	return nil
 }
 
+type CopyStoredRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Original      int64                  `protobuf:"varint,1,opt,name=original,proto3" json:"original,omitempty"` // id of the version that is copied
+	Id            int64                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`             // reserved for the copy
+	Number        int64                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`     // of the file that changes
+	Path          string                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`          // its new name, if it is the original
+	Replaces      int64                  `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"` // or else its present version
+	Operation     []byte                 `protobuf:"bytes,6,opt,name=operation,proto3" json:"operation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyStoredRequest) Reset() {
+	*x = CopyStoredRequest{}
+	mi := &file_cluster_files_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyStoredRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyStoredRequest) ProtoMessage() {}
+
+func (x *CopyStoredRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_files_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyStoredRequest.ProtoReflect.Descriptor instead.
+func (*CopyStoredRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_files_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CopyStoredRequest) GetOriginal() int64 {
+	if x != nil {
+		return x.Original
+	}
+	return 0
+}
+
+func (x *CopyStoredRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *CopyStoredRequest) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CopyStoredRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CopyStoredRequest) GetReplaces() int64 {
+	if x != nil {
+		return x.Replaces
+	}
+	return 0
+}
+
+func (x *CopyStoredRequest) GetOperation() []byte {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
 type LayoutRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	FileId        int64                  `protobuf:"varint,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
@@ -1117,7 +1201,7 @@ type LayoutRequest struct {
 
 func (x *LayoutRequest) Reset() {
 	*x = LayoutRequest{}
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1213,7 @@ func (x *LayoutRequest) String() string {
 func (*LayoutRequest) ProtoMessage() {}
 
 func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[11]
+	mi := &file_cluster_files_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1226,7 @@ func (x *LayoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutRequest.ProtoReflect.Descriptor instead.
 func (*LayoutRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{11}
+	return file_cluster_files_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LayoutRequest) GetFileId() int64 {
@@ -1172,7 +1256,7 @@ type FileLayout struct {
 
 func (x *FileLayout) Reset() {
 	*x = FileLayout{}
-	mi := &file_cluster_files_proto_msgTypes[12]
+	mi := &file_cluster_files_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1268,7 @@ func (x *FileLayout) String() string {
 func (*FileLayout) ProtoMessage() {}
 
 func (x *FileLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[12]
+	mi := &file_cluster_files_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1281,7 @@ func (x *FileLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileLayout.ProtoReflect.Descriptor instead.
 func (*FileLayout) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{12}
+	return file_cluster_files_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FileLayout) GetPlain() bool {
@@ -1248,7 +1332,7 @@ type LayoutPiece struct {
 
 func (x *LayoutPiece) Reset() {
 	*x = LayoutPiece{}
-	mi := &file_cluster_files_proto_msgTypes[13]
+	mi := &file_cluster_files_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1344,7 @@ func (x *LayoutPiece) String() string {
 func (*LayoutPiece) ProtoMessage() {}
 
 func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[13]
+	mi := &file_cluster_files_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1357,7 @@ func (x *LayoutPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPiece.ProtoReflect.Descriptor instead.
 func (*LayoutPiece) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{13}
+	return file_cluster_files_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LayoutPiece) GetOffset() int64 {
@@ -1321,7 +1405,7 @@ type LayoutPart struct {
 
 func (x *LayoutPart) Reset() {
 	*x = LayoutPart{}
-	mi := &file_cluster_files_proto_msgTypes[14]
+	mi := &file_cluster_files_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1417,7 @@ func (x *LayoutPart) String() string {
 func (*LayoutPart) ProtoMessage() {}
 
 func (x *LayoutPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[14]
+	mi := &file_cluster_files_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1430,7 @@ func (x *LayoutPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayoutPart.ProtoReflect.Descriptor instead.
 func (*LayoutPart) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{14}
+	return file_cluster_files_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LayoutPart) GetInfo() *pb.FileInfo {
@@ -1376,7 +1460,7 @@ type EarlyUpload struct {
 
 func (x *EarlyUpload) Reset() {
 	*x = EarlyUpload{}
-	mi := &file_cluster_files_proto_msgTypes[15]
+	mi := &file_cluster_files_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1472,7 @@ func (x *EarlyUpload) String() string {
 func (*EarlyUpload) ProtoMessage() {}
 
 func (x *EarlyUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[15]
+	mi := &file_cluster_files_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1485,7 @@ func (x *EarlyUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyUpload.ProtoReflect.Descriptor instead.
 func (*EarlyUpload) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{15}
+	return file_cluster_files_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EarlyUpload) GetNumber() int64 {
@@ -1453,7 +1537,7 @@ type EarlyPart struct {
 
 func (x *EarlyPart) Reset() {
 	*x = EarlyPart{}
-	mi := &file_cluster_files_proto_msgTypes[16]
+	mi := &file_cluster_files_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1549,7 @@ func (x *EarlyPart) String() string {
 func (*EarlyPart) ProtoMessage() {}
 
 func (x *EarlyPart) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[16]
+	mi := &file_cluster_files_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1562,7 @@ func (x *EarlyPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyPart.ProtoReflect.Descriptor instead.
 func (*EarlyPart) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{16}
+	return file_cluster_files_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EarlyPart) GetIndex() int32 {
@@ -1535,7 +1619,7 @@ type EarlyLayout struct {
 
 func (x *EarlyLayout) Reset() {
 	*x = EarlyLayout{}
-	mi := &file_cluster_files_proto_msgTypes[17]
+	mi := &file_cluster_files_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1631,7 @@ func (x *EarlyLayout) String() string {
 func (*EarlyLayout) ProtoMessage() {}
 
 func (x *EarlyLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_files_proto_msgTypes[17]
+	mi := &file_cluster_files_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1644,7 @@ func (x *EarlyLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlyLayout.ProtoReflect.Descriptor instead.
 func (*EarlyLayout) Descriptor() ([]byte, []int) {
-	return file_cluster_files_proto_rawDescGZIP(), []int{17}
+	return file_cluster_files_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EarlyLayout) GetId() uint64 {
@@ -1699,7 +1783,14 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x122\n" +
 	"\x05bytes\x18\x04 \x01(\v2\x1c.goosefs.cluster.v1.NewBytesR\x05bytes\x12\x1c\n" +
-	"\toperation\x18\x05 \x01(\fR\toperation\"@\n" +
+	"\toperation\x18\x05 \x01(\fR\toperation\"\xa5\x01\n" +
+	"\x11CopyStoredRequest\x12\x1a\n" +
+	"\boriginal\x18\x01 \x01(\x03R\boriginal\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x03R\x06number\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1a\n" +
+	"\breplaces\x18\x05 \x01(\x03R\breplaces\x12\x1c\n" +
+	"\toperation\x18\x06 \x01(\fR\toperation\"@\n" +
 	"\rLayoutRequest\x12\x17\n" +
 	"\afile_id\x18\x01 \x01(\x03R\x06fileId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"\xc1\x01\n" +
@@ -1738,7 +1829,7 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x14\n" +
 	"\x05grows\x18\x03 \x01(\bR\x05grows\x12\x1a\n" +
-	"\bparallel\x18\x04 \x01(\x05R\bparallel2\xf4\x04\n" +
+	"\bparallel\x18\x04 \x01(\x05R\bparallel2\xc8\x05\n" +
 	"\x05Files\x12S\n" +
 	"\aSession\x12!.goosefs.cluster.v1.SessionReport\x1a!.goosefs.cluster.v1.SessionNotice(\x010\x01\x12F\n" +
 	"\x04Find\x12\x1f.goosefs.cluster.v1.FindRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12J\n" +
@@ -1749,7 +1840,9 @@ const file_cluster_files_proto_rawDesc = "" +
 	"\n" +
 	"AbortEarly\x12\x1f.goosefs.cluster.v1.EarlyUpload\x1a\x1f.goosefs.cluster.v1.EarlyUpload\x12F\n" +
 	"\x04Link\x12\x1f.goosefs.cluster.v1.LinkRequest\x1a\x1d.goosefs.cluster.v1.FoundFile\x12K\n" +
-	"\x06Layout\x12!.goosefs.cluster.v1.LayoutRequest\x1a\x1e.goosefs.cluster.v1.FileLayoutB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
+	"\x06Layout\x12!.goosefs.cluster.v1.LayoutRequest\x1a\x1e.goosefs.cluster.v1.FileLayout\x12R\n" +
+	"\n" +
+	"CopyStored\x12%.goosefs.cluster.v1.CopyStoredRequest\x1a\x1d.goosefs.cluster.v1.FoundFileB\x18Z\x16goosefs/wire/clusterpbb\x06proto3"
 
 var (
 	file_cluster_files_proto_rawDescOnce sync.Once
@@ -1764,28 +1857,29 @@ func file_cluster_files_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_files_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_cluster_files_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_cluster_files_proto_goTypes = []any{
-	(Subscription_Scope)(0), // 0: goosefs.cluster.v1.Subscription.Scope
-	(*SessionReport)(nil),   // 1: goosefs.cluster.v1.SessionReport
-	(*Subscription)(nil),    // 2: goosefs.cluster.v1.Subscription
-	(*Confirmation)(nil),    // 3: goosefs.cluster.v1.Confirmation
-	(*SessionNotice)(nil),   // 4: goosefs.cluster.v1.SessionNotice
-	(*Demand)(nil),          // 5: goosefs.cluster.v1.Demand
-	(*FindRequest)(nil),     // 6: goosefs.cluster.v1.FindRequest
-	(*FoundFile)(nil),       // 7: goosefs.cluster.v1.FoundFile
-	(*NewBytes)(nil),        // 8: goosefs.cluster.v1.NewBytes
-	(*PatchRequest)(nil),    // 9: goosefs.cluster.v1.PatchRequest
-	(*PatchedFile)(nil),     // 10: goosefs.cluster.v1.PatchedFile
-	(*LinkRequest)(nil),     // 11: goosefs.cluster.v1.LinkRequest
-	(*LayoutRequest)(nil),   // 12: goosefs.cluster.v1.LayoutRequest
-	(*FileLayout)(nil),      // 13: goosefs.cluster.v1.FileLayout
-	(*LayoutPiece)(nil),     // 14: goosefs.cluster.v1.LayoutPiece
-	(*LayoutPart)(nil),      // 15: goosefs.cluster.v1.LayoutPart
-	(*EarlyUpload)(nil),     // 16: goosefs.cluster.v1.EarlyUpload
-	(*EarlyPart)(nil),       // 17: goosefs.cluster.v1.EarlyPart
-	(*EarlyLayout)(nil),     // 18: goosefs.cluster.v1.EarlyLayout
-	(*pb.FileInfo)(nil),     // 19: com.qcloud.cos.goosefs.grpc.file.FileInfo
+	(Subscription_Scope)(0),   // 0: goosefs.cluster.v1.Subscription.Scope
+	(*SessionReport)(nil),     // 1: goosefs.cluster.v1.SessionReport
+	(*Subscription)(nil),      // 2: goosefs.cluster.v1.Subscription
+	(*Confirmation)(nil),      // 3: goosefs.cluster.v1.Confirmation
+	(*SessionNotice)(nil),     // 4: goosefs.cluster.v1.SessionNotice
+	(*Demand)(nil),            // 5: goosefs.cluster.v1.Demand
+	(*FindRequest)(nil),       // 6: goosefs.cluster.v1.FindRequest
+	(*FoundFile)(nil),         // 7: goosefs.cluster.v1.FoundFile
+	(*NewBytes)(nil),          // 8: goosefs.cluster.v1.NewBytes
+	(*PatchRequest)(nil),      // 9: goosefs.cluster.v1.PatchRequest
+	(*PatchedFile)(nil),       // 10: goosefs.cluster.v1.PatchedFile
+	(*LinkRequest)(nil),       // 11: goosefs.cluster.v1.LinkRequest
+	(*CopyStoredRequest)(nil), // 12: goosefs.cluster.v1.CopyStoredRequest
+	(*LayoutRequest)(nil),     // 13: goosefs.cluster.v1.LayoutRequest
+	(*FileLayout)(nil),        // 14: goosefs.cluster.v1.FileLayout
+	(*LayoutPiece)(nil),       // 15: goosefs.cluster.v1.LayoutPiece
+	(*LayoutPart)(nil),        // 16: goosefs.cluster.v1.LayoutPart
+	(*EarlyUpload)(nil),       // 17: goosefs.cluster.v1.EarlyUpload
+	(*EarlyPart)(nil),         // 18: goosefs.cluster.v1.EarlyPart
+	(*EarlyLayout)(nil),       // 19: goosefs.cluster.v1.EarlyLayout
+	(*pb.FileInfo)(nil),       // 20: com.qcloud.cos.goosefs.grpc.file.FileInfo
 }
 var file_cluster_files_proto_depIdxs = []int32{
 	2,  // 0: goosefs.cluster.v1.SessionReport.subscribe:type_name -> goosefs.cluster.v1.Subscription
@@ -1793,33 +1887,35 @@ var file_cluster_files_proto_depIdxs = []int32{
 	5,  // 2: goosefs.cluster.v1.SessionNotice.demands:type_name -> goosefs.cluster.v1.Demand
 	3,  // 3: goosefs.cluster.v1.SessionNotice.confirmed:type_name -> goosefs.cluster.v1.Confirmation
 	5,  // 4: goosefs.cluster.v1.SessionNotice.under_way:type_name -> goosefs.cluster.v1.Demand
-	19, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	20, // 5: goosefs.cluster.v1.FoundFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
 	8,  // 6: goosefs.cluster.v1.PatchRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	16, // 7: goosefs.cluster.v1.PatchRequest.early:type_name -> goosefs.cluster.v1.EarlyUpload
-	19, // 8: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	17, // 7: goosefs.cluster.v1.PatchRequest.early:type_name -> goosefs.cluster.v1.EarlyUpload
+	20, // 8: goosefs.cluster.v1.PatchedFile.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
 	8,  // 9: goosefs.cluster.v1.LinkRequest.bytes:type_name -> goosefs.cluster.v1.NewBytes
-	14, // 10: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
-	15, // 11: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
-	19, // 12: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
-	17, // 13: goosefs.cluster.v1.EarlyUpload.parts:type_name -> goosefs.cluster.v1.EarlyPart
+	15, // 10: goosefs.cluster.v1.FileLayout.pieces:type_name -> goosefs.cluster.v1.LayoutPiece
+	16, // 11: goosefs.cluster.v1.FileLayout.parts:type_name -> goosefs.cluster.v1.LayoutPart
+	20, // 12: goosefs.cluster.v1.LayoutPart.info:type_name -> com.qcloud.cos.goosefs.grpc.file.FileInfo
+	18, // 13: goosefs.cluster.v1.EarlyUpload.parts:type_name -> goosefs.cluster.v1.EarlyPart
 	1,  // 14: goosefs.cluster.v1.Files.Session:input_type -> goosefs.cluster.v1.SessionReport
 	6,  // 15: goosefs.cluster.v1.Files.Find:input_type -> goosefs.cluster.v1.FindRequest
 	9,  // 16: goosefs.cluster.v1.Files.Patch:input_type -> goosefs.cluster.v1.PatchRequest
-	16, // 17: goosefs.cluster.v1.Files.BeginEarly:input_type -> goosefs.cluster.v1.EarlyUpload
-	16, // 18: goosefs.cluster.v1.Files.SendEarly:input_type -> goosefs.cluster.v1.EarlyUpload
-	16, // 19: goosefs.cluster.v1.Files.AbortEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 17: goosefs.cluster.v1.Files.BeginEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 18: goosefs.cluster.v1.Files.SendEarly:input_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 19: goosefs.cluster.v1.Files.AbortEarly:input_type -> goosefs.cluster.v1.EarlyUpload
 	11, // 20: goosefs.cluster.v1.Files.Link:input_type -> goosefs.cluster.v1.LinkRequest
-	12, // 21: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
-	4,  // 22: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
-	7,  // 23: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
-	10, // 24: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
-	18, // 25: goosefs.cluster.v1.Files.BeginEarly:output_type -> goosefs.cluster.v1.EarlyLayout
-	16, // 26: goosefs.cluster.v1.Files.SendEarly:output_type -> goosefs.cluster.v1.EarlyUpload
-	16, // 27: goosefs.cluster.v1.Files.AbortEarly:output_type -> goosefs.cluster.v1.EarlyUpload
-	7,  // 28: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
-	13, // 29: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
-	22, // [22:30] is the sub-list for method output_type
-	14, // [14:22] is the sub-list for method input_type
+	13, // 21: goosefs.cluster.v1.Files.Layout:input_type -> goosefs.cluster.v1.LayoutRequest
+	12, // 22: goosefs.cluster.v1.Files.CopyStored:input_type -> goosefs.cluster.v1.CopyStoredRequest
+	4,  // 23: goosefs.cluster.v1.Files.Session:output_type -> goosefs.cluster.v1.SessionNotice
+	7,  // 24: goosefs.cluster.v1.Files.Find:output_type -> goosefs.cluster.v1.FoundFile
+	10, // 25: goosefs.cluster.v1.Files.Patch:output_type -> goosefs.cluster.v1.PatchedFile
+	19, // 26: goosefs.cluster.v1.Files.BeginEarly:output_type -> goosefs.cluster.v1.EarlyLayout
+	17, // 27: goosefs.cluster.v1.Files.SendEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	17, // 28: goosefs.cluster.v1.Files.AbortEarly:output_type -> goosefs.cluster.v1.EarlyUpload
+	7,  // 29: goosefs.cluster.v1.Files.Link:output_type -> goosefs.cluster.v1.FoundFile
+	14, // 30: goosefs.cluster.v1.Files.Layout:output_type -> goosefs.cluster.v1.FileLayout
+	7,  // 31: goosefs.cluster.v1.Files.CopyStored:output_type -> goosefs.cluster.v1.FoundFile
+	23, // [23:32] is the sub-list for method output_type
+	14, // [14:23] is the sub-list for method input_type
 	14, // [14:14] is the sub-list for extension type_name
 	14, // [14:14] is the sub-list for extension extendee
 	0,  // [0:14] is the sub-list for field type_name
@@ -1838,7 +1934,7 @@ func file_cluster_files_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_files_proto_rawDesc), len(file_cluster_files_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	Files_AbortEarly_FullMethodName = "/goosefs.cluster.v1.Files/AbortEarly"
 	Files_Link_FullMethodName       = "/goosefs.cluster.v1.Files/Link"
 	Files_Layout_FullMethodName     = "/goosefs.cluster.v1.Files/Layout"
+	Files_CopyStored_FullMethodName = "/goosefs.cluster.v1.Files/CopyStored"
 )
 
 // FilesClient is the client API for Files service.
@@ -52,6 +53,8 @@ type FilesClient interface {
 	Link(ctx context.Context, in *LinkRequest, opts ...grpc.CallOption) (*FoundFile, error)
 	// Layout says what a version consists of.
 	Layout(ctx context.Context, in *LayoutRequest, opts ...grpc.CallOption) (*FileLayout, error)
+	// CopyStored has the under file system copy a file. After ENOTSUP nothing has changed.
+	CopyStored(ctx context.Context, in *CopyStoredRequest, opts ...grpc.CallOption) (*FoundFile, error)
 }
 
 type filesClient struct {
@@ -145,6 +148,16 @@ func (c *filesClient) Layout(ctx context.Context, in *LayoutRequest, opts ...grp
 	return out, nil
 }
 
+func (c *filesClient) CopyStored(ctx context.Context, in *CopyStoredRequest, opts ...grpc.CallOption) (*FoundFile, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FoundFile)
+	err := c.cc.Invoke(ctx, Files_CopyStored_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // FilesServer is the server API for Files service.
 // All implementations must embed UnimplementedFilesServer
 // for forward compatibility.
@@ -168,6 +181,8 @@ type FilesServer interface {
 	Link(context.Context, *LinkRequest) (*FoundFile, error)
 	// Layout says what a version consists of.
 	Layout(context.Context, *LayoutRequest) (*FileLayout, error)
+	// CopyStored has the under file system copy a file. After ENOTSUP nothing has changed.
+	CopyStored(context.Context, *CopyStoredRequest) (*FoundFile, error)
 	mustEmbedUnimplementedFilesServer()
 }
 
@@ -201,6 +216,9 @@ func (UnimplementedFilesServer) Link(context.Context, *LinkRequest) (*FoundFile,
 }
 func (UnimplementedFilesServer) Layout(context.Context, *LayoutRequest) (*FileLayout, error) {
 	return nil, status.Error(codes.Unimplemented, "method Layout not implemented")
+}
+func (UnimplementedFilesServer) CopyStored(context.Context, *CopyStoredRequest) (*FoundFile, error) {
+	return nil, status.Error(codes.Unimplemented, "method CopyStored not implemented")
 }
 func (UnimplementedFilesServer) mustEmbedUnimplementedFilesServer() {}
 func (UnimplementedFilesServer) testEmbeddedByValue()               {}
@@ -356,6 +374,24 @@ func _Files_Layout_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Files_CopyStored_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CopyStoredRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FilesServer).CopyStored(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Files_CopyStored_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FilesServer).CopyStored(ctx, req.(*CopyStoredRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Files_ServiceDesc is the grpc.ServiceDesc for Files service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -390,6 +426,10 @@ var Files_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Layout",
 			Handler:    _Files_Layout_Handler,
+		},
+		{
+			MethodName: "CopyStored",
+			Handler:    _Files_CopyStored_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -54,6 +54,16 @@ func (s *Set) Close(c Caller) (last bool) {
 	return last
 }
 
+// Private reports whether the caller's process has opened the file, as far as that is known, and has closed no copy of its descriptor.
+func (s *Set) Private(c Caller) bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.closed && (s.opener == Caller{} || s.opener == s.processLocked(c))
+}
+
 // Add records a caller that changes the file.
 func (s *Set) Add(c Caller) {
 	if s == nil {

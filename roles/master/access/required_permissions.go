@@ -225,6 +225,7 @@ func open(method string) bool {
 		clusterpb.Files_SendEarly_FullMethodName,
 		clusterpb.Files_AbortEarly_FullMethodName,
 		clusterpb.Files_Link_FullMethodName,
+		clusterpb.Files_CopyStored_FullMethodName,
 		clusterpb.Files_Layout_FullMethodName,
 		clusterpb.Writes_HoldClaim_FullMethodName, // only its holder knows the id
 		clusterpb.Writes_ReleaseClaim_FullMethodName,

@@ -64,6 +64,8 @@ func subjectOf(req any, names Namespace) (s subject) {
 		return s
 	case *pb.GetStatusBatchPRequest:
 		return subject{batch: r.GetPaths()}
+	case *clusterpb.CopyStoredRequest:
+		return subject{src: byNumber(r.GetOriginal()), dst: cmp.Or(r.GetPath(), byNumber(r.GetNumber()))}
 	case *clusterpb.LinkRequest:
 		return subject{src: byNumber(r.GetNumber()), dst: r.GetPath()}
 	case *clusterpb.RevokeCertificatesRequest:

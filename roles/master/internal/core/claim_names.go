@@ -23,6 +23,11 @@ func namesAddedBy(c command, paths []string) (a claims.Added) {
 			a.In = []string{path.Dir(c.Path)}
 		}
 		return a
+	case metastore.CopyStored:
+		if c.Path != "" {
+			a.In = []string{path.Dir(c.Path)}
+		}
+		return a
 	case metastore.Rename:
 		a.Below = path.Clean(c.Dst)
 	case metastore.AddMount:

@@ -26,6 +26,9 @@ func (t *try) attributes(s store, k *task) *ufs.Attributes {
 		return nil
 	}
 	n, _, err := t.Store.Get(k.File)
+	if k.IsCopy() {
+		_, n, err = t.Store.PlannedCopy(k.Record)
+	}
 	switch {
 	case err == nil:
 	case k.Link != "":

@@ -21,9 +21,9 @@ func (o *outage) extend(now time.Time) time.Duration {
 }
 
 // patienceFor decides how long a try waits for the store. A held record gets one try, so that waits out an outage. Any other fails
-// soon, which shows the cause in reports, and the log repeats it.
+// soon, which shows the cause in reports, and the log repeats it. So does a copy, whose caller has another way.
 func (l *Log) patienceFor(records []*metastore.Record) link.Patience {
-	if !slices.ContainsFunc(records, func(r *metastore.Record) bool { return r.Held != "" && !r.Doubted }) {
+	if !slices.ContainsFunc(records, func(r *metastore.Record) bool { return r.Held != "" && !r.Doubted && !r.IsCopy() }) {
 		return link.Patience{}
 	}
 	return link.Patience{Deadline: l.OutageWait, BriefChanges: records[0].Kind != metastore.Put && records[0].Kind != metastore.Mkdir}

@@ -37,6 +37,9 @@ func (t *try) write(s store, k *task) (ufs.Info, error) {
 	if info, err := t.earlier(s, k, d); ufs.Errno(err) != syscall.ENOENT {
 		return info, err
 	}
+	if k.IsCopy() {
+		return t.copyStored(s, k, d)
+	}
 	if k.Multipart != 0 {
 		return t.join(s, k, d)
 	}

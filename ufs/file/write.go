@@ -2,114 +2,19 @@ package file
 
 import (
 	"context"
-	"crypto/rand"
 	"io/fs"
 	"os"
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/create"
 
 	"golang.org/x/sys/unix"
 )
 
-// Create starts a file under a temporary name in the same folder.
+// Create implements [ufs.UFS].
 func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	const op = "create"
-	name, err := u.cleanTarget(op, name)
-	if err != nil {
-		return nil, err
-	}
-	w := &writer{u: u, name: name, mode: mode.Perm(), temp: tempPrefix + rand.Text() + tempSuffix}
-	err = u.within(ctx, op, name, func(root *os.Root, local string) error {
-		if info, err := root.Lstat(local); err == nil && info.IsDir() {
-			return syscall.EISDIR
-		}
-		dir, err := openFolder(root, localParent(name))
-		if err != nil {
-			return err
-		}
-		w.file, err = dir.OpenFile(w.temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			dir.Close()
-			return err
-		}
-		w.dir = dir
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return w, nil
-}
-
-// writer is a file being written, for one goroutine.
-type writer struct {
-	u    *UFS
-	name string
-	mode fs.FileMode
-	temp string
-	dir  *os.Root // the folder that holds temp; nil when the writer has ended
-	file *os.File
-}
-
-// Write implements io.Writer.
-func (w *writer) Write(p []byte) (int, error) {
-	if w.dir == nil {
-		return 0, w.ended("write")
-	}
-	n, err := w.file.Write(p)
-	return n, w.u.explain("write", w.name, err)
-}
-
-// Commit flushes the file, gives it its name, and flushes the folder.
-func (w *writer) Commit(ctx context.Context) (ufs.Info, error) {
-	const op = "commit"
-	if w.dir == nil {
-		return ufs.Info{}, w.ended(op)
-	}
-	if err := ctx.Err(); err != nil {
-		w.Abort()
-		return ufs.Info{}, ufs.Ended(op, w.u.path(w.name), err)
-	}
-	err := w.file.Chmod(w.mode)
-	if err == nil {
-		err = w.file.Sync()
-	}
-	if err == nil {
-		err = w.dir.Rename(w.temp, ufs.Base(w.name))
-	}
-	if err != nil {
-		w.Abort()
-		return ufs.Info{}, w.u.explain(op, w.name, err)
-	}
-	defer w.release()
-	if err := syncDir(w.dir); err != nil {
-		return ufs.Info{}, w.u.explain(op, w.name, err)
-	}
-	info, err := w.file.Stat()
-	if err != nil {
-		return ufs.Info{}, w.u.explain(op, w.name, err)
-	}
-	return w.u.describe(w.name, info)
-}
-
-// Abort removes the temporary file.
-func (w *writer) Abort() error {
-	if w.dir == nil {
-		return w.ended("abort")
-	}
-	defer w.release()
-	return w.u.explain("abort", w.name, w.dir.Remove(w.temp))
-}
-
-func (w *writer) release() {
-	w.file.Close()
-	w.dir.Close()
-	w.dir = nil
-}
-
-func (w *writer) ended(op string) error {
-	return &fs.PathError{Op: op, Path: w.u.path(w.name), Err: syscall.EBADF}
+	return create.Source{Changer: u, Stat: u.Stat, Path: u.path}.Create(ctx, name, mode)
 }
 
 // Mkdir makes a folder.
@@ -294,15 +199,6 @@ func localParent(name string) string {
 
 func syncParent(root *os.Root, name string) error {
 	dir, err := root.Open(localParent(name))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
-}
-
-func syncDir(root *os.Root) error {
-	dir, err := root.Open(".")
 	if err != nil {
 		return err
 	}

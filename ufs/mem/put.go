@@ -75,12 +75,23 @@ func (u *UFS) Fill(ctx context.Context, name, handle string) (ufs.Filler, error)
 	if u.mu.uploads[handle] == nil {
 		return nil, failed("fill", name, syscall.ENOENT)
 	}
-	return &filler{writer: writer{u: u, name: name}, handle: handle}, nil
+	return &filler{u: u, name: name, handle: handle}, nil
 }
 
 type filler struct {
-	writer
+	u      *UFS
+	name   string
+	data   bytes.Buffer
+	ended  bool
 	handle string
+}
+
+// Write implements io.Writer.
+func (f *filler) Write(p []byte) (int, error) {
+	if f.ended {
+		return 0, failed("write", f.name, syscall.EBADF)
+	}
+	return f.data.Write(p)
 }
 
 // Finish implements [ufs.Filler].

@@ -1,39 +1,19 @@
 package mem
 
 import (
-	"bytes"
 	"context"
 	"io/fs"
+	"math"
 	"strings"
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/create"
 )
 
-// writer gathers the bytes of a new file, for one goroutine.
-type writer struct {
-	u     *UFS
-	name  string
-	mode  fs.FileMode
-	data  bytes.Buffer
-	ended bool
-}
-
-// Create implements ufs.UFS.
+// Create implements [ufs.UFS].
 func (u *UFS) Create(ctx context.Context, name string, mode fs.FileMode) (ufs.Writer, error) {
-	const op = "create"
-	name, err := u.enter(ctx, op, name)
-	if err != nil {
-		return nil, err
-	}
-	defer u.mu.Unlock()
-	if err := u.targetLocked(op, name); err != nil {
-		return nil, err
-	}
-	if u.mu.nodes[name].dir {
-		return nil, failed(op, name, syscall.EISDIR)
-	}
-	return &writer{u: u, name: name, mode: mode.Perm()}, nil
+	return create.Source{Changer: u, Stat: u.Stat, Path: func(name string) string { return "mem:/" + name }, Whole: math.MaxInt}.Create(ctx, name, mode)
 }
 
 // targetLocked checks that name can be made or changed: it is not the base, and its parent is a directory.
@@ -46,44 +26,6 @@ func (u *UFS) targetLocked(op, name string) error {
 		err = failed(op, name, syscall.ENOTDIR)
 	}
 	return err
-}
-
-// Write implements io.Writer.
-func (w *writer) Write(p []byte) (int, error) {
-	if w.ended {
-		return 0, failed("write", w.name, syscall.EBADF)
-	}
-	return w.data.Write(p)
-}
-
-// Commit implements ufs.Writer.
-func (w *writer) Commit(ctx context.Context) (ufs.Info, error) {
-	const op = "commit"
-	if w.ended {
-		return ufs.Info{}, failed(op, w.name, syscall.EBADF)
-	}
-	w.ended = true
-	name, err := w.u.enter(ctx, op, w.name)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	defer w.u.mu.Unlock()
-	if err := w.u.targetLocked(op, name); err != nil {
-		return ufs.Info{}, err
-	}
-	if w.u.mu.nodes[name].dir {
-		return ufs.Info{}, failed(op, name, syscall.EISDIR)
-	}
-	return describe(name, w.u.putLocked(name, w.data.Bytes(), w.mode)), nil
-}
-
-// Abort implements ufs.Writer.
-func (w *writer) Abort() error {
-	if w.ended {
-		return failed("abort", w.name, syscall.EBADF)
-	}
-	w.ended = true
-	return nil
 }
 
 // Mkdir implements ufs.UFS.

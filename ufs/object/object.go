@@ -26,7 +26,6 @@ type UFS struct {
 	transport *link.Transport
 	outbox    *outbox
 
-	unconditional atomic.Bool // the store refused If-None-Match as unknown
 	onlyMD5       atomic.Bool // the store knows no other checksum of parts
 	unmatched     atomic.Bool // the store refused to copy an object by its own ETag
 	leftovers     atomic.Bool // the store lists directories that have no keys any more

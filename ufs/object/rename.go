@@ -3,7 +3,6 @@ package object
 import (
 	"cmp"
 	"context"
-	"iter"
 	"strings"
 	"syscall"
 
@@ -38,15 +37,13 @@ func (u *UFS) Rename(ctx context.Context, from, to string) error {
 	if err := u.wantPlace(ctx, op, to); err != nil {
 		return err
 	}
-	if info.Dir {
-		err = u.renameDir(ctx, op, from, to)
-	} else {
-		err = u.renameObject(ctx, op, from, to, info)
+	if !info.Dir {
+		return u.renameObject(ctx, from, to, info.Version)
 	}
-	if err != nil {
-		return err
+	if err = u.MoveDir(ctx, from, to, nil); err == nil {
+		_, err = u.RemoveMoved(ctx, from, to, nil)
 	}
-	return u.keepParent(ctx, op, from)
+	return err
 }
 
 // wantPlace is nil if something can be moved to a name.
@@ -57,57 +54,16 @@ func (u *UFS) wantPlace(ctx context.Context, op, to string) error {
 	return u.wantFree(ctx, op, to)
 }
 
-// renameObject moves one object of the version that info tells.
-func (u *UFS) renameObject(ctx context.Context, op, from, to string, info ufs.Info) error {
-	o, err := u.head(ctx, op, from)
-	if err != nil {
+// renameObject moves a version of an object to a name that is free.
+func (u *UFS) renameObject(ctx context.Context, from, to string, v ufs.Version) error {
+	old := ufs.Object{Name: from, Version: v}
+	if _, err := u.MoveFile(ctx, old, ufs.Object{Name: to}); err != nil {
 		return err
 	}
-	if !u.is(o, info.Version) {
-		return u.failed(op, from, syscall.ESTALE, "the object changed")
-	}
-	if err := u.copy(ctx, op, from, to, o); err != nil {
+	if err := u.RemoveFiles(ctx, []ufs.Object{old})[0]; ufs.Errno(err) != syscall.ESTALE { // else another program's new object stays
 		return err
 	}
-	return u.remove(ctx, op, from)
-}
-
-// renameDir copies all keys of a directory, then deletes those of which there is a copy.
-func (u *UFS) renameDir(ctx context.Context, op, from, to string) error {
-	if _, err := u.CopyTree(ctx, from, to, func(int) error { return nil }); err != nil {
-		return err
-	}
-	old, fresh := u.folder(from), u.folder(to)
-	next, stop := iter.Pull2(u.keys(ctx, op, to, fresh))
-	defer stop()
-	copied, err, more := next()
-	var gone []store.Object
-	for o, listErr := range u.keys(ctx, op, from, old) {
-		if listErr != nil {
-			return listErr
-		}
-		rest := strings.TrimPrefix(o.Key, old)
-		for more && err == nil && strings.TrimPrefix(copied.Key, fresh) < rest {
-			copied, err, more = next()
-		}
-		if err != nil {
-			return err
-		}
-		if more && copied.Key == fresh+rest && copied.Size == o.Size {
-			gone = append(gone, store.Object{Key: o.Key})
-			u.noteVacated(from, o)
-		}
-		if len(gone) == mostKeys {
-			if err := u.removeKeys(ctx, op, gone); err != nil {
-				return err
-			}
-			gone = gone[:0]
-		}
-	}
-	if err := u.removeKeys(ctx, op, gone); err != nil {
-		return err
-	}
-	return u.removeFolderMarker(ctx, op, from)
+	return nil
 }
 
 // removeKeys removes up to mostKeys keys in one request.
@@ -142,10 +98,7 @@ func (u *UFS) Move(ctx context.Context, from, to string, v ufs.Version) (ufs.Inf
 		err = u.wantPlace(ctx, op, to)
 	}
 	if err == nil {
-		err = u.renameObject(ctx, op, from, to, info)
-	}
-	if err == nil {
-		err = u.keepParent(ctx, op, from)
+		err = u.renameObject(ctx, from, to, v)
 	}
 	if err != nil {
 		return ufs.Info{}, err

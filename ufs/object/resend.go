@@ -63,7 +63,7 @@ func (w *upload) readFrom(ctx context.Context, op, from string, o store.Object) 
 		return err
 	}
 	defer body.Close()
-	if _, err := io.Copy(&writer{upload: w}, body); err != nil {
+	if _, err := io.Copy(&filler{w: w}, body); err != nil {
 		return err
 	}
 	if err := w.settle(ctx); ufs.Errno(err) != syscall.ENOENT {

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"io"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"syscall"
 
 	"goosefs/ufs"
+	"goosefs/ufs/internal/create"
 	"goosefs/ufs/internal/store"
 )
 
@@ -61,9 +63,6 @@ func (n note) parts() []store.Part {
 	return parts
 }
 
-// staging is what a writer knows that lets its object wait.
-type staging struct{ staged string }
-
 // stagedVersion is the version of what waits in an upload with a token.
 func stagedVersion(size int64, token string) ufs.Version {
 	return pin{size: size, etag: "staged-" + token}.version()
@@ -79,32 +78,32 @@ func (u *UFS) Stage(ctx context.Context, staged, name string, _ fs.FileMode) (uf
 	if name, err = u.enterTarget(ctx, op, name); err != nil {
 		return nil, err
 	}
-	w := u.newUpload(ctx, name)
-	w.options = u.newFile(name, w.token)
-	return &writer{upload: w, stage: &staging{staged}}, nil
+	keep := func(ctx context.Context, f create.File) (ufs.Info, error) { return u.keepStaged(ctx, staged, f) }
+	return u.creator().NewWriter(ctx, ufs.Draft{Name: name, Token: rand.Text(), Size: -1}, keep)
 }
 
-// keep lets what was written wait.
-func (s *staging) keep(ctx context.Context, w *upload) (ufs.Info, error) {
-	u := w.u
-	if w.id == "" {
-		return u.putWhole(ctx, s.staged, w.part, w.options, false)
+// keepStaged puts a short file, or else the note of its upload, under a staged name.
+func (u *UFS) keepStaged(ctx context.Context, staged string, f create.File) (ufs.Info, error) {
+	const op = "commit"
+	content, options := f.Content, u.newFile(f.Name, f.Token)
+	if f.Upload != "" {
+		var n note
+		if err := u.decode(op, staged, f.Receipt, &n); err != nil {
+			return ufs.Info{}, err
+		}
+		content, options = []byte(f.Receipt), u.put(f.Token)
+		options.Metadata[lengthKey] = strconv.FormatInt(n.Length, 10)
 	}
-	if err := w.settle(ctx); err != nil {
-		return ufs.Info{}, err
-	}
-	text, err := json.Marshal(w.note())
+	u.writes.wait(ctx, staged)
+	err := u.doLong(ctx, op, staged, func(ctx context.Context) error {
+		made, err := u.store.Put(ctx, u.key(staged), withMD5(content), options, store.Condition{})
+		u.noteWrite(staged, made.ETag, err)
+		return err
+	})
 	if err != nil {
 		return ufs.Info{}, err
 	}
-	options := u.put(w.token)
-	options.Metadata[lengthKey] = strconv.FormatInt(w.size, 10)
-	info, err := u.putWhole(ctx, s.staged, text, options, false)
-	if err != nil {
-		return ufs.Info{}, err
-	}
-	info.Size, info.Version = w.size, stagedVersion(w.size, w.token)
-	return info, nil
+	return u.statStaged(ctx, op, staged)
 }
 
 // statStaged describes what waits under a staged name.
@@ -150,7 +149,7 @@ func (u *UFS) Publish(ctx context.Context, staged, name string, v ufs.Version) (
 		if err := u.wantPlace(ctx, op, name); err != nil {
 			return ufs.Info{}, err
 		}
-		if err := u.renameObject(ctx, op, staged, name, info); err != nil {
+		if err := u.renameObject(ctx, staged, name, info.Version); err != nil {
 			return ufs.Info{}, err
 		}
 		return u.Moved(ctx, name, info.Version)
@@ -172,7 +171,7 @@ func (u *UFS) Publish(ctx context.Context, staged, name string, v ufs.Version) (
 		return ufs.Info{}, err
 	}
 	if name != n.Name {
-		if err := u.renameObject(ctx, op, n.Name, name, done); err != nil {
+		if err := u.renameObject(ctx, n.Name, name, done.Version); err != nil {
 			return ufs.Info{}, err
 		}
 		if done, err = u.Moved(ctx, name, info.Version); err != nil {
@@ -188,7 +187,10 @@ func (u *UFS) completeNote(ctx context.Context, n *note, v ufs.Version) (ufs.Inf
 	if ufs.Errno(err) != syscall.ENOENT {
 		return done, err
 	}
-	return u.complete(ctx, n.Name, n.Upload, n.Token, n.parts(), true)
+	if _, err := u.Complete(ctx, ufs.Draft{Name: n.Name, Token: n.Token}, encode(handle{Name: n.Name, Upload: n.Upload}), encode(n)); err != nil {
+		return ufs.Info{}, err
+	}
+	return u.Moved(ctx, n.Name, v)
 }
 
 // readNote reads the note under a staged name; nil if the object itself is there.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"goosefs/ufs/internal/store"
 )
 
-// CopyTree copies a directory within the store. See [ufs.Trees].
+// CopyTree copies a directory as [UFS.MoveDir] does, but replaces copies that are out of date. See [ufs.Trees].
 func (u *UFS) CopyTree(ctx context.Context, from, to string, next func(done int) error) (newest time.Time, err error) {
 	const op = "rename"
 	if from, err = u.enterTarget(ctx, op, from); err != nil {
@@ -20,64 +21,36 @@ func (u *UFS) CopyTree(ctx context.Context, from, to string, next func(done int)
 	if to, err = u.enterTarget(ctx, op, to); err != nil {
 		return newest, err
 	}
-	old, fresh := u.folder(from), u.folder(to)
-	group, inner := u.Link().Group(ctx)
-	copies, stop := iter.Pull2(u.keys(inner, op, to, fresh))
-	defer stop()
-	copied, err, more := copies()
-	count := 0
-	for o, listErr := range u.keys(inner, op, from, old) {
-		rest := strings.TrimPrefix(o.Key, old)
-		for err == nil && more && copied.Key < fresh+rest {
-			copied, err, more = copies()
-		}
-		if err == nil {
-			err = listErr
-		}
-		if err == nil && count%mostKeys == 0 {
-			err = next(count)
-		}
-		if err != nil {
-			break
-		}
-		count++
-		if ufs.IsStaged(ufs.Base(rest)) {
-			continue
-		}
-		if o.LastModified.After(newest) {
-			newest = o.LastModified
-		}
-		if !more || copied.Key != fresh+rest || !isCopy(copied, o) {
-			group.Go(func() error { return u.copyKey(inner, op, from, to, rest, o) })
-		}
-	}
-	if err != nil {
-		group.Go(func() error { return err })
-	}
-	if err := group.Wait(); err != nil {
+	if err := next(0); err != nil {
 		return newest, err
 	}
-	if count == 0 {
-		return newest, u.mark(ctx, to)
+	var mu sync.Mutex
+	count, err := u.eachPair(ctx, u.pairs(ctx, op, from, to, targetSide), func(ctx context.Context, p pair) error {
+		if ufs.IsStaged(ufs.Base(p.rest)) {
+			return nil
+		}
+		mu.Lock()
+		if p.source.modified.After(newest) {
+			newest = p.source.modified
+		}
+		mu.Unlock()
+		switch {
+		case !p.taken || p.marker():
+			return u.copyPair(ctx, op, from, to, p)
+		case isCopy(p.target.object(), p.source.object()):
+			return nil
+		}
+		return u.copyAny(ctx, op, from+"/"+p.rest, ufs.Object{Name: to + "/" + p.rest, Version: u.pinOf(p.target.object()).version()})
+	}, next)
+	if err == nil && count == 0 {
+		err = u.mark(ctx, to)
 	}
-	return newest, next(count)
+	return newest, err
 }
 
 // isCopy says whether one object was copied from another as that is now, and nobody else has the name.
 func isCopy(copied, o store.Object) bool {
 	return copied.Size == o.Size && (o.ETag != "" && copied.ETag == o.ETag || copied.LastModified.After(o.LastModified))
-}
-
-// copyKey copies one object of a directory, or a marker in it.
-func (u *UFS) copyKey(ctx context.Context, op, from, to, rest string, o store.Object) error {
-	if o.Size == 0 && (rest == "" || strings.HasSuffix(rest, "/")) {
-		return u.copyMarker(ctx, strings.TrimSuffix(from+"/"+rest, "/"), strings.TrimSuffix(to+"/"+rest, "/"), false)
-	}
-	o, err := u.head(ctx, op, from+"/"+rest)
-	if err != nil {
-		return err
-	}
-	return u.copy(ctx, op, from+"/"+rest, to+"/"+rest, o)
 }
 
 // RemoveTree removes a directory with what is in it. See [ufs.Trees].

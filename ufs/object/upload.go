@@ -193,17 +193,6 @@ func (w *upload) settle(ctx context.Context) error {
 	return nil
 }
 
-// finish makes the object of what was written, in one step. fresh refuses, with EEXIST, to replace another one.
-func (w *upload) finish(ctx context.Context, fresh bool) (ufs.Info, error) {
-	if w.id == "" {
-		return w.u.putWhole(ctx, w.name, w.part, w.options, fresh)
-	}
-	if err := w.settle(ctx); err != nil {
-		return ufs.Info{}, err
-	}
-	return w.u.complete(ctx, w.name, w.id, w.token, w.mu.parts, fresh)
-}
-
 // abort forgets what went up.
 func (w *upload) abort() error {
 	w.cancel(errAborted)
@@ -224,70 +213,6 @@ func (u *UFS) forget(ctx context.Context, name, id string) error {
 	})
 	if ufs.Errno(err) == syscall.ENOENT {
 		return nil
-	}
-	return err
-}
-
-// putWhole puts a small object.
-func (u *UFS) putWhole(ctx context.Context, name string, data []byte, options store.Properties, fresh bool) (ufs.Info, error) {
-	payload := withMD5(data)
-	return u.make(ctx, name, options.Metadata[tokenKey], fresh, func(ctx context.Context, cond store.Condition) error {
-		_, err := u.store.Put(ctx, u.key(name), payload, options, cond)
-		return err
-	})
-}
-
-// complete makes an object of the parts of an upload.
-func (u *UFS) complete(ctx context.Context, name, id, token string, parts []store.Part, fresh bool) (ufs.Info, error) {
-	return u.make(ctx, name, token, fresh, func(ctx context.Context, cond store.Condition) error {
-		_, err := u.store.Commit(ctx, u.uploadOf(name, id), parts, cond)
-		return err
-	})
-}
-
-// make runs the request that makes an object visible, and describes the object. An answer may be lost: then the next try
-// finds the name taken, or the upload gone, and the token says whether that was this very object.
-func (u *UFS) make(ctx context.Context, name, token string, fresh bool, request func(ctx context.Context, cond store.Condition) error) (info ufs.Info, err error) {
-	const op = "commit"
-	u.writes.wait(ctx, name)
-	for {
-		only := fresh && u.opt.Conditional && !u.unconditional.Load()
-		if fresh && !only {
-			if err := u.wantFree(ctx, op, name); err != nil {
-				return info, err
-			}
-		}
-		err = u.doLong(ctx, op, name, func(ctx context.Context) error { return request(ctx, store.Condition{Absent: only}) })
-		u.noteWrite(name, "", err)
-		if only && ufs.Errno(err) == syscall.EOPNOTSUPP {
-			u.unconditional.Store(true)
-			continue
-		}
-		break
-	}
-	if errno := ufs.Errno(err); errno != 0 && errno != syscall.ESTALE && errno != syscall.ENOENT {
-		return info, err
-	}
-	made, headErr := u.observe(ctx, op, u.key(name))
-	if headErr == nil && made.Key == "" {
-		headErr = u.failed(op, name, syscall.ENOENT, "")
-	}
-	switch {
-	case headErr == nil && (err == nil || token != "" && made.Metadata[tokenKey] == token):
-		return u.info(name, made), nil
-	case err == nil:
-		return info, headErr
-	case ufs.Errno(err) == syscall.ESTALE && fresh:
-		return info, u.failed(op, name, syscall.EEXIST, "")
-	}
-	return info, err
-}
-
-// wantFree is nil if nothing has the name.
-func (u *UFS) wantFree(ctx context.Context, op, name string) error {
-	_, taken, err := u.find(ctx, op, name)
-	if err == nil && taken {
-		err = u.failed(op, name, syscall.EEXIST, "")
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func TestEncode(t *testing.T) {
 		}
 		seen[c.name()] = true
 	}
-	if len(seen) != 40 {
+	if len(seen) != 41 {
 		t.Errorf("%d commands are tried: %v", len(seen), seen)
 	}
 }

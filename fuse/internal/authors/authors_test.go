@@ -63,3 +63,14 @@ func TestOnlyTheOpenersFirstCloseAfterAChangeIsLast(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestPrivate(t *testing.T) {
+	var s Set
+	opener := Caller{Thread: uint32(os.Getpid())}
+	if s.Open(opener); !s.Private(opener) || s.Private(Caller{Table: 1}) {
+		t.Error("a new descriptor is not only its opener's")
+	}
+	if s.Close(opener); s.Private(opener) {
+		t.Error("a descriptor that a shell has redirected is private")
+	}
+}

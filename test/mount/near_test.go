@@ -116,6 +116,20 @@ func TestNearCopyWithoutRoom(t *testing.T) {
 	}
 }
 
+// copyNear reads a file until the worker on the client's host has all of it. One pass may not do: a read that fails there goes to
+// another worker, and the kernel does not ask for those pages again.
+func copyNear(t *testing.T, f *client.FS, path string) {
+	t.Helper()
+	wait.Until(t, path+" has a whole copy on this host", func() bool {
+		info := stat(t, f, path)
+		file := f.OpenInfo(info)
+		defer file.Close()
+		_, err := file.ReadAt(t.Context(), make([]byte, info.Length), 0)
+		check(t, err)
+		return f.Directly(t.Context(), info) == nil
+	})
+}
+
 // Whatever happens to the owners, the copy and the source, readers get the bytes of the version that they opened.
 func TestNearCopyInTrouble(t *testing.T) {
 	need.Root(t) // for passthrough
@@ -124,19 +138,7 @@ func TestNearCopyInTrouble(t *testing.T) {
 	dir, m := show(t, f)
 	data, next := randomBytes(60, 9<<20+1), randomBytes(61, 9<<20+1)
 	write(t, c, "f", data)
-
-	// An owner goes while it is read from.
-	g := open(t, dir+"/f")
-	got := make([]byte, 2<<20)
-	if _, err := g.ReadAt(got, 0); err != nil {
-		t.Fatal(err)
-	}
-	c.StopWorker(0)
-	same(t, "without an owner", g, data)
-	g.Close()
-	same(t, "directly", direct(t, m, dir+"/f"), data)
-	c.StartWorker(0)
-	c.WaitForWorkers(3)
+	copyNear(t, f, "/f")
 
 	// The copy is damaged while its worker is away.
 	path := filepath.Join(c.Dir(), rolestest.WorkerName(1), "blocks", "*", fmt.Sprint(stat(t, f, "/f").ID))
@@ -154,6 +156,7 @@ func TestNearCopyInTrouble(t *testing.T) {
 	for range 5 {
 		readOnce(t, dir+"/f", data)
 	}
+	copyNear(t, f, "/f")
 	same(t, "repaired", direct(t, m, dir+"/f"), data)
 
 	// The source has another version.
@@ -169,15 +172,29 @@ func TestNearCopyInTrouble(t *testing.T) {
 		p, err := os.ReadFile(dir + "/f")
 		return err == nil && string(p) == string(next)
 	})
+	copyNear(t, f, "/f")
 	same(t, "the new version, directly", direct(t, m, dir+"/f"), next)
 
 	// All copies are freed while it is open.
-	open := direct(t, m, dir+"/f")
+	freed := direct(t, m, dir+"/f")
 	if err := f.Free(t.Context(), "/f", false); err != nil {
 		t.Fatal(err)
 	}
 	wait.Until(t, "the near copy is freed", func() bool { return len(nearBytes(stat(t, f, "/f"))) == 0 })
-	same(t, "freed", open, next)
+	same(t, "freed", freed, next)
+
+	// An owner goes while it is read from. It stays away, or the others would free what they have fetched in its place.
+	write(t, c, "g", data)
+	g := open(t, dir+"/g")
+	got := make([]byte, 2<<20)
+	if _, err := g.ReadAt(got, 0); err != nil {
+		t.Fatal(err)
+	}
+	c.StopWorker(0)
+	same(t, "without an owner", g, data)
+	g.Close()
+	copyNear(t, f, "/g")
+	same(t, "directly", direct(t, m, dir+"/g"), data)
 }
 
 // Several workers on one host are one place: a file lies in one of them, and there is no second copy.

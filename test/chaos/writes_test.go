@@ -72,7 +72,7 @@ func (s *site) round(name string, lasts time.Duration, rng *rand.Rand, counts ma
 		time.Sleep(time.Duration(1000+rng.IntN(3000)) * time.Millisecond)
 		all := s.faults()
 		f := all[rng.IntN(len(all))]
-		if keys, _ := s.uploadsWithParts(); len(keys) > 0 {
+		if s.awaitParts(time.Duration(rng.IntN(2)) * 8 * time.Second) {
 			counts["faults during an upload with parts"]++
 		}
 		fmt.Println(time.Now().Format("15:04:05.000"), f.name)
@@ -144,6 +144,15 @@ func (s *site) endEmpty() error {
 		wrong = append(wrong, fmt.Errorf("uploads with parts are left over: %q", keys))
 	}
 	return errors.Join(append(wrong, err)...)
+}
+
+// awaitParts reports whether an upload has parts, now or within a time.
+func (s *site) awaitParts(within time.Duration) bool {
+	for until := time.Now().Add(within); ; time.Sleep(100 * time.Millisecond) {
+		if keys, _ := s.uploadsWithParts(); len(keys) > 0 || time.Now().After(until) {
+			return len(keys) > 0
+		}
+	}
 }
 
 // uploadsWithParts returns the keys of the unfinished uploads. It leaves out empty ones, which a leader may leave if it dies as it starts one.

@@ -8,7 +8,7 @@ import (
 
 const (
 	largeName   = "large"
-	largeLength = 22 << 20
+	largeLength = 30 << 20
 	largePiece  = 1 << 20
 	largeHeader = 100
 )

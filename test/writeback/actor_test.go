@@ -220,12 +220,12 @@ func (a *actor) stream(name string, data []byte) error {
 
 // do makes a change that writes no bytes.
 func (a *actor) do(in *area, c change) bool {
-	return c.from != c.name && a.doSeen(in, c, a.lookUp(in, c))
+	return c.from != c.name && a.doSeen(in, c, a.lookUp(in, c), "")
 }
 
 // doSeen is do for a client that has looked at the name already.
-func (a *actor) doSeen(in *area, c change, h *harm) bool {
-	return a.call(in, c, h, "", func() error {
+func (a *actor) doSeen(in *area, c change, h *harm, how string) bool {
+	return a.call(in, c, h, how, func() error {
 		switch from, path := "/"+c.from, "/"+c.name; c.verb {
 		case mkdir:
 			return a.fs.Mkdir(a.ctx, path, client.MkdirOptions{})

@@ -117,11 +117,11 @@ func (a *actor) writeEarly(in *area, name string, end fate, pause time.Duration)
 	case headed:
 		err = errors.Join(err, writeInOrder(f, bytesOf(c.content, header), 0))
 	case renamed:
-		if to := fmt.Sprint(in.name, "/", int(c.content)); a.doSeen(in, change{verb: rename, from: name, name: to}, h) {
+		if to := fmt.Sprint(in.name, "/", int(c.content)); a.doSeen(in, change{verb: rename, from: name, name: to}, h, ", unfinished") {
 			c.name = to
 		}
 	case removed:
-		if a.doSeen(in, change{verb: remove, name: name}, h) {
+		if a.doSeen(in, change{verb: remove, name: name}, h, "") {
 			f.Removed()
 			_ = writeInOrder(f, data, most) // nobody reads it
 			_ = f.Flush(a.ctx, "", nil)

@@ -9,6 +9,7 @@ import (
 	"goosefs/client"
 	"goosefs/draft"
 	"goosefs/test/need"
+	"goosefs/test/standin"
 	"goosefs/ufs/object"
 )
 
@@ -25,11 +26,41 @@ func TestUploads(t *testing.T) {
 	}
 }
 
-func runFates(t *testing.T) {
-	w := newWorld(plan{
+func calmUploads() *world {
+	return newWorld(plan{
 		Seed: 1, Masters: 1, Workers: 1, Bucket: true, Profile: "amazon", Uploads: true, Types: []client.WriteType{client.AsyncThrough},
 		Latency: 2 * time.Millisecond, Pause: time.Millisecond,
 	})
+}
+
+// A bucket may keep a part that it was receiving at the first abort.
+func TestUploadWithPartsInFlightIsAbortedTwice(t *testing.T) {
+	for name, write := range map[string]func(*actor, *area){
+		"early": func(a *actor, in *area) { a.writeEarly(in, "a/f", removed, time.Second) },
+		"closed": func(a *actor, in *area) {
+			a.writeOf(in, "a/f", 3*large)
+			time.Sleep(3 * time.Second)
+			a.do(in, change{verb: remove, name: "a/f"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := calmUploads()
+			w.script = func(w *world) {
+				slow := &trap{fault: pausedWorker, hosts: w.workers(), sprung: make(chan struct{}), over: make(chan struct{})}
+				defer close(slow.over)
+				w.locked(func() { w.trap = slow })
+				write(w.actors[0], w.areaOf("a"))
+				if time.Sleep(10 * time.Second); w.vendor.bucket.Asked(standin.Abort) != 2 {
+					w.fail("%d aborts, want 2", w.vendor.bucket.Asked(standin.Abort))
+				}
+			}
+			simulate(t, w)
+		})
+	}
+}
+
+func runFates(t *testing.T) {
+	w := calmUploads()
 	w.script = func(w *world) {
 		a, in := w.actors[0], w.areaOf("a")
 		for _, end := range allFates() {

@@ -113,7 +113,7 @@ var mayUse = map[string][]string{
 	"golang.org/x/net/html":            {"ufs/web"},
 	"github.com/colinmarc/hdfs":        {"ufs/hdfs"},
 	"github.com/jcmturner/gokrb5":      {"ufs/hdfs"},
-	"github.com/minio/minio-go":        {"ufs", "test/speed", "test/clients", "test/history", "test/rights", "test/snapshots", "test/baddisk", "roles/proxy"},
+	"github.com/minio/minio-go":        {"ufs", "test/speed", "test/clients", "test/history", "test/rights", "test/snapshots", "test/baddisk", "test/chaos", "test/write", "roles/proxy"},
 	"github.com/aws":                   {"ufs/s3"},
 	"golang.org/x/oauth2":              {"ufs/internal/gs"},
 	"github.com/erofs/go-erofs":        {"ufs/frozen"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -51,10 +52,11 @@ func newMasters(cfg Config) *masters {
 
 func (m *masters) close() {
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	m.mu.closed = true
-	for _, c := range m.mu.conns {
-		c.Close()
+	conns := maps.Clone(m.mu.conns)
+	m.mu.Unlock()
+	for _, c := range conns {
+		c.Close() // which takes seconds if its master is silent
 	}
 }
 

@@ -127,7 +127,7 @@ func (s *stand) has(name string) bool {
 	return err == nil
 }
 
-// A file waits for the end of its burst. One that changes all the time arrives all the same, within the stated time.
+// A file waits for its next change. One that changes all the time arrives all the same, within the stated time.
 func TestWhenFilesArrive(t *testing.T) {
 	for open, wait := range map[bool]time.Duration{false: busyWait, true: openWait} {
 		synctest.Test(t, func(t *testing.T) {
@@ -137,7 +137,7 @@ func TestWhenFilesArrive(t *testing.T) {
 				t.Error("it did not wait for more")
 			}
 			if time.Sleep(quietWait); !s.has("once") {
-				t.Error("it has not arrived after its burst")
+				t.Error("it has not arrived after that wait")
 			}
 			began := time.Now()
 			for ; !s.has("busy"); time.Sleep(quietWait / 3) {

@@ -13,6 +13,7 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/internal/instant"
+	"goosefs/internal/shorthand"
 	"goosefs/secrets"
 	"goosefs/ufs/frozen"
 )
@@ -79,7 +80,7 @@ func Parse(source, point string, lists, properties []string, sloppy bool) (Reque
 var errUnknown = errors.New("there is no such option; goosefs mount --help lists them")
 
 func (r *Request) set(name, value string, cluster bool) (err error) {
-	if options, short, err := sourceOptions(r.Source, name, value); short {
+	if options, short, err := shorthand.Expand(r.Source, name, value); short {
 		maps.Copy(r.Options, options)
 		return err
 	}

@@ -8,13 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"goosefs/internal/shorthand"
 	"goosefs/ufs/scheme"
 )
 
 // Each short option has to become one that its source reads.
 func TestShortOptionsAreKnownToTheirSources(t *testing.T) {
 	values := map[string]string{"endpoint": "=https://store.example", "region": "=north", "profile": "=work"}
-	for name, bySource := range shortOptions() {
+	for name, bySource := range shorthand.Names() {
 		for kind, full := range bySource {
 			r, err := Parse(kind+"://bucket-125/dir", "/m", []string{name + values[name]}, nil, false)
 			must(t, err)

@@ -1,4 +1,5 @@
-package standalone
+// Package shorthand translates short options, such as endpoint and region, to those of each kind of source.
+package shorthand
 
 import (
 	"errors"
@@ -6,14 +7,14 @@ import (
 	"strings"
 )
 
-// sourceOptions translates a short option, such as endpoint, to the options of a source. ok is false if name is no short option.
-func sourceOptions(source, name, value string) (options map[string]string, ok bool, err error) {
+// Expand translates a short option, such as endpoint, to the options of a source. ok is false if name is no short option.
+func Expand(source, name, value string) (options map[string]string, ok bool, err error) {
 	scheme, _, _ := strings.Cut(strings.ToLower(source), "://")
-	names, ok := shortOptions()[name]
+	names, ok := Names()[name]
 	if !ok {
 		return nil, false, nil
 	}
-	full := names[canonicalScheme(scheme)]
+	full := names[Scheme(scheme)]
 	switch {
 	case full == "":
 		return nil, true, errors.New("this kind of source has no such setting; goosefs fs mount --help lists its options")
@@ -24,7 +25,7 @@ func sourceOptions(source, name, value string) (options map[string]string, ok bo
 		value = map[string]string{"no_sign_request": "AnonymousCredentialsProvider", "force_path_style": "true"}[name]
 	case value == "":
 		return nil, true, errors.New("needs a value")
-	case name == "endpoint" && canonicalScheme(scheme) == "cosn": // COS takes the host, and the protocol apart
+	case name == "endpoint" && Scheme(scheme) == "cosn": // COS takes the host, and the protocol apart
 		if protocol, host, isURL := strings.Cut(value, "://"); isURL {
 			return map[string]string{full: host, "fs.cosn.useHttps": fmt.Sprint(protocol != "http")}, true, nil
 		}
@@ -32,8 +33,8 @@ func sourceOptions(source, name, value string) (options map[string]string, ok bo
 	return map[string]string{full: value}, true, nil
 }
 
-// shortOptions has the full name of each short option, by scheme.
-func shortOptions() map[string]map[string]string {
+// Names has the full name of each short option, by scheme.
+func Names() map[string]map[string]string {
 	return map[string]map[string]string{
 		"endpoint": {
 			"s3": "goosefs.underfs.s3.endpoint", "cosn": "fs.cosn.bucket.endpoint_suffix", "oss": "fs.oss.endpoint",
@@ -46,7 +47,8 @@ func shortOptions() map[string]map[string]string {
 	}
 }
 
-func canonicalScheme(scheme string) string {
+// Scheme returns the usual spelling of a scheme in lower case.
+func Scheme(scheme string) string {
 	switch scheme {
 	case "s3a":
 		return "s3"

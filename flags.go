@@ -16,11 +16,13 @@ func propertyFlags(command string) []conf.Flag {
 	switch command {
 	case "worker", "validateConf", "validateEnv", "getConf", "format", "formatWorker", "formatWorkers":
 		return conf.Flags()
-	case "master", "fuse", "serve-mount", "proxy", "fsadmin", "formatMaster", "formatMasters", "formatJournal":
+	case "master", "fuse", "serve-mount", "proxy":
+		names = "masters dir hostname token-file config"
+	case "fsadmin", "formatMaster", "formatMasters", "formatJournal":
 		names = "masters dir hostname config"
-	case "readJournal", "collectInfo", "collectLogs":
+	case "tls", "token", "readJournal", "collectInfo", "collectLogs":
 		names = "masters dir config"
-	case "fs", "ns", "job", "snapshot", "apply", "create", "accesskey", "tls", "top", "console", "logLevel", "runTests", "runTest":
+	case "fs", "ns", "job", "snapshot", "apply", "create", "accesskey", "top", "console", "logLevel", "runTests", "runTest":
 		names = "masters config"
 	}
 	return slices.DeleteFunc(conf.Flags(), func(f conf.Flag) bool { return !slices.Contains(strings.Fields(names), f.Name) })

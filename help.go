@@ -17,7 +17,7 @@ func helpTemplate(commands []*cli.Command) string {
 		{"RUN A ROLE OR A MOUNT", "master worker fuse proxy mount umount status"},
 		{"RUN A CLUSTER ON ONE HOST", "up get down local"},
 		{"WORK WITH DATA", "fs snapshot ns job apply create"},
-		{"OPERATE A CLUSTER", "fsadmin top trace console logLevel accesskey tls"},
+		{"OPERATE A CLUSTER", "fsadmin top trace console logLevel accesskey token tls"},
 		{"INSTALL AND CONFIGURE", "getConf validateConf validateEnv bootstrapConf systemd csi format formatMaster formatWorker"},
 		{"TEST AND DIAGNOSE", "bench runTests runUfsTests runUfsIOTest collectInfo collectLogs readJournal clearCache"},
 	}

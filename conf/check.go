@@ -159,6 +159,9 @@ func (c *Conf) checkTogether() error {
 	if c.Bool(permissions) && strings.EqualFold(c.String(authentication), "NOSASL") {
 		errs = append(errs, c.bad(authentication, "callers are not authenticated, so permissions cannot be enforced; write SIMPLE, or set "+permissions+"=false"))
 	}
+	if c.Set(tokenFileProperty) && strings.EqualFold(c.String(tlsModeProperty), "OFF") {
+		errs = append(errs, c.bad(tlsModeProperty, "a token means TLS; remove this setting, or leave out the token"))
+	}
 	for _, name := range sortedKeys(c.set) {
 		if p, ok := c.schema.find(name); ok && p.Ignored == "" && p.Type == Hosts {
 			errs = append(errs, c.checkHosts(name))

@@ -27,7 +27,7 @@ func Flags() []Flag {
 			Usage: "all masters, as HOST[:PORT] separated by commas; PORT is the one for clients",
 			sets:  code(rpcAddresses) + ", " + code(journalAddresses)},
 		{Name: "dir", Argument: "DIR", expand: expandDir,
-			Usage: "the folder for the journal and other state (default: /opt/goosefs)",
+			Usage: "the folder for the journal and other state (default: /var/lib/goosefs)",
 			sets:  "`goosefs.work.dir`"},
 		{Name: "tier", Argument: "MEDIUM:DIR:QUOTA", expand: expandTiers,
 			Usage: "a cache folder on MEM, SSD or HDD; repeat it for more (default: MEM:/dev/shm/goosefs:1G)",
@@ -41,6 +41,9 @@ func Flags() []Flag {
 		{Name: "hostname", Argument: "NAME", expand: expandHostname,
 			Usage: "the name or address by which other hosts reach this one (default: detected)",
 			sets:  "`goosefs.master.hostname`, `goosefs.worker.hostname` or `goosefs.user.hostname`, by role"},
+		{Name: "token-file", Argument: "FILE", expand: expandTokenFile,
+			Usage: "require mutual TLS, and get this host's certificate with the token in this file; see goosefs token",
+			sets:  code(tokenFileProperty)},
 		{Name: "config", Argument: "FILE", expand: func(flagUse) ([]Pair, error) { return nil, nil }, // see candidates
 			Usage: "read properties from this file instead of " + SiteFile,
 			sets:  "those in the file"},
@@ -136,6 +139,11 @@ func expandHostname(u flagUse) ([]Pair, error) {
 func expandDir(u flagUse) ([]Pair, error) {
 	dir, err := u.absolute(u.last())
 	return []Pair{{Key: "goosefs.work.dir", Value: dir}}, err
+}
+
+func expandTokenFile(u flagUse) ([]Pair, error) {
+	file, err := u.absolute(u.last())
+	return []Pair{{Key: tokenFileProperty, Value: file}}, err
 }
 
 // absolute resolves a relative path, and a ~, which shells leave alone in the middle of a word.

@@ -96,6 +96,7 @@ func Load(in Input) (*Conf, []Warning, error) {
 
 	c := &Conf{schema: s, file: path, searched: folders(candidates(in)), env: in.Env, set: set, values: map[string]string{}, broken: map[string]error{}}
 	c.role, c.chosen = in.Role, candidates(in)[0].named != "" || in.Env("GOOSEFS_CONF_DIR") != ""
+	c.adaptDefaults()
 	if err := c.expandAll(); err != nil {
 		return nil, warnings, err
 	}

@@ -4,9 +4,9 @@ package conf
 func commonProperties() []Property {
 	return []Property{
 		{Name: "goosefs.home", Env: "GOOSEFS_HOME", Default: "/opt/goosefs",
-			Meaning: "The installation folder. Other folders are below it unless they are set."},
-		{Name: "goosefs.work.dir", Default: "${goosefs.home}",
-			Meaning: "The folder for what processes write: journal, metastore, logs."},
+			Meaning: "The installation folder. If it is set, other folders are below it by default."},
+		{Name: "goosefs.work.dir", Default: stateDir,
+			Meaning: "The folder for what processes write: journal, metastore, certificates, logs. If goosefs.home is set, that is the default. A journal, a worker's folder or certificates in /opt/goosefs are still found there."},
 		{Name: "goosefs.conf.dir", Env: "GOOSEFS_CONF_DIR", Default: "${goosefs.home}/conf",
 			Meaning: "The folder of configuration files. The head of this page lists where the properties file is searched."},
 		{Name: "goosefs.conf.follow", Type: Bool, Default: "false",

@@ -9,6 +9,8 @@ func securityProperties() []Property {
 			Meaning: "Not in GooseFS. Mutual TLS between processes. OPTIONAL is for the move to TLS: a process uses it with those that have it, and plain text with the others. REQUIRED: it connects only by TLS, and only masters and workers with certificates join the cluster."},
 		{Name: "goosefs.security.tls.folder", Env: "GOOSEFS_TLS_FOLDER", Default: "${goosefs.work.dir}/tls",
 			Meaning: "Not in GooseFS. The folder with ca.crt, tls.crt and tls.key. New files count from the next connection on."},
+		{Name: tokenFileProperty,
+			Meaning: "Not in GooseFS. The file with a token of `goosefs token`, with which a master, worker, proxy or mount gets this host's certificate. It makes REQUIRED the default of goosefs.security.tls.mode."},
 		{Name: "goosefs.security.authentication.kernel.enabled", Type: Bool, Default: "true",
 			Meaning: "Not in GooseFS. Whether masters and workers ask the kernel who calls from their own host. Set it to false behind a proxy on that host, such as a sidecar, whose user all callers would be."},
 		{Name: "goosefs.security.unverified.networks", Type: List,

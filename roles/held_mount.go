@@ -16,6 +16,7 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse"
 	"goosefs/fuse/servers"
+	"goosefs/internal/pki"
 	"goosefs/roles/certs"
 	"goosefs/roles/csi"
 	"goosefs/roles/notify"
@@ -360,6 +361,9 @@ const toldWithin = 300 * time.Millisecond
 
 // withClient opens a client, and logs if no master answers it for a while. The client is closed if do fails.
 func withClient[T any](ctx context.Context, cfg *conf.Conf, log *slog.Logger, do func(*client.FS) (T, error)) (result T, err error) {
+	if err := awaitCertificate(ctx, cfg, pki.Client, log); err != nil {
+		return result, err
+	}
 	o, err := clientConfig(cfg, log)
 	if err != nil {
 		return result, err

@@ -22,6 +22,9 @@ func network(c *conf.Conf, tcp wire.Network) wire.Network {
 
 // serverNetwork is the network of a master or a worker, with TLS if that is configured. Its certificate is kept fresh until ctx ends.
 func serverNetwork(ctx context.Context, c *conf.Conf, tcp wire.Network, role pki.Role, log *slog.Logger) (wire.Network, error) {
+	if err := awaitCertificate(ctx, c, role, log); err != nil {
+		return nil, err
+	}
 	n, err := certs.Secure(c, network(c, tcp), role, log)
 	if err == nil {
 		go certs.Keep(ctx, n, c.MasterAddresses(), log)

@@ -13,6 +13,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/roles/inspect"
+	"goosefs/roles/internal/enroll"
 	"goosefs/roles/journald"
 	"goosefs/roles/master"
 	"goosefs/roles/web"
@@ -190,7 +191,7 @@ func noArguments(c *cli.Context) error {
 
 // exit makes the exit code 1 of a command that failed.
 func exit(err error) error {
-	if err == nil {
+	if err == nil || errors.Is(err, enroll.ErrStopped) {
 		return nil
 	}
 	text := strings.TrimSpace(err.Error())

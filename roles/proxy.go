@@ -66,13 +66,15 @@ func (e Env) runProxy(ctx context.Context) error {
 // startProxy starts a proxy, and says how it calls the cluster and where it listens.
 func startProxy(ctx context.Context, cfg *conf.Conf, share memory.Share, log *slog.Logger) (*proxy.Proxy, client.Config, net.Addr, error) {
 	tcp := wire.TCP{Hosts: cfg.HostTable()}
-	own, err := clientConfig(cfg, log)
-	if err == nil {
-		own.Network, err = serverNetwork(ctx, cfg, tcp, pki.Worker, log)
+	secured, err := serverNetwork(ctx, cfg, tcp, pki.Worker, log)
+	if err != nil {
+		return nil, client.Config{}, nil, err
 	}
+	own, err := clientConfig(cfg, log)
 	if err != nil {
 		return nil, own, nil, err
 	}
+	own.Network = secured
 	o, err := proxy.FromConf(cfg, own)
 	if err != nil {
 		return nil, own, nil, err

@@ -17,11 +17,13 @@ type Credentials struct {
 	Name        Name                // in Own
 	Authority   *Authority          // nil unless its key is here
 	Revoked     Revoked
+
+	tokenKey, secretsKey []byte // what masters share besides the authority; may be nil
 }
 
 // Parse reads the files of a folder.
 func (f Files) Parse() (*Credentials, error) {
-	c := &Credentials{}
+	c := &Credentials{tokenKey: f[TokenKeyFile], secretsKey: f[SecretsKeyFile]}
 	var err error
 	if f[AuthorityFile] == nil {
 		return nil, fmt.Errorf("there is no %s: run goosefs tls join, or goosefs tls init on the first master of a cluster", AuthorityFile)
@@ -95,6 +97,11 @@ func (c *Credentials) Verify(chain []*x509.Certificate, use x509.ExtKeyUsage, no
 	return name, nil
 }
 
+// Trusts reports whether c and other have an authority in common.
+func (c *Credentials) Trusts(other *Credentials) bool {
+	return slices.ContainsFunc(other.Authorities, func(a *x509.Certificate) bool { return slices.ContainsFunc(c.Authorities, a.Equal) })
+}
+
 func pool(list []*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range list {
@@ -132,7 +139,7 @@ func (c *Credentials) Renew(old *x509.Certificate, now time.Time) (*x509.Certifi
 	return c.Issue(name, old.PublicKey, now, old.NotAfter.Sub(old.NotBefore))
 }
 
-// Grant makes the files for the holder of a key, but for that key. A master gets the authority's key, too.
+// Grant makes the files for the holder of a key, but for that key. A master gets the keys that masters share, too.
 func (c *Credentials) Grant(name Name, key crypto.PublicKey, now time.Time, life time.Duration) (Files, error) {
 	issued, err := c.Issue(name, key, now, life)
 	if err != nil {
@@ -141,6 +148,12 @@ func (c *Credentials) Grant(name Name, key crypto.PublicKey, now time.Time, life
 	files := Files{AuthorityFile: EncodeCertificates(c.Authorities...), CertificateFile: EncodeCertificates(issued)}
 	if name.Role == Master {
 		files[AuthorityKeyFile], err = EncodeKey(c.Authority.key)
+		if c.HasClusterToken() {
+			files[TokenKeyFile] = c.tokenKey
+		}
+		if c.secretsKey != nil {
+			files[SecretsKeyFile] = c.secretsKey
+		}
 	}
 	return files, err
 }

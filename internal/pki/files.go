@@ -18,6 +18,8 @@ const (
 	KeyFile          = "tls.key"
 	AuthorityKeyFile = "ca.key" // only where certificates are issued
 	RevokedFile      = "revoked"
+	TokenKeyFile     = "token.key"      // on masters: the secret of the cluster token
+	SecretsKeyFile   = "secrets.key"    // on masters of a cluster that began with a token: a key for the credentials of sources
 	StatementFile    = "revoked.signed" // see [Statement]
 )
 
@@ -26,12 +28,12 @@ type Files map[string][]byte
 
 // fileNames are in the order of writing: a certificate comes when all that it needs is there.
 func fileNames() []string {
-	return []string{AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
+	return []string{SecretsKeyFile, TokenKeyFile, AuthorityKeyFile, AuthorityFile, RevokedFile, StatementFile, KeyFile, CertificateFile}
 }
 
 // Mode is the mode of a file: keys are their owner's alone.
 func Mode(name string) fs.FileMode {
-	if name == KeyFile || name == AuthorityKeyFile {
+	if filepath.Ext(name) == ".key" {
 		return 0o600
 	}
 	return 0o644

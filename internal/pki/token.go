@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// A Token lets a host get a certificate. By the hash the host knows the right masters before it tells them the secret; by the secret
-// they know that the holder of the authority's key made the token.
+// A Token lets a host get a certificate. By the hash the host knows the right masters; by the secret they know that the holder of
+// the authority's key made the token. [Request] says how both prove that.
 type Token struct {
-	Authority string // SHA-256 of its certificate, in hexadecimal
+	Authority string // SHA-256 of its certificate, in hexadecimal; empty in a cluster token
 	Name      Name   // without a user: the host names itself
 	From      time.Time
 	Until     time.Time
@@ -72,27 +72,4 @@ func ParseToken(text string) (Token, error) {
 		}
 	}
 	return Token{}, errors.New("this is not a token: goosefs tls token prints one")
-}
-
-// Admit checks a token, and returns the name that it gives to a host.
-func (c *Credentials) Admit(t Token, host string, now time.Time) (Name, error) {
-	if c.Authority == nil {
-		return Name{}, ErrNoAuthority
-	}
-	secret, err := c.Authority.secretOf(t)
-	name := t.Name
-	if name.User == "" {
-		name.User = host
-	}
-	switch {
-	case err != nil:
-		return Name{}, err
-	case !hmac.Equal([]byte(secret), []byte(t.secret)):
-		return Name{}, errors.New("the token is damaged, or of another cluster")
-	case now.After(t.Until):
-		return Name{}, fmt.Errorf("the token expired on %s: make a new one with goosefs tls token", stamp(t.Until))
-	case c.Revoked.Covers(name, t.From):
-		return Name{}, fmt.Errorf("%s was revoked after the token was made: make a new one with goosefs tls token", name)
-	}
-	return name, name.Check()
 }

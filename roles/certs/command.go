@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +15,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
 	"goosefs/wire/clusterpb"
 
@@ -163,19 +162,7 @@ func runToken(c *cli.Context, cfg *conf.Conf) error {
 	if name == (pki.Name{Role: pki.Client}) {
 		return errors.New("the token of a client names its user: goosefs tls token client USER")
 	}
-	life, err := validFor(c)
-	if err != nil {
-		return err
-	}
-	has, err := authority(cfg)
-	if err != nil {
-		return err
-	}
-	token, err := has.NewToken(name, time.Now(), life)
-	if err == nil {
-		fmt.Fprintln(c.App.Writer, token.Reveal())
-	}
-	return err
+	return printToken(c, cfg, name)
 }
 
 func runJoin(c *cli.Context, cfg *conf.Conf) error {
@@ -230,26 +217,18 @@ func checkReplaceable(dir string, token pki.Token) error {
 
 // Join makes a key and has the masters certify it. It returns the files of a folder.
 func Join(ctx context.Context, network wire.Network, addresses []string, token pki.Token, host string) (files pki.Files, err error) {
-	key, err := pki.NewKey()
-	if err != nil {
-		return nil, err
+	h := enroll.Host{Network: network, Masters: addresses, Token: token, Name: host}
+	for end := time.Now().Add(answerWithin); ; {
+		files, answers, err := h.Ask(ctx)
+		switch {
+		case files != nil || err != nil:
+			return files, err
+		case answers.Count(enroll.Refused) > 0:
+			return nil, errors.New(answers.String())
+		case time.Now().After(end) || !pause(ctx, answerWithin/10):
+			return nil, fmt.Errorf("%w: %s", errNoAnswer, answers)
+		}
 	}
-	public, err := x509.MarshalPKIXPublicKey(key.Public())
-	if err != nil {
-		return nil, err
-	}
-	m := masters{network: wire.Pinned(network, token.Authority), addresses: addresses}
-	err = m.insist(ctx, func(ctx context.Context, c clusterpb.CertificatesClient) error {
-		reply, err := c.Join(ctx, &clusterpb.JoinWithTokenRequest{Token: token.Reveal(), Host: host, PublicKey: public})
-		files = pki.Files{}
-		maps.Copy(files, reply.GetFiles())
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	files[pki.KeyFile], err = pki.EncodeKey(key)
-	return files, err
 }
 
 func runRevoke(c *cli.Context, cfg *conf.Conf) error {
@@ -257,12 +236,21 @@ func runRevoke(c *cli.Context, cfg *conf.Conf) error {
 	if err := name.Check(); err != nil {
 		return err
 	}
+	connected, err := revoke(c.Context, cfg, name)
+	if err == nil {
+		fmt.Fprintf(c.App.Writer, "The certificates of %s are revoked.\n%s", name, doubts(name, connected))
+	}
+	return err
+}
+
+// revoke has the leader revoke a name. It returns the roles with which its user was connected.
+func revoke(ctx context.Context, cfg *conf.Conf, name pki.Name) (connected []string, err error) {
 	folder, err := pki.Open(cfg.String(folderProperty), nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m := masters{wire.NewTLS(wire.TCP{Hosts: cfg.HostTable()}, folder, true, nil), cfg.MasterAddresses()}
-	return m.insist(c.Context, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
+	err = m.insist(ctx, func(ctx context.Context, certificates clusterpb.CertificatesClient) error {
 		reply, err := certificates.Revoke(ctx, &clusterpb.RevokeCertificatesRequest{Role: string(name.Role), User: name.User})
 		if err != nil {
 			return err
@@ -270,10 +258,11 @@ func runRevoke(c *cli.Context, cfg *conf.Conf) error {
 		revoked, err := pki.ParseRevoked(reply.GetList())
 		if err == nil {
 			folder.Revoke(revoked) // what is issued here next must come after it
-			fmt.Fprintf(c.App.Writer, "The certificates of %s are revoked.\n%s", name, doubts(name, reply.GetConnected()))
+			connected = reply.GetConnected()
 		}
 		return err
 	})
+	return connected, err
 }
 
 // doubts are about a name that was revoked, given the roles with which its user was connected. Nobody has a list of what was issued.

@@ -11,6 +11,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/internal/pki"
+	"goosefs/roles/internal/enroll"
 	"goosefs/wire"
 )
 
@@ -25,6 +26,9 @@ func Secure(c *conf.Conf, network wire.Network, role pki.Role, log *slog.Logger)
 	mode := strings.ToUpper(c.String(modeProperty))
 	if _, private := network.(wire.Unix); private || mode == "OFF" {
 		return network, nil
+	}
+	if c.String("goosefs.security.token.file") != "" {
+		defer enroll.Lock(c.String(folderProperty))()
 	}
 	folder, err := pki.Open(c.String(folderProperty), log)
 	if err != nil {

@@ -3,7 +3,6 @@ package master
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"errors"
 	"log/slog"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"goosefs/internal/pki"
 	"goosefs/metastore"
+	"goosefs/roles/internal/enroll"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/sleep"
@@ -117,24 +117,28 @@ func (s *certificatesService) Join(ctx context.Context, req *clusterpb.JoinWithT
 	if err != nil {
 		return nil, err
 	}
-	token, err := pki.ParseToken(req.GetToken())
-	if err != nil {
-		return nil, certificateError(err)
+	reply, name, err := enroll.Grant(c, req)
+	if err == nil {
+		s.log.Info("issued a certificate for a token", "name", name.String(), "to", pki.PeerOf(ctx).Conn.RemoteAddr())
 	}
-	name, err := c.Admit(token, req.GetHost(), time.Now())
-	if err != nil {
-		return nil, certificateError(err)
-	}
-	key, err := x509.ParsePKIXPublicKey(req.GetPublicKey())
-	if err != nil {
-		return nil, status.Error(codes.InvalidArgument, "the public key: "+err.Error())
-	}
-	files, err := c.Grant(name, key, time.Now(), pki.Life)
-	if err != nil {
-		return nil, certificateError(err)
-	}
-	s.log.Info("issued a certificate for a token", "name", name.String(), "to", pki.PeerOf(ctx).Conn.RemoteAddr())
-	return &clusterpb.CertificateFiles{Files: files}, nil
+	return reply, err
+}
+
+// journalCertificates is what the journal's port serves of certificates. A new cluster opens the port for clients only when a majority of its
+// masters has certificates.
+type journalCertificates struct {
+	clusterpb.UnimplementedCertificatesServer
+	service *certificatesService
+}
+
+func (m *Master) serveJournalCertificates(server *grpc.Server) {
+	s := &certificatesService{log: m.log}
+	s.network, _ = m.options.Network.(*wire.TLS)
+	clusterpb.RegisterCertificatesServer(server, journalCertificates{service: s})
+}
+
+func (j journalCertificates) Join(ctx context.Context, req *clusterpb.JoinWithTokenRequest) (*clusterpb.CertificateFiles, error) {
+	return j.service.Join(ctx, req)
 }
 
 var errNoCertificate = status.Error(codes.PermissionDenied, "this call needs a certificate: see goosefs tls status")
@@ -212,7 +216,7 @@ func (s *certificatesService) ListRevoked(ctx context.Context, req *clusterpb.Li
 }
 
 // onlyMasters guards the journal's port. Plain text passes until TLS is required, from masters that have none yet, but not from
-// other users of this host.
+// other users of this host. Join checks its caller itself.
 func onlyMasters(o auth.Options) []grpc.ServerOption {
 	required := o.Secured
 	o.Scheme, o.Secured = auth.NOSASL, false // the gate only says who calls
@@ -226,8 +230,8 @@ func onlyMasters(o auth.Options) []grpc.ServerOption {
 		return status.Error(codes.PermissionDenied, "the journal's port needs TLS with a master's certificate: see goosefs.security.tls.mode")
 	}
 	return append(auth.NewGate(o).ServerOptions(),
-		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-			if err := check(ctx); err != nil {
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			if err := check(ctx); err != nil && info.FullMethod != clusterpb.Certificates_Join_FullMethodName {
 				return nil, err
 			}
 			return handler(ctx, req)

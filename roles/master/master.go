@@ -142,6 +142,7 @@ func (m *Master) start() error {
 func (m *Master) serveJournal() error {
 	server := wire.NewServer(m.log, slices.Concat(m.calls.ServerOptions(), onlyMasters(m.gateOptions()))...)
 	m.core.Quorum.Register(server)
+	m.serveJournalCertificates(server)
 	clusterpb.RegisterStandbyServer(server, &standbyService{leads: m.core.Leads, isFresh: m.core.IsFresh})
 	return m.serve(server, m.self.Journal, cmp.Or(m.options.JournalBind, m.options.Bind), "goosefs.master.embedded.journal.port")
 }

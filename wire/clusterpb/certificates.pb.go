@@ -25,9 +25,11 @@ const (
 
 type JoinWithTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`                          // without its secret, if there is a proof
 	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`                            // the name that it wants, if the token names none
 	PublicKey     []byte                 `protobuf:"bytes,3,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"` // PKIX, DER
+	Role          string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`                            // that it wants, if the token admits masters
+	Proof         []byte                 `protobuf:"bytes,5,opt,name=proof,proto3" json:"proof,omitempty"`                          // that the host knows the token's secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,9 +85,24 @@ func (x *JoinWithTokenRequest) GetPublicKey() []byte {
 	return nil
 }
 
+func (x *JoinWithTokenRequest) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *JoinWithTokenRequest) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
 type CertificateFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Files         map[string][]byte      `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name: tls.crt; after Join also ca.crt and, for a master, ca.key
+	Proof         []byte                 `protobuf:"bytes,2,opt,name=proof,proto3" json:"proof,omitempty"`                                                                           // after Join: that the master knows the token's secret. Without files, it has no certificate yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -123,6 +140,13 @@ func (*CertificateFiles) Descriptor() ([]byte, []int) {
 func (x *CertificateFiles) GetFiles() map[string][]byte {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *CertificateFiles) GetProof() []byte {
+	if x != nil {
+		return x.Proof
 	}
 	return nil
 }
@@ -323,14 +347,17 @@ var File_cluster_certificates_proto protoreflect.FileDescriptor
 
 const file_cluster_certificates_proto_rawDesc = "" +
 	"\n" +
-	"\x1acluster/certificates.proto\x12\x12goosefs.cluster.v1\"_\n" +
+	"\x1acluster/certificates.proto\x12\x12goosefs.cluster.v1\"\x89\x01\n" +
 	"\x14JoinWithTokenRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x1d\n" +
 	"\n" +
-	"public_key\x18\x03 \x01(\fR\tpublicKey\"\x93\x01\n" +
+	"public_key\x18\x03 \x01(\fR\tpublicKey\x12\x12\n" +
+	"\x04role\x18\x04 \x01(\tR\x04role\x12\x14\n" +
+	"\x05proof\x18\x05 \x01(\fR\x05proof\"\xa9\x01\n" +
 	"\x10CertificateFiles\x12E\n" +
-	"\x05files\x18\x01 \x03(\v2/.goosefs.cluster.v1.CertificateFiles.FilesEntryR\x05files\x1a8\n" +
+	"\x05files\x18\x01 \x03(\v2/.goosefs.cluster.v1.CertificateFiles.FilesEntryR\x05files\x12\x14\n" +
+	"\x05proof\x18\x02 \x01(\fR\x05proof\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -34,7 +34,7 @@ const (
 // Certificates is served by masters, on the port for clients. A master without TLS refuses all calls. They need no
 // session, because each checks its caller itself.
 type CertificatesClient interface {
-	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof.
+	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof. Masters also call it on the journal's port.
 	Join(ctx context.Context, in *JoinWithTokenRequest, opts ...grpc.CallOption) (*CertificateFiles, error)
 	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only the leader answers.
 	Renew(ctx context.Context, in *RenewCertificateRequest, opts ...grpc.CallOption) (*CertificateFiles, error)
@@ -99,7 +99,7 @@ func (c *certificatesClient) ListRevoked(ctx context.Context, in *ListRevokedReq
 // Certificates is served by masters, on the port for clients. A master without TLS refuses all calls. They need no
 // session, because each checks its caller itself.
 type CertificatesServer interface {
-	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof.
+	// Join gives a certificate for a token. Anybody may call it over TLS: the token is the proof. Masters also call it on the journal's port.
 	Join(context.Context, *JoinWithTokenRequest) (*CertificateFiles, error)
 	// Renew gives the caller a new certificate with the name and the key of the one that it shows. Only the leader answers.
 	Renew(context.Context, *RenewCertificateRequest) (*CertificateFiles, error)

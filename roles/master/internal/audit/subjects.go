@@ -72,7 +72,7 @@ func subjectOf(req any, names Namespace) (s subject) {
 		return subject{dst: r.GetRole() + "/" + r.GetUser()}
 	case *clusterpb.JoinWithTokenRequest:
 		token, _ := pki.ParseToken(r.GetToken()) // what is none names no role
-		return subject{dst: string(token.Name.Role) + "/" + cmp.Or(token.Name.User, r.GetHost())}
+		return subject{dst: token.NameFor(r.GetHost(), pki.Role(r.GetRole())).String()}
 	case *clusterpb.IssueAccessKeyRequest:
 		return subject{dst: r.GetKey().GetUser() + "/" + r.GetKey().GetId()}
 	case *clusterpb.AccessKeyRequest:

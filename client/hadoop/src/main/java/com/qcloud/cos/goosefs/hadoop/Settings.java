@@ -82,7 +82,8 @@ final class Settings {
     impersonated = forHadoopUser ? current.getShortUserName() : wanted.equals("_NONE_") ? "" : wanted;
 
     tlsMode = choice("goosefs.security.tls.mode", TlsMode.OFF, TlsMode.values());
-    tlsFolder = Paths.get(text("goosefs.security.tls.folder", text("goosefs.work.dir", text("goosefs.home", "/opt/goosefs")) + "/tls"));
+    String hostFolder = Files.exists(Paths.get("/var/lib/goosefs/tls")) || !Files.exists(Paths.get("/opt/goosefs/tls")) ? "/var/lib/goosefs" : "/opt/goosefs";
+    tlsFolder = Paths.get(text("goosefs.security.tls.folder", text("goosefs.work.dir", text("goosefs.home", hostFolder)) + "/tls"));
     writeType = choice("goosefs.user.file.writetype.default", WritePType.CACHE_THROUGH, WritePType.MUST_CACHE, WritePType.TRY_CACHE,
         WritePType.CACHE_THROUGH, WritePType.THROUGH, WritePType.ASYNC_THROUGH, WritePType.NONE);
     asksForStore = !text("goosefs.user.file.writetype.default", "").isEmpty() && !Namespace.isCacheOnly(writeType);

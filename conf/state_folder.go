@@ -1,0 +1,80 @@
+package conf
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// All roles and commands of a host keep their state in stateDir, unless they are told otherwise. Releases up to 0.5 used formerStateDir
+// for those that were given no folder, so one host may have its journal in the first and its worker's folder in the second.
+const (
+	stateDir       = "/var/lib/goosefs"
+	formerStateDir = "/opt/goosefs"
+
+	workDirProperty   = "goosefs.work.dir"
+	tlsFolderProperty = "goosefs.security.tls.folder"
+	tlsModeProperty   = "goosefs.security.tls.mode"
+	tokenFileProperty = "goosefs.security.token.file"
+)
+
+// folderDefaults returns the defaults that differ from the table's, because of what is set and which folders exist. work is the work
+// folder that is set; empty if none is.
+func folderDefaults(work string, role Role, hasToken bool, exists func(path string) bool) map[string]string {
+	defaults := map[string]string{}
+	useIfThere := func(name, dir string) {
+		if exists(dir) {
+			defaults[name] = dir
+		}
+	}
+	if work == "" {
+		if !exists(stateDir) {
+			useIfThere(workDirProperty, formerStateDir)
+		}
+		if exists(formerStateDir + "/journal") {
+			defaults["goosefs.master.journal.folder"], defaults["goosefs.master.metastore.dir"] = formerStateDir+"/journal", formerStateDir+"/metastore"
+		}
+	}
+	hostWide := work == "" || work == stateDir
+	if work == "" || hostWide && !exists(stateDir+"/worker") {
+		useIfThere("goosefs.worker.data.folder", formerStateDir+"/worker")
+	}
+	// A process with a work folder of its own uses the host's certificate, unless it can get its own.
+	if hostWide || role != RoleUser && role != "" && !hasToken && !exists(work+"/tls") {
+		useIfThere(tlsFolderProperty, formerStateDir+"/tls")
+		useIfThere(tlsFolderProperty, stateDir+"/tls")
+	}
+	return defaults
+}
+
+// adaptDefaults changes the defaults that depend on other settings, or on the host. It runs before values are expanded.
+func (c *Conf) adaptDefaults() {
+	setDefault := func(name, value string) {
+		p := c.schema.byName[name]
+		p.Default = value
+		c.schema.byName[name] = p
+	}
+	_, hasToken := c.set[tokenFileProperty]
+	if _, chosen := c.set[tlsModeProperty]; hasToken && !chosen {
+		mode := c.set[tokenFileProperty]
+		mode.key, mode.raw = tlsModeProperty, "REQUIRED"
+		c.set[tlsModeProperty] = mode
+	}
+	_, hasHome := c.set["goosefs.home"]
+	if hasHome {
+		setDefault(workDirProperty, "${goosefs.home}")
+	}
+	work := ""
+	if _, hasWork := c.set[workDirProperty]; hasWork || hasHome {
+		probe := *c
+		probe.values, probe.broken = map[string]string{}, map[string]error{}
+		text, _ := probe.expandProperty(workDirProperty, nil) // Load reports the error
+		work = filepath.Clean(text)
+	}
+	exists := func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	}
+	for name, dir := range folderDefaults(work, c.role, hasToken, exists) {
+		setDefault(name, dir)
+	}
+}

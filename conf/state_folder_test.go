@@ -1,0 +1,48 @@
+package conf
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestFolderDefaults(t *testing.T) {
+	const former, present = "/opt/goosefs", "/var/lib/goosefs"
+	for name, c := range map[string]struct {
+		work  string
+		role  Role
+		token bool
+		there string
+		want  string
+	}{
+		"a new host":                     {},
+		"only the former folder":         {there: former, want: former},
+		"a former master":                {there: present + " " + former + "/journal", want: former + "/journal " + former + "/metastore"},
+		"a master with --dir":            {work: present, there: present + " " + former + "/journal"},
+		"a former worker, under systemd": {work: present, there: present + " " + former + "/worker", want: former + "/worker"},
+		"a worker that has moved":        {work: present, there: present + "/worker " + former + "/worker"},
+		"a former tls init":              {work: present, there: former + "/tls", want: former + "/tls"},
+		"two tls inits":                  {there: present + " " + former + "/tls " + present + "/tls", want: present + "/tls"},
+		"a master with its own folder":   {work: "/srv", role: RoleMaster, there: present + "/tls " + former + "/worker", want: present + "/tls"},
+		"and its own certificate":        {work: "/srv", role: RoleMaster, there: present + "/tls /srv/tls"},
+		"and a token":                    {work: "/srv", role: RoleMaster, token: true, there: present + "/tls"},
+		"a command with its own folder":  {work: "/srv", role: RoleUser, there: present + "/tls"},
+	} {
+		got := folderDefaults(c.work, c.role, c.token, func(path string) bool { return slices.Contains(strings.Fields(c.there), path) })
+		if !slices.Equal(slices.Sorted(maps.Values(got)), strings.Fields(c.want)) {
+			t.Errorf("%s: %v, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestTokenMeansTLS(t *testing.T) {
+	for args, want := range map[string]string{
+		"--token-file=/t": "REQUIRED", "--token-file=/t " + tlsModeProperty + "=OPTIONAL": "OPTIONAL", "--token-file=/t " + tlsModeProperty + "=off": "a token means TLS",
+	} {
+		c, _, err := Load(Input{Args: strings.Fields(args), Env: func(string) string { return "" }, EtcDir: t.TempDir()})
+		if err == nil && c.String(tlsModeProperty) != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", args, err, want)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package certs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/internal/pki"
+
+	"github.com/urfave/cli/v2"
+)
+
+// TokenCommand is `goosefs token`. load reads the configuration of a user's command.
+func TokenCommand(load func(*cli.Context) (*conf.Conf, error)) *cli.Command {
+	return &cli.Command{
+		Name:      "token",
+		Usage:     "print a token with which hosts form a cluster that has mutual TLS",
+		UsageText: "goosefs token [--valid DURATION | --revoke]",
+		Description: "Without flags it prints the cluster token of a new cluster, which admits masters, workers and mounts. Copy it to each host,\n" +
+			"and give it to goosefs join, master, worker or fuse as --token-file. The flags are for a running cluster: use them on a master.\n\n" +
+			"Examples:\n  goosefs token > token\n  sudo goosefs token --valid 1h > token\n  sudo goosefs token --revoke",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "valid", Usage: "print a token that admits workers and mounts, but no master, for this `DURATION`"},
+			&cli.BoolFlag{Name: "revoke", Usage: "revoke the cluster token; hosts that have joined keep their certificates"},
+		},
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() || c.IsSet("valid") && c.Bool("revoke") {
+				return cli.Exit("token: give no arguments, and at most one flag\nUsage: "+c.Command.UsageText, 2)
+			}
+			if err := runClusterToken(c, load); err != nil {
+				return cli.Exit("token: "+err.Error(), 1)
+			}
+			return nil
+		},
+	}
+}
+
+func runClusterToken(c *cli.Context, load func(*cli.Context) (*conf.Conf, error)) error {
+	if !c.IsSet("valid") && !c.Bool("revoke") {
+		return printSecret(c.App.Writer, pki.NewClusterToken())
+	}
+	cfg, err := load(c)
+	if err != nil {
+		return err
+	}
+	if !c.Bool("revoke") {
+		return printToken(c, cfg, pki.Name{Role: pki.Worker})
+	}
+	has, err := authority(cfg)
+	if err != nil {
+		return err
+	}
+	if _, revoked := has.Revoked[pki.ClusterTokenName()]; !revoked && !has.HasClusterToken() {
+		return errors.New("this cluster has no cluster token")
+	}
+	if _, err = revoke(c.Context, cfg, pki.ClusterTokenName()); err == nil {
+		fmt.Fprintln(c.App.Writer, "The cluster token is revoked. Hosts that have joined keep their certificates.")
+	}
+	return err
+}
+
+// printToken prints a token that this host's authority signs.
+func printToken(c *cli.Context, cfg *conf.Conf, name pki.Name) error {
+	life, err := validFor(c)
+	if err != nil {
+		return err
+	}
+	has, err := authority(cfg)
+	if err != nil {
+		return err
+	}
+	token, err := has.NewToken(name, time.Now(), life)
+	if err != nil {
+		return err
+	}
+	return printSecret(c.App.Writer, token.Reveal())
+}
+
+// printSecret prints a line. If that goes to a new file, it first takes the file from other users, whom the usual umask lets read it.
+func printSecret(w io.Writer, secret string) error {
+	if f, ok := w.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() == 0 {
+			f.Chmod(0o600) // some file systems have no modes
+		}
+	}
+	_, err := fmt.Fprintln(w, secret)
+	return err
+}

@@ -13,7 +13,7 @@ TESTING := test test-rest quick stress
 $(TESTING): export GOGC = 400
 # Large libraries of the operator and the test tools, which spend little time in them. They compile faster without inlining. The program
 # has none of them, so the tests reuse all that make build has compiled.
-BULKY := k8s.io sigs.k8s.io $(addprefix github.com/,Azure ProtonMail andybalholm aws/aws-sdk-go-v2/service/iam aws/aws-sdk-go-v2/service/s3 \
+BULKY := k8s.io sigs.k8s.io $(addprefix github.com/,Azure/go-ntlmssp ProtonMail andybalholm aws/aws-sdk-go-v2/service/iam aws/aws-sdk-go-v2/service/s3 \
 	chromedp go-git google/gnostic-models hashicorp/vault-client-go nats-io segmentio)
 $(TESTING): export GOFLAGS += $(foreach library,$(BULKY),'-gcflags=$(library)/...=-dwarf=false -l')
 # The program that tests run. It is linked once for all stages.

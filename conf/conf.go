@@ -202,7 +202,7 @@ func (s *schema) secret(name string) bool {
 // looksSecret guesses for names that are not in the table, or only by a template.
 func looksSecret(name string) bool {
 	name = strings.NewReplacer(".", "", "-", "", "_", "").Replace(strings.ToLower(name))
-	for _, word := range []string{"secret", "password", "passwd", "token", "accesskey", "encryptionkey", "credential"} {
+	for _, word := range []string{"secret", "password", "passwd", "token", "accesskey", "encryptionkey", "credential", "accountkey", "connectionstring", "azuresas"} {
 		if strings.Contains(name, word) {
 			return true
 		}

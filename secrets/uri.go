@@ -1,16 +1,24 @@
 // Package secrets keeps what is secret out of what people read, and encrypts it for what is stored.
 package secrets
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
-// MaskURI hides the password in a URI, scheme://user:password@host/path. The rest stays, so that the URI still says what it names.
+// MaskURI hides the password in a URI, scheme://user:password@host/path, and the signature of a SAS. The rest stays, so that the URI still says what it names.
 func MaskURI(uri string) string {
 	before, _, after, found := CutPassword(uri)
 	if !found {
-		return uri
+		return MaskSignatures(uri)
 	}
-	return before + "******" + after
+	return MaskSignatures(before + "******" + after)
 }
+
+var signature = regexp.MustCompile(`(?i)((?:^|[?&;=])sig=)[^&;\s"'<]+`)
+
+// MaskSignatures hides the secret part of each shared access signature of Azure in a text.
+func MaskSignatures(text string) string { return signature.ReplaceAllString(text, "${1}******") }
 
 // CutPassword cuts a URI around its password.
 func CutPassword(uri string) (before, password, after string, found bool) {

@@ -23,6 +23,9 @@ func Expand(source, name, value string) (options map[string]string, ok bool, err
 			return nil, true, errors.New("takes no value")
 		}
 		value = map[string]string{"no_sign_request": "AnonymousCredentialsProvider", "force_path_style": "true"}[name]
+		if Scheme(scheme) == "az" {
+			value = "Anonymous"
+		}
 	case value == "":
 		return nil, true, errors.New("needs a value")
 	case name == "endpoint" && Scheme(scheme) == "cosn": // COS takes the host, and the protocol apart
@@ -38,11 +41,11 @@ func Names() map[string]map[string]string {
 	return map[string]map[string]string{
 		"endpoint": {
 			"s3": "goosefs.underfs.s3.endpoint", "cosn": "fs.cosn.bucket.endpoint_suffix", "oss": "fs.oss.endpoint",
-			"gs": "fs.gs.storage.root.url", "hf": "goosefs.underfs.hf.endpoint",
+			"gs": "fs.gs.storage.root.url", "az": "goosefs.underfs.azure.endpoint", "hf": "goosefs.underfs.hf.endpoint",
 		},
 		"region":           {"s3": "goosefs.underfs.s3.region", "cosn": "fs.cosn.bucket.region", "oss": "fs.oss.region"},
 		"profile":          {"s3": "goosefs.underfs.s3.credentials.profile"},
-		"no_sign_request":  {"s3": "fs.s3a.aws.credentials.provider", "cosn": "fs.cosn.credentials.provider"},
+		"no_sign_request":  {"s3": "fs.s3a.aws.credentials.provider", "cosn": "fs.cosn.credentials.provider", "az": "fs.azure.account.auth.type"},
 		"force_path_style": {"s3": "goosefs.underfs.s3.disable.dns.buckets"},
 	}
 }
@@ -56,6 +59,8 @@ func Scheme(scheme string) string {
 		return "cosn"
 	case "gcs":
 		return "gs"
+	case "abfs", "abfss", "wasb", "wasbs":
+		return "az"
 	}
 	return scheme
 }

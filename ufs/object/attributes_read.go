@@ -27,6 +27,9 @@ func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, bega
 	if err != nil || len(entries) == 0 {
 		return err
 	}
+	if lister, lists := u.store.(store.MetadataLister); lists {
+		return u.describeListed(ctx, lister, dir, entries, began, wanted)
+	}
 	var newest int64
 	for _, e := range entries {
 		if e.Dir {
@@ -45,14 +48,36 @@ func (u *UFS) Describe(ctx context.Context, dir string, entries []ufs.Info, bega
 		if e.Omitted != nil || !e.Dir && e.ModTime.Unix() < since || !wanted(*e) {
 			continue
 		}
-		group.Go(func() error {
-			if e.Dir {
-				return u.describeDir(inner, path.Join(dir, e.Name), e)
-			}
-			return u.describeFile(inner, path.Join(dir, e.Name), e)
-		})
+		group.Go(func() error { return u.describeByHead(inner, path.Join(dir, e.Name), e) })
 	}
 	return group.Wait()
+}
+
+// describeListed is Describe for a store whose listings show attributes. Only links, and what the store has not kept in mind, cost requests.
+func (u *UFS) describeListed(ctx context.Context, lister store.MetadataLister, dir string, entries []ufs.Info, began time.Time, wanted func(ufs.Info) bool) error {
+	group, inner := u.Link().Group(ctx)
+	for i := range entries {
+		e, name := &entries[i], path.Join(dir, entries[i].Name)
+		key := u.key(name)
+		if e.Dir {
+			key += "/"
+		}
+		switch o, known := lister.Listed(key, began); {
+		case e.Omitted != nil || known && o.Key == "" || !wanted(*e):
+		case !known || !e.Dir && (u.pinOf(o).version() != e.Version || s3fs.IsLink(o.Metadata)):
+			group.Go(func() error { return u.describeByHead(inner, name, e) })
+		default:
+			e.ModTime, e.Attributes, e.Described = o.LastModified.UTC(), s3fs.Decode(o.Metadata), describedAt(o)
+		}
+	}
+	return group.Wait()
+}
+
+func (u *UFS) describeByHead(ctx context.Context, name string, e *ufs.Info) error {
+	if e.Dir {
+		return u.describeDir(ctx, name, e)
+	}
+	return u.describeFile(ctx, name, e)
 }
 
 // attributesSince returns the time from which on the entries of a directory may have attributes, or never. It relies on a listing from began

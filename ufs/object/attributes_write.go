@@ -52,6 +52,9 @@ func (u *UFS) HasRoomFor(xattr map[string][]byte) bool {
 // markParent sees to it that readers look for the attributes of a name, if its object is no older than a time. See marks.go.
 // A store that refuses the mark may still take a file, which is worth more than its attributes.
 func (u *UFS) markParent(ctx context.Context, name string, at int64, link bool) error {
+	if _, lists := u.store.(store.MetadataLister); lists {
+		return nil
+	}
 	believed := markedFor
 	if link {
 		believed = linkMarkedFor

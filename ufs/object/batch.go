@@ -2,6 +2,8 @@ package object
 
 import (
 	"context"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"syscall"
@@ -68,19 +70,27 @@ func (u *UFS) removeChecked(ctx context.Context, op string, keys []store.Object,
 	return errs
 }
 
-// removeEach is removeBatch for a store without that call.
+// removeEach is removeBatch for a store without that call. A store with real directories removes only empty ones, so the markers go after
+// the files, the deepest first.
 func (u *UFS) removeEach(ctx context.Context, op string, keys []store.Object) []error {
-	errs := make([]error, len(keys))
-	group, ctx := u.Link().Group(ctx)
+	errs, rounds := make([]error, len(keys)), map[int][]int{}
 	for i, o := range keys {
-		group.Go(func() error {
-			errs[i] = u.remove(ctx, op, strings.TrimPrefix(o.Key, u.prefix))
-			if ufs.Errno(errs[i]) == syscall.ENOENT {
-				errs[i] = nil
+		depth := math.MaxInt
+		if strings.HasSuffix(o.Key, "/") {
+			depth = strings.Count(o.Key, "/")
+		}
+		rounds[depth] = append(rounds[depth], i)
+	}
+	for _, depth := range slices.Backward(slices.Sorted(maps.Keys(rounds))) {
+		_ = inParallel(ctx, u, rounds[depth], func(ctx context.Context, i int) error { // the errors are in errs
+			if u.opt.Conditional && keys[i].ETag != "" {
+				errs[i] = u.removeChecked(ctx, op, keys[i:i+1], true)[0]
+				u.noteRemoval(keys[i].Key, errs[i])
+			} else if err := u.remove(ctx, op, strings.TrimPrefix(keys[i].Key, u.prefix)); ufs.Errno(err) != syscall.ENOENT {
+				errs[i] = err
 			}
 			return nil
 		})
 	}
-	_ = group.Wait() // the errors are in errs
 	return errs
 }

@@ -1,7 +1,7 @@
 // Package object is what the kinds of under file systems that keep objects in buckets have in common: everything but
 // their addresses, credentials and options, which are in s3 and cosn. What each vendor's store can do is in [Profiles].
 //
-// All requests go through the interface of ufs/internal/store, one attempt for each call. ufs/internal/s3store implements it.
+// All requests go through the interface of ufs/internal/store, one attempt for each call. ufs/internal/s3store and azstore implement it.
 //
 // # Keys and names
 //
@@ -50,7 +50,7 @@
 //
 // # Marked directories
 //
-// A listing shows no metadata, so it is read only where some is expected:
+// Azure's listings show metadata, so it needs no marks. A listing of any other store shows none, so it is read only where some is expected:
 //
 //   - A directory that goosefs made has x-amz-meta-goosefs-made on its marker; one of s3fs has x-amz-meta-mode and x-amz-meta-uid. Each
 //     entry costs a HEAD.

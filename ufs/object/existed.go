@@ -26,7 +26,7 @@ func (u *UFS) ExistedAround(ctx context.Context, names []string, at time.Time) (
 	if ufs.Retryable(err) {
 		return nil, err
 	}
-	hasHistory := err == nil && versioning.Enabled && !u.redates.Load() && !u.opt.Generations
+	hasHistory := err == nil && versioning.Enabled && !u.redates.Load() && !u.opt.Generations && !u.opt.UndatedDeletions
 	from, to := u.clock.convert(at).Add(-clockError), u.clock.convert(at).Add(clockError)
 	return u.testEach(ctx, names, func(ctx context.Context, name string) (bool, error) {
 		if hasHistory {

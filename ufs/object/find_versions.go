@@ -77,7 +77,7 @@ func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, c
 // findAmongVersions looks for files among all versions. Where the store lists by key, it lists several ranges at once.
 func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
 	size := rangeKeys
-	if u.keeps(byKey) == 0 {
+	if u.keeps(byKey) == 0 || u.opt.OpaqueMarkers {
 		size = max(1, len(files))
 	}
 	group, ctx := u.Link().Group(ctx)

@@ -12,7 +12,6 @@ import (
 
 	"goosefs/internal/link"
 	"goosefs/ufs"
-	"goosefs/ufs/internal/s3store"
 	"goosefs/ufs/internal/store"
 	"goosefs/ufs/limit"
 )
@@ -70,7 +69,7 @@ func New(opt Options) (*UFS, error) {
 		u.prefix = prefix + "/"
 	}
 	var err error
-	if u.store, err = s3store.New(opt.s3Config(u.transport)); err != nil {
+	if u.store, err = opt.backend().Open(u.transport); err != nil {
 		return refuse(err.Error())
 	}
 	if opt.WholeCopies || opt.PlainPartCopies {
@@ -137,6 +136,9 @@ func (u *UFS) enterTarget(ctx context.Context, op, name string) (string, error) 
 func (u *UFS) CheckName(op, name string) error {
 	if n := len(u.key(name)); n > u.opt.LongestKey {
 		return u.failed(op, name, syscall.ENAMETOOLONG, fmt.Sprintf("its key would have %d bytes, and the store takes %d: choose a shorter path", n, u.opt.LongestKey))
+	}
+	if checker, ok := u.store.(store.KeyChecker); ok {
+		return u.explain(context.Background(), op, name, checker.CheckKey(u.key(name)))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3store"
+	"goosefs/ufs/internal/store"
 	"goosefs/ufs/limit"
 
 	"github.com/minio/minio-go/v7"
@@ -43,6 +44,10 @@ type Options struct {
 	SingleRemovals  bool    // the store removes one key in a request
 	VersionHeader   string  // of answers, with the id of a version, if the store has a name of its own for that
 	Generations     bool    // the store calls versions generations, as Google does
+
+	Backend          store.Backend // for another protocol than S3's, in place of the fields about keys, encryption and dialects; nil: none
+	OpaqueMarkers    bool          // a listing cannot begin after a key, but only where a page has ended
+	UndatedDeletions bool          // the store keeps versions, but not when an object was deleted
 
 	NoAttributes bool // neither store nor read links, modes, times and extended attributes
 
@@ -103,9 +108,13 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func (o Options) s3Config(transport http.RoundTripper) s3store.Config {
+// backend returns the protocol of the store.
+func (o Options) backend() store.Backend {
+	if o.Backend != nil {
+		return o.Backend
+	}
 	return s3store.Config{
-		Transport: transport, Endpoint: o.Endpoint, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
+		Endpoint: o.Endpoint, Bucket: o.Bucket, Region: o.Region, Plain: o.Plain, DualStack: o.DualStack, Lookup: o.Lookup,
 		Credentials: o.Credentials, Encryption: o.Encryption, ACL: o.ACL, NoKeys: o.NoKeys, RequesterPays: o.RequesterPays,
 		Dialect: o.Dialect, VersionHeader: o.VersionHeader, Generations: o.Generations, ListV1: o.ListV1, Forbids: o.Forbids,
 	}

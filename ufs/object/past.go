@@ -113,6 +113,9 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 	if dir, err = u.enter(ctx, "list", dir); err != nil {
 		return nil, nil, err
 	}
+	if u.opt.UndatedDeletions {
+		return nil, nil, u.failed("list", dir, syscall.ENOTSUP, "Azure does not record when a blob was deleted, so its past cannot be told: make snapshots beforehand")
+	}
 	switch versioning, err := u.versioning(ctx, dir); {
 	case err != nil:
 		return nil, nil, err

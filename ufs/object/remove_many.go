@@ -72,7 +72,7 @@ func (u *UFS) survey(ctx context.Context, op, dir string, keys []string) (s surv
 		}
 		s.whole = !more && q.after == ""
 		at, _ := slices.BinarySearch(keys, last+"\x00")
-		if !more || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
+		if !more || u.opt.OpaqueMarkers || len(keys)-at < worthListing || q.after != "" && len(s.found)-before < worthListing {
 			return s, nil
 		}
 		q.after = max(last, strings.ToValidUTF8(keys[at][:len(keys[at])-1], ""))
@@ -89,7 +89,8 @@ func (u *UFS) keep(ctx context.Context, dir string, s survey, shared bool) error
 			return err
 		}
 	}
-	if err := u.keepMarker(ctx, dir); ufs.Errno(err) != syscall.EACCES { // removing needs no right to write
+	// Removing needs no right to write. At Azure a file may have the name of the marker.
+	if err := u.keepMarker(ctx, dir); ufs.Errno(err) != syscall.EACCES && ufs.Errno(err) != syscall.EEXIST {
 		return err
 	}
 	return nil

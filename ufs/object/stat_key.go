@@ -7,6 +7,7 @@ import (
 
 	"goosefs/ufs"
 	"goosefs/ufs/internal/s3fs"
+	"goosefs/ufs/internal/store"
 )
 
 // StatKey implements [ufs.KeyReader] by one HEAD.
@@ -30,7 +31,8 @@ func (u *UFS) StatKey(ctx context.Context, name string) (info ufs.Info, attribut
 	}
 	// Many programs store a time alone. That is not worth a listing of marks.
 	a := s3fs.Decode(o.Metadata)
-	attributed = a != nil && (a.HasMode || u.markings.update(u.folder(ufs.Parent(name)), nil).since() != never)
+	_, unmarked := u.store.(store.MetadataLister)
+	attributed = a != nil && (a.HasMode || unmarked || u.markings.update(u.folder(ufs.Parent(name)), nil).since() != never)
 	return u.info(name, o), attributed, nil
 }
 

@@ -66,6 +66,6 @@ func aboutSecurity(key string) bool {
 var (
 	wordStart     = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 	securityWords = regexp.MustCompile(`crypt|credential|secret|passw|kerberos|keytab|secur|role|token|cert|trust|authenticat|authoriz|impersonat|` +
-		`(^|[^a-z])(sse|cse|kms|cmek|key|keyfile|ssl|tls|https|fips|sts|oidc|iam|auth|acl|acls|grants?|ranger|accesspoint|header|headers|sign|signers?|signing|signature)([^a-z]|$)`)
+		`(^|[^a-z])(sse|cse|kms|cmek|key|keyfile|keyprovider|ssl|tls|https|fips|sts|oidc|iam|auth|acl|acls|grants?|ranger|accesspoint|header|headers|sign|signers?|signing|signature)([^a-z]|$)`)
 	disables = regexp.MustCompile(`(?i)disable|skip|insecure|ignore`) // with these, false asks for something
 )

@@ -11,6 +11,7 @@ import (
 	"goosefs/ufs/cosn"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
+	"goosefs/ufs/internal/azure"
 	"goosefs/ufs/internal/gs"
 	"goosefs/ufs/internal/oss"
 	"goosefs/ufs/limit"
@@ -33,6 +34,7 @@ func Kinds() []Kind {
 		{KindCOS, "cosn://bucket-appid/folder, cos://bucket-appid/folder", cosn.Options()},
 		{KindOSS, "oss://bucket/folder", oss.Options()},
 		{KindGS, "gs://bucket/folder, gcs://bucket/folder", gs.Options()},
+		{KindAzure, "az://container/folder, abfss://container@account.dfs.core.windows.net/folder, abfs://…, wasbs://…, wasb://…", azure.Options()},
 		{KindHDFS, "hdfs://nameservice/folder, hdfs://host:port/folder", hdfs.Options()},
 		{KindWeb, "https://host/folder/, http://host/folder/", webTable()},
 		{KindHub, "hf://owner/model, hf://datasets/owner/name@revision/folder", slices.Concat(hf.Options(), addressTable(), options.Table{options.Rest("goosefs.underfs.hf.")})},

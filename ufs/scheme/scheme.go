@@ -5,6 +5,7 @@
 //	cosn://bucket-appid/dir  cos://…           a bucket of COS       kind "cosn"
 //	oss://bucket/dir                           a bucket of OSS       kind "oss"
 //	gs://bucket/dir  gcs://bucket/dir          a bucket of Google's  kind "gs"
+//	az://container/dir  abfs[s]://  wasb[s]:// a container of Azure kind "azure"
 //	file:///dir  local:///dir  /dir            a folder of this host kind "local"
 //	hdfs://nameservice/dir  hdfs://host:port/  a folder in HDFS      kind "hdfs"
 //	hf://owner/model  hf://datasets/owner/name a commit on the hub   kind "hf"
@@ -19,6 +20,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -29,6 +31,7 @@ import (
 	"goosefs/ufs/frozen"
 	"goosefs/ufs/hdfs"
 	"goosefs/ufs/hf"
+	"goosefs/ufs/internal/azure"
 	"goosefs/ufs/internal/gs"
 	"goosefs/ufs/internal/oss"
 	"goosefs/ufs/limit"
@@ -45,6 +48,7 @@ const (
 	KindCOS   = "cosn"
 	KindOSS   = "oss"
 	KindGS    = "gs"
+	KindAzure = "azure"
 	KindHub   = "hf"
 
 	KindFrozen   = "frozen"   // see package frozen; "fs freeze" mounts them, not people
@@ -113,6 +117,9 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 	case found && (scheme == "gs" || scheme == "gcs"):
 		u, err = gs.New(uri, own(KindGS, options), log)
 		kind = KindGS
+	case found && slices.Contains([]string{"az", "abfs", "abfss", "wasb", "wasbs"}, scheme):
+		u, err = azure.New(uri, own(KindAzure, options), log)
+		kind = KindAzure
 	case found && scheme == frozen.Scheme:
 		u, err = frozen.New(uri, options, nil)
 		kind = KindFrozen
@@ -121,9 +128,9 @@ func OpenLogged(uri string, options map[string]string, log *slog.Logger) (u ufs.
 	case found && (scheme == "ofs" || scheme == "chdfs"):
 		return nil, "", refused(uri, scheme+" is not supported: mount its bucket as cosn://bucket-appid/, or a folder where its own client is mounted")
 	case found:
-		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local, or an absolute path)")
+		return nil, "", refused(uri, "the scheme "+scheme+" is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, az, abfs, abfss, wasb, wasbs, file, local, or an absolute path)")
 	default:
-		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local) nor an absolute path")
+		return nil, "", refused(uri, "neither a URI with a scheme (http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, az, abfs, abfss, wasb, wasbs, file, local) nor an absolute path")
 	}
 	if err != nil {
 		return nil, "", err

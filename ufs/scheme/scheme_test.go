@@ -24,6 +24,7 @@ func TestOpen(t *testing.T) {
 		"file://" + dir:   KindLocal, "local://" + dir: KindLocal, "file://localhost" + dir: KindLocal, dir: KindLocal,
 		"s3://bucket/d": KindS3, "s3a://bucket": KindS3, "cosn://bucket-1/d": KindCOS, "cos://bucket-1": KindCOS,
 		"oss://bucket/d": KindOSS, "gs://bucket/d": KindGS, "gcs://bucket": KindGS,
+		"abfss://c@a.dfs.core.windows.net/d": KindAzure, "WASB://c@a.blob.core.windows.net": KindAzure,
 	} {
 		u, kind, err := Open(uri, map[string]string{"goosefs.something.else": "x", "aws.accessKeyId": "k", "aws.secretKey": "s",
 			"fs.cosn.userinfo.secretId": "k", "fs.cosn.userinfo.secretKey": "s", "fs.cosn.bucket.region": "ap-guangzhou",
@@ -41,7 +42,7 @@ func TestOpenRefuses(t *testing.T) {
 		errno   syscall.Errno
 		says    string
 	}{
-		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, file, local"},
+		{"gopher://ann:CANARY@h/d", nil, syscall.EINVAL, "scheme gopher is not supported (supported: http, https, hf, hdfs, s3, s3a, cosn, cos, oss, gs, az, abfs, abfss, wasb, wasbs, file, local"},
 		{"ofs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"chdfs://f4mx/d", nil, syscall.EINVAL, "mount its bucket"},
 		{"s3://", nil, syscall.EINVAL, "no bucket"},

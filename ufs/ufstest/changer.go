@@ -213,6 +213,9 @@ func (s scene) uploadConflict() {
 		WantErrno(s.t, err, syscall.ENOENT)
 		s.want("d/f", "them")
 		d.Over = theirs.Version // the upload is still there
+		if s.f.Blocks {
+			upload, receipt = s.fill(d, "ours")
+		}
 		s.complete(d, upload, receipt)
 		s.want("d/f", "ours")
 	}
@@ -222,6 +225,10 @@ func (s scene) uploadConflict() {
 func (s scene) cancelUpload() {
 	must(s.t, s.c.PutDir(s.ctx, "d", 0o755))
 	d := Draft("d/f", "")
+	if s.f.Blocks {
+		s.cancelBlocks(d)
+		return
+	}
 	finish := func(w ufs.Filler, err error) error {
 		if err != nil {
 			return err
@@ -262,6 +269,23 @@ func (s scene) cancelUpload() {
 	}
 	must(s.t, s.c.Cancel(s.ctx, d, ""))
 	s.wantClean("d")
+}
+
+// cancelBlocks wants the bytes of a canceled upload, also late ones, to show nowhere.
+func (s scene) cancelBlocks(d ufs.Draft) {
+	canceled, err := s.c.Begin(s.ctx, d)
+	must(s.t, err)
+	late, err := s.c.Fill(s.ctx, d.Name, canceled)
+	must(s.t, err)
+	must(s.t, s.c.Cancel(s.ctx, d, canceled))
+	upload, receipt := s.fill(d, "next")
+	_, err = late.Write([]byte("late"))
+	must(s.t, err)
+	must(s.t, errorOf(late.Finish(s.ctx)))
+	s.wantGone(d.Name)
+	s.complete(d, upload, receipt)
+	s.want(d.Name, "next")
+	s.wantClean("d", d.Name)
 }
 
 func (s scene) uploadFollows() {

@@ -221,6 +221,9 @@ func (s scene) spliceRefused() {
 
 // spliceCanceled wants a canceled upload not to be taken for a source that is gone.
 func (s scene) spliceCanceled() {
+	if s.f.Blocks {
+		s.t.Skip("does not apply: blocks cannot be canceled")
+	}
 	w, data := s.splicing("g", ""), Bytes(longRange)
 	f := s.theirs("f", string(data))
 	must(s.t, s.c.Cancel(s.ctx, w.Draft, w.Upload))

@@ -46,6 +46,7 @@ type Fixture struct {
 
 	Modeless bool // the source keeps no permissions
 	Kept     bool // the source keeps what was replaced or removed: it can be read by its version
+	Blocks   bool // uploads are blocks that are staged for a name: they cannot be canceled, and any write of the name ends them
 }
 
 // wantMode is whether a mode is the one that was given.

@@ -9,7 +9,7 @@ import (
 func Mask(raw string) string {
 	u, err := url.Parse(raw)
 	if err == nil && u.Opaque == "" {
-		if u.User != nil {
+		if _, password := u.User.Password(); u.User != nil && (password || !namesContainer(u.Scheme)) {
 			u.User = url.User("******")
 		}
 		if u.RawQuery != "" {
@@ -27,6 +27,11 @@ func Mask(raw string) string {
 		return "******" + raw[at:]
 	}
 	return raw
+}
+
+// namesContainer reports whether the URIs of a scheme have a container of Azure in the place of a user.
+func namesContainer(scheme string) bool {
+	return scheme == "az" || strings.HasPrefix(scheme, "abfs") || strings.HasPrefix(scheme, "wasb")
 }
 
 // SameOrigin compares scheme, host and port.

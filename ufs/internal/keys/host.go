@@ -14,6 +14,7 @@ const (
 	Amazon
 	Tencent
 	Google
+	Azure
 )
 
 // CloudOf reads from the firmware's data in sys, which is /sys, whose machine this is. A metadata address is asked only on a machine of
@@ -27,6 +28,7 @@ func CloudOf(sys fs.FS) Cloud {
 		{"hypervisor/uuid", "ec2", Amazon}, // instances on Xen
 		{"class/dmi/id/sys_vendor", "tencent", Tencent},
 		{"class/dmi/id/product_name", "google compute engine", Google},
+		{"class/dmi/id/chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77", Azure}, // the vendor is also that of any Hyper-V
 	} {
 		if text, err := fs.ReadFile(sys, sign.file); err == nil && strings.HasPrefix(strings.ToLower(string(text)), sign.begins) {
 			return sign.cloud

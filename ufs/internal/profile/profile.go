@@ -1,4 +1,4 @@
-// Package profile is what the profiles of the object store, oss and gs, have in common.
+// Package profile is what the profiles of the object store, oss, gs and azure, have in common.
 package profile
 
 import (
@@ -14,16 +14,17 @@ import (
 	"goosefs/ufs/options"
 )
 
-// Names are what a kind calls the options about transfers.
+// Names are what a kind calls the options about transfers. A store without uploads has no CleanAge.
 type Names struct{ PartSize, Uploads, CleanAge, Connections string }
 
 // Options are the rows of these options.
 func (n Names) Options() options.Table {
-	return slices.Concat(options.Table{
+	table := slices.Concat(options.Table{
 		{Name: n.PartSize, Default: "8MB", Meaning: "length of an upload's parts, from 5MB"},
 		{Name: n.Uploads, Meaning: "the most parts of one file that are uploaded in parallel; by default the link decides"},
 		{Name: n.CleanAge, Default: "0", Meaning: "abort incomplete uploads below the mount that are older than this, including those of other programs; 0: never"},
 	}, limit.Options("", n.Connections), object.AttributeOptions())
+	return slices.DeleteFunc(table, func(o options.Option) bool { return o.Name == "" })
 }
 
 // Read reads them.

@@ -102,8 +102,8 @@ func (s *Store) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 		"PathConflict", "UploadConflict", "XAmzContentSHA256Mismatch", "KMS.KMSInternalException", "KMS.DependencyTimeoutException":
 		reason.Temporary = true
 	default:
-		byStatus(reason, status)
-		reason.Final = reason.Errno == syscall.EIO && !c.foreign && isFinal(status)
+		store.JudgeStatus(reason, status)
+		reason.Final = reason.Errno == syscall.EIO && !c.foreign && store.IsFinal(status)
 	}
 	if reason.Temporary {
 		reason.RetryAfter = c.retryAfter
@@ -115,29 +115,5 @@ func (s *Store) answered(answer minio.ErrorResponse, c *call) *ufs.Reason {
 func (s *Store) expireKeys() {
 	if s.cfg.Credentials != nil {
 		s.cfg.Credentials.Expire()
-	}
-}
-
-// isFinal reports whether a store that gives this status, with no code that says more, objects to the request itself.
-func isFinal(status int) bool {
-	const clientClosed = 499
-	return status >= 400 && status < clientClosed && status != http.StatusTooEarly && status != http.StatusMisdirectedRequest
-}
-
-// byStatus judges a refusal whose code says nothing.
-func byStatus(reason *ufs.Reason, status int) {
-	switch {
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
-		reason.Errno = syscall.EACCES
-	case status == http.StatusPreconditionFailed || status == http.StatusRequestedRangeNotSatisfiable:
-		reason.Errno, reason.Text = syscall.ESTALE, "the object changed"
-	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable:
-		reason.Errno, reason.Temporary, reason.Busy = syscall.EAGAIN, true, true
-	case status == http.StatusRequestTimeout || status == http.StatusGatewayTimeout:
-		reason.Errno, reason.Temporary = syscall.ETIMEDOUT, true
-	case status == http.StatusNotImplemented:
-		reason.Errno = syscall.EOPNOTSUPP
-	case status >= 500:
-		reason.Temporary = true
 	}
 }

@@ -7,8 +7,8 @@ func IsListing(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Query().Has("prefix")
 }
 
-// IsSlow reports whether the store may work for long before it responds, as when it copies or joins many bytes.
-func IsSlow(r *http.Request) bool {
+// IsSlow implements store.Backend: the store copies or joins many bytes.
+func (Config) IsSlow(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Header.Get("X-Amz-Copy-Source") != ""
 }
 

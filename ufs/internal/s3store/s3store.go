@@ -57,6 +57,12 @@ var (
 	_ store.Tagger       = (*Store)(nil)
 )
 
+// Open implements [store.Backend].
+func (cfg Config) Open(transport http.RoundTripper) (store.Store, error) {
+	cfg.Transport = transport
+	return New(cfg)
+}
+
 // New returns the store of a bucket. It does not connect.
 func New(cfg Config) (*Store, error) {
 	if strings.HasSuffix(cfg.Bucket, "--x-s3") || strings.HasSuffix(cfg.Bucket, "--xa-s3") {

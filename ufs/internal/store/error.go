@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
 	"syscall"
@@ -89,4 +90,28 @@ func withoutKey(err error) string {
 		}
 	}
 	return err.Error()
+}
+
+// IsFinal reports whether a store that gives this status, with no code that says more, objects to the request itself.
+func IsFinal(status int) bool {
+	const clientClosed = 499
+	return status >= 400 && status < clientClosed && status != http.StatusTooEarly && status != http.StatusMisdirectedRequest
+}
+
+// JudgeStatus judges a refusal whose code says nothing.
+func JudgeStatus(reason *ufs.Reason, status int) {
+	switch {
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		reason.Errno = syscall.EACCES
+	case status == http.StatusPreconditionFailed || status == http.StatusRequestedRangeNotSatisfiable:
+		reason.Errno, reason.Text = syscall.ESTALE, "the object changed"
+	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable:
+		reason.Errno, reason.Temporary, reason.Busy = syscall.EAGAIN, true, true
+	case status == http.StatusRequestTimeout || status == http.StatusGatewayTimeout:
+		reason.Errno, reason.Temporary = syscall.ETIMEDOUT, true
+	case status == http.StatusNotImplemented:
+		reason.Errno = syscall.EOPNOTSUPP
+	case status >= 500:
+		reason.Temporary = true
+	}
 }

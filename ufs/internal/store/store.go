@@ -1,7 +1,11 @@
 // Package store is the interface between package object, which makes a file system of a bucket, and the protocol of an object store.
 package store
 
-import "context"
+import (
+	"context"
+	"net/http"
+	"time"
+)
 
 // Store makes single requests to one bucket. It is safe for concurrent use.
 //
@@ -53,4 +57,30 @@ type Tagger interface {
 	CheckTags(tags map[string]string) error
 	// SetTags replaces all tags of an object.
 	SetTags(ctx context.Context, key string, tags map[string]string) error
+}
+
+// Backend makes the [Store] of another protocol than S3's.
+type Backend interface {
+	// Open returns a store whose requests go through transport. It does not connect.
+	Open(transport http.RoundTripper) (Store, error)
+	// IsSlow reports whether the store may work for long before it responds to a request.
+	IsSlow(*http.Request) bool
+}
+
+// KeyChecker is a [Store] that cannot keep all keys as they are.
+type KeyChecker interface {
+	// CheckKey returns an error if no object can be made under a key. It makes no request.
+	CheckKey(key string) error
+}
+
+// MetadataLister is a [Store] whose listings show the attributes in the metadata of objects and markers.
+type MetadataLister interface {
+	// Listed returns what a response has shown of a key from a time on. An object without attributes has no Key. If known is false, only
+	// a HEAD can tell. It makes no request.
+	Listed(key string, since time.Time) (o Object, known bool)
+}
+
+// VersionRemover is a [Store] that can remove a version or a delete marker for good.
+type VersionRemover interface {
+	RemoveVersion(ctx context.Context, key, versionID string) error
 }

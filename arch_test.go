@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 	"roles/master/internal/jobs":      {"internal/linkscope", "metastore", "wire", "internal/shares", "roles/master/access", "roles/master/loading", "roles/master/workers", "roles/master/internal/snapshots", "roles/master/internal/core", "roles/master/internal/metasync", "roles/master/internal/writeback", "internal/pathlist"},
 	"roles/master/internal/snapshots": {"metastore", "ufs", "wire", "secrets", "roles/master/internal/writeback", "roles/master/access"},
 	"roles/master/internal/metasync":  {"metastore", "ufs", "wire", "roles/master/access", "roles/master/internal/events", "roles/master/internal/refresh", "roles/master/internal/writeback", "roles/master/internal/sources", "roles/master/internal/forget"},
+	"roles/master/internal/diff":      {"metastore", "ufs", "wire"},
 	"roles/master/internal/refresh":   {"metastore", "ufs"},
 	"roles/master/internal/events":    {"metastore", "ufs"},
 	"roles/master/internal/feed":      {"metastore", "wire", "roles/master/access", "roles/master/internal/refresh"},
@@ -73,9 +74,9 @@ var mayImport = map[string][]string{
 	"internal/pathlist":               {},
 	"internal/seekahead":              {},
 	"internal/shares":                 {},
-	"fuse":                            {"internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/linkscope"},
-	"shell":                           {"internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
-	"client":                          {"internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
+	"fuse":                            {"internal/listing", "internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/linkscope"},
+	"shell":                           {"internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
+	"client":                          {"internal/listing", "internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},
 	"raftlog":                         {"diskspace", "latency"},
@@ -84,7 +85,8 @@ var mayImport = map[string][]string{
 	"blockcache":                      {"internal/memory", "diskspace", "internal/pack", "internal/pagecache", "internal/smallmap", "internal/seekahead"},
 	"diskspace":                       {},
 	"hostcheck":                       {"conf", "internal/pki", "internal/kernel"},
-	"ufs":                             {"accounts", "internal/hostmode", "internal/link", "internal/memory", "internal/uploads"},
+	"internal/listing":                {"ufs"},
+	"ufs":                             {"internal/listing", "accounts", "internal/hostmode", "internal/link", "internal/memory", "internal/uploads"},
 	"internal/outage":                 {"internal/link", "secrets", "ufs"},
 	"internal/link":                   {"ufs"},
 	"internal/hostmode":               {},
@@ -100,7 +102,7 @@ var mayImport = map[string][]string{
 }
 
 // What every package of the master may import.
-const masterBasics = "internal/link internal/outage roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
+const masterBasics = "internal/link internal/listing internal/outage roles/master/internal/diff roles/master/internal/fserr roles/master/internal/nspath roles/master/internal/sleep"
 
 // Which folders may use a library that is one folder's business.
 var mayUse = map[string][]string{

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"syscall"
 
+	"goosefs/ufs/internal/ranges"
 	"goosefs/ufs/internal/store"
 )
 
@@ -14,30 +15,47 @@ const repeatedPage = "the store gives the same page of its listing again"
 
 // versions yields the versions and delete markers of a query.
 func (u *UFS) versions(ctx context.Context, op, name string, q store.Query) iter.Seq2[store.Object, error] {
-	return u.entries(ctx, op, name, func(ctx context.Context, token string) (store.Page, error) {
+	return itemsOf(ranges.Plain(ctx, u.versionStream(op, name, q)))
+}
+
+func (u *UFS) versionStream(op, name string, q store.Query) ranges.Stream[store.Object] {
+	return u.entryStream(op, name, func(ctx context.Context, token string) (store.Page, error) {
 		q.Token = token
 		return u.store.ListVersions(ctx, q)
 	})
 }
 
-// entries yields the entries of all pages of versions or uploads. Each page is retried by itself. A listing without progress fails.
+// entries yields the entries of all pages of versions or uploads.
 func (u *UFS) entries(ctx context.Context, op, name string, list func(ctx context.Context, token string) (store.Page, error)) iter.Seq2[store.Object, error] {
+	return itemsOf(ranges.Plain(ctx, u.entryStream(op, name, list)))
+}
+
+// entryStream returns the pages of versions or uploads. Each is retried by itself. A listing without progress fails.
+func (u *UFS) entryStream(op, name string, list func(ctx context.Context, token string) (store.Page, error)) ranges.Stream[store.Object] {
+	var seen seenPages
+	token := ""
+	return func(ctx context.Context) (ranges.Page[store.Object], error) {
+		var page store.Page
+		err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
+			page, err = list(ctx, token)
+			return err
+		})
+		if err == nil && page.More && seen.repeatsPage(page) {
+			err = u.failed(op, name, syscall.EIO, repeatedPage)
+		}
+		token = page.Next
+		return ranges.Page[store.Object]{Items: page.Objects, Last: !page.More}, err
+	}
+}
+
+func itemsOf(pages iter.Seq2[ranges.Page[store.Object], error]) iter.Seq2[store.Object, error] {
 	return func(yield func(store.Object, error) bool) {
-		var seen seenPages
-		for page := (store.Page{More: true}); page.More; {
-			token := page.Next
-			err := u.do(ctx, op, name, func(ctx context.Context) (err error) {
-				page, err = list(ctx, token)
-				return err
-			})
-			if err == nil && page.More && seen.repeatsPage(page) {
-				err = u.failed(op, name, syscall.EIO, repeatedPage)
-			}
+		for page, err := range pages {
 			if err != nil {
 				yield(store.Object{}, err)
 				return
 			}
-			for _, o := range page.Objects {
+			for _, o := range page.Items {
 				if !yield(o, nil) {
 					return
 				}

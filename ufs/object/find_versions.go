@@ -8,18 +8,16 @@ import (
 	"strings"
 	"syscall"
 
+	"goosefs/internal/link"
 	"goosefs/ufs"
+	"goosefs/ufs/internal/ranges"
 	"goosefs/ufs/internal/store"
 )
 
 var _ ufs.Versioner = (*UFS)(nil)
 
-const (
-	// nullID is the id of a version that was written while its bucket had no versioning. It lasts only while versioning is on.
-	nullID = "null"
-
-	rangeKeys = 20 * mostKeys // files of one range of keys, which has a listing of its own
-)
+// nullID is the id of a version that was written while its bucket had no versioning. It lasts only while versioning is on.
+const nullID = "null"
 
 // FindVersions implements [ufs.Versioner]. A file is found by its ETag and length, so the mount need not read by version ids.
 func (u *UFS) FindVersions(ctx context.Context, dir string, files []ufs.Sought) (unversioned string, err error) {
@@ -27,7 +25,7 @@ func (u *UFS) FindVersions(ctx context.Context, dir string, files []ufs.Sought) 
 }
 
 // FindAndList is FindVersions that also passes the current objects and directory markers of its listing to current, with their whole
-// names. It calls current concurrently, in no order, and perhaps twice for an object.
+// names. It calls current in no order, and perhaps twice for an object.
 func (u *UFS) FindAndList(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) (unversioned string, err error) {
 	if dir, err = u.enter(ctx, "list", dir); err != nil {
 		return "", err
@@ -64,7 +62,7 @@ func (u *UFS) versioning(ctx context.Context, dir string) (state store.Versionin
 // findCurrent looks for files among the current objects.
 func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, current func(ufs.Info)) error {
 	m := u.newMatcher(files, false, current)
-	for o, err := range u.keys(ctx, "list", dir, u.folder(dir)) {
+	for o, err := range u.objects(ctx, "list", dir, query{prefix: u.folder(dir), flat: true, ahead: true}) {
 		if err != nil {
 			return err
 		}
@@ -74,40 +72,25 @@ func (u *UFS) findCurrent(ctx context.Context, dir string, files []ufs.Sought, c
 	return m.findMoved(ctx)
 }
 
-// findAmongVersions looks for files among all versions. Where the store lists by key, it lists several ranges at once.
+// findAmongVersions looks for files among all versions.
 func (u *UFS) findAmongVersions(ctx context.Context, dir string, files []ufs.Sought, nullLasts bool, current func(ufs.Info)) error {
-	size := rangeKeys
-	if u.keeps(byKey) == 0 || u.opt.OpaqueMarkers {
-		size = max(1, len(files))
-	}
-	group, ctx := u.Link().Group(ctx)
-	for from := 0; from < max(1, len(files)); from += size {
-		to := min(from+size, len(files))
-		list, last := store.Query{Prefix: u.folder(dir), Flat: true}, ""
-		if from > 0 {
-			list.StartAfter = u.key(files[from-1].Name)
+	open := func(after string) ranges.Stream[store.Object] {
+		next := u.versionStream("list", dir, store.Query{Prefix: u.folder(dir), Flat: true, StartAfter: after})
+		return func(ctx context.Context) (ranges.Page[store.Object], error) {
+			page, err := next(ctx)
+			page.Items = slices.DeleteFunc(page.Items, func(o store.Object) bool { return o.IsDeleteMarker }) // some stores list those first
+			return page, err
 		}
-		if to < len(files) {
-			last = u.key(files[to-1].Name)
-		}
-		group.Go(func() error {
-			m := u.newMatcher(files[from:to], nullLasts, current)
-			for o, err := range u.versions(ctx, "list", dir, list) {
-				if err != nil {
-					return err
-				}
-				if o.IsDeleteMarker { // some stores list those first
-					continue
-				}
-				if last != "" && o.Key > last {
-					break
-				}
-				m.add(o)
-			}
-			return m.findMoved(ctx)
-		})
 	}
-	return group.Wait()
+	all := ranges.Source[store.Object]{Open: open, Key: func(o store.Object) string { return o.Key }, Splits: u.splits}
+	m := u.newMatcher(files, nullLasts, current)
+	for o, err := range itemsOf(ranges.List(link.WithPriority(ctx, link.Bulk), all)) {
+		if err != nil {
+			return err
+		}
+		m.add(o)
+	}
+	return m.findMoved(ctx)
 }
 
 // tryReadByID reads one byte of one file by its id. Keys may lack the right to, and a store may list ids that it does not serve.

@@ -35,7 +35,7 @@ func (u *UFS) removeEmptyPrefixes(ctx context.Context, op, name string) error {
 		if err != nil {
 			return err
 		}
-		for _, l := range batch {
+		for _, l := range batch.Items {
 			dir, common := strings.CutSuffix(l.key[len(u.folder(name)):], "/")
 			if !common || !ufs.ValidElement(dir) {
 				return nil

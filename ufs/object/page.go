@@ -17,6 +17,7 @@ type query struct {
 	flat   bool   // all keys; else those that continue behind the next slash count as one, which ends in it
 	most   int    // in one page; 0: mostKeys
 
+	ahead      bool        // pages may be requested before they are wanted, and in several ranges
 	confirm    bool        // a HEAD has to confirm each entry
 	correction *correction // nil: the listing has not begun
 

@@ -137,9 +137,9 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 		return nil, nil, nil
 	}
 	entries = []ufs.Info{{Dir: true}}
-	names := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) bool {
+	names := &collation{u: u, prefix: prefix, yield: func(info ufs.Info) {
 		if info.Omitted != nil {
-			return true
+			return
 		}
 		if k := then.keys[prefix+info.Name]; !info.Dir {
 			if info.Version = u.versionWithID(k.listed); !k.dated {
@@ -147,7 +147,6 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 			}
 		}
 		entries = append(entries, info)
-		return true
 	}}
 	for _, key := range slices.Sorted(maps.Keys(then.keys)) {
 		o := then.keys[key].object()

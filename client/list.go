@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"goosefs/internal/listing"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 
@@ -19,7 +20,7 @@ import (
 
 // List streams the children of path, by name; a file lists itself. The sequence ends after the first error.
 // All is of one instant. A listing that breaks in the middle, because a master died, begins anew behind the last name
-// that was seen; if what was seen has changed meanwhile, it ends with EAGAIN.
+// that was seen; if what was seen has changed meanwhile, it ends with EAGAIN. Mounts and commands take pages instead: see listPages.
 func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -27,6 +28,10 @@ func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Inf
 		req := &pb.ListStatusPRequest{Path: &path, Options: &pb.ListStatusPOptions{CommonOptions: o.common()}}
 		if o.Sync {
 			req.Options.LoadMetadataType = pb.LoadMetadataPType_ALWAYS.Enum()
+		}
+		if listing.WantsPages(ctx) {
+			f.listPages(ctx, req, o, yield)
+			return
 		}
 		stopped, seen := false, ""
 		told, changed := prefix{seed: maphash.MakeSeed()}, false
@@ -62,21 +67,55 @@ func (f *FS) List(ctx context.Context, path string, o StatOptions) iter.Seq2[Inf
 				}
 			}
 		}
-		var err error
-		// One of many goes to any master, and to the leader if that one cannot tell all of it.
-		done, busy := false, f.listings.Add(1) > maxAlone
-		defer f.listings.Add(-1)
-		if busy && o.acceptsCached() {
-			_, done, err = followerRead(ctx, f, "list", path, read)
-		}
-		if !done && !stopped {
-			_, err = callLeader(ctx, f, "list", path, read)
-		}
+		err := f.askForListing(ctx, path, o, read, &stopped)
 		if err == nil && changed {
 			err = &fs.PathError{Op: "list", Path: path, Err: syscall.EAGAIN}
 		}
 		if err != nil && !stopped {
 			yield(Info{}, wire.FromStatus("list", path, err))
+		}
+	}
+}
+
+// askForListing has a master answer a listing. One of many goes to any master, and to the leader if that one cannot tell all of it.
+func (f *FS) askForListing(ctx context.Context, path string, o StatOptions, read func(context.Context, *grpc.ClientConn) (struct{}, error), stopped *bool) (err error) {
+	done, busy := false, f.listings.Add(1) > maxAlone
+	defer f.listings.Add(-1)
+	if busy && o.acceptsCached() {
+		_, done, err = followerRead(ctx, f, "list", path, read)
+	}
+	if !done && !*stopped {
+		_, err = callLeader(ctx, f, "list", path, read)
+	}
+	return err
+}
+
+// listPages is List with a call for each page, see [listing.InPages]. Any master can go on at the cursor. An older one sends all again.
+func (f *FS) listPages(ctx context.Context, req *pb.ListStatusPRequest, o StatOptions, yield func(Info, error) bool) {
+	var cursor listing.Cursor
+	more, stopped := true, false
+	read := func(ctx context.Context, conn *grpc.ClientConn) (struct{}, error) {
+		more, req.Options.PageToken = false, cursor.Token()
+		stream, err := pb.NewFileSystemMasterClientServiceClient(conn).ListStatus(ctx, req)
+		for err == nil {
+			var page *pb.ListStatusPResponse
+			page, err = stream.Recv()
+			more = more || page.GetNextPageToken() != nil
+			for _, p := range page.GetFileInfos() {
+				if stopped = cursor.Admit(p.GetName()) && !yield(infoOf(p), nil); stopped {
+					return struct{}{}, nil
+				}
+			}
+		}
+		if err == io.EOF {
+			err = nil
+		}
+		return struct{}{}, err
+	}
+	for more && !stopped {
+		if err := f.askForListing(ctx, req.GetPath(), o, read, &stopped); err != nil && !stopped {
+			yield(Info{}, wire.FromStatus("list", req.GetPath(), err))
+			return
 		}
 	}
 }

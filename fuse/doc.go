@@ -58,8 +58,8 @@
 //
 // # Listing
 //
-// A directory is read with READDIRPLUS from one streamed List, so that ls -l of ten thousand files is one call to a
-// master. When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they
+// A directory is read with READDIRPLUS, in pages (internal/listing): each is shown when the leader has it, and the next is asked for when
+// the program has come to it. The leader decides what to list ahead. When a program reads only names, the kernel uses READDIR. The kernel caches the names of a listing while they
 // are valid. The mount keeps complete listings in dir_cache.go, some 50 bytes for each entry, until a path in them
 // changes: when the kernel forgets a directory and asks again, no master is called.
 //

@@ -82,7 +82,6 @@ func (n node) lookup(ctx context.Context, name string, out *gofuse.EntryOut) sys
 		}
 		return errno
 	}
-	n.missed()
 	return n.tell(info, name, asked, time.Now(), out)
 }
 

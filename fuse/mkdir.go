@@ -39,7 +39,7 @@ func (s *fileSystem) Mkdir(cancel <-chan struct{}, in *gofuse.MkdirIn, name stri
 	}
 	if errno == 0 && (!info.Dir || info.Persistence == "PERSISTED") { // the masters may not know that it is empty there
 		// Until a directory is listed, they ask the under file system twice for each name that is made in it.
-		node{s.m, out.NodeId}.listNames(autoListEntries)
+		node{s.m, out.NodeId}.cacheListing()
 	}
 	return status(errno)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/listing"
 )
 
 // outageAfter is how long a call has to find no leader before a mount does without one. An election takes a second or two.
@@ -183,15 +184,15 @@ func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) 
 		return t.Tree.List(ctx, at, o)
 	}
 	return func(yield func(client.Info, error) bool) {
-		last := ""
-		for t.listLive(ctx, at, &last, yield) {
-			listing := t.listing(at)
-			if listing == nil {
+		var cursor listing.Cursor
+		for t.listLive(ctx, at, &cursor, yield) {
+			kept := t.listing(at)
+			if kept == nil {
 				continue
 			}
-			entries := listing.list.read()
+			entries := kept.list.read()
 			for info, more := entries.next(); more; info, more = entries.next() {
-				if info.Name > last && !yield(info, nil) {
+				if cursor.Admit(info.Name) && !yield(info, nil) {
 					break
 				}
 			}
@@ -200,23 +201,18 @@ func (t *outageTree) List(ctx context.Context, at string, o client.StatOptions) 
 	}
 }
 
-// listLive yields the leader's entries behind last. It reports whether an outage has interrupted it.
-func (t *outageTree) listLive(ctx context.Context, at string, last *string, yield func(client.Info, error) bool) (interrupted bool) {
+// listLive yields the leader's entries behind a cursor. It reports whether an outage has interrupted it.
+func (t *outageTree) listLive(ctx context.Context, at string, cursor *listing.Cursor, yield func(client.Info, error) bool) (interrupted bool) {
 	if t.listing(at) != nil {
 		return true
 	}
 	call, end := t.untilOutage(ctx, func() bool { return t.listing(at) != nil })
 	defer end()
-	before := *last
 	for info, err := range t.Tree.List(call, at, client.StatOptions{}) {
 		if err != nil && call.Err() != nil && ctx.Err() == nil {
 			return true
 		}
-		if err == nil && before != "" && info.Name <= before {
-			continue
-		}
-		*last = info.Name
-		if !yield(info, err) {
+		if (err != nil || cursor.Admit(info.Name)) && !yield(info, err) {
 			break
 		}
 	}

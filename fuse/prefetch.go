@@ -11,6 +11,7 @@ import (
 
 	"goosefs/client"
 	"goosefs/fuse/internal/prefetch"
+	"goosefs/internal/listing"
 )
 
 const (
@@ -36,17 +37,12 @@ type prefetcher struct {
 	batches chan struct{} // holds one for each batch under way
 	wg      sync.WaitGroup
 
-	walks struct {
-		sync.Mutex              // no other lock is taken while it is held
-		recent     []*walkedDir // the one that was walked last in front
-	}
 	mu struct {
 		sync.Mutex // no other lock is taken while it is held
 		plan       *prefetch.Plan
 		running    bool                // a goroutine asks the plan what to do
 		paused     time.Time           // until then nothing is fetched
 		failed     map[int64]time.Time // the same for single workers, by id
-		listing    int                 // directories that are being listed ahead
 		ended      bool
 	}
 }
@@ -168,7 +164,7 @@ func (p *prefetcher) list(m *view, l prefetch.Listing) {
 	var files []prefetch.File
 	var dirs []string
 	left := l.Most
-	for info, err := range p.tree.List(ctx, path.Join(m.opts.Root, l.Path), client.StatOptions{}) {
+	for info, err := range p.tree.List(listing.InPages(ctx), path.Join(m.opts.Root, l.Path), client.StatOptions{}) {
 		if left--; err != nil || left < 0 {
 			m.log.Debug("cannot list a directory for prefetch", "path", l.Path, "most", l.Most, "err", err)
 			left = -1

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/listing"
 	"goosefs/internal/namesonly"
 
 	gofuse "github.com/hanwen/go-fuse/v2/fuse"
@@ -213,7 +214,6 @@ func (h *dirHandle) receive(ctx context.Context) (info client.Info, more bool, e
 // ahead and ends with stop, the end or the first error.
 func (h *dirHandle) begin() {
 	m := h.n.m
-	m.prefetcher.listing(h.n)
 	if e := h.n.cachedListing(); e != nil {
 		h.asked, h.learned, h.known = e.asked, e.learned, e.list.read()
 		return
@@ -238,14 +238,12 @@ func (h *dirHandle) begin() {
 
 // list tells each entry of directory n, or the error that ends the listing, until each returns false.
 func (n node) list(ctx context.Context, each func(listed) bool) {
-	last := ""
+	var cursor listing.Cursor // it may be moved while it is listed
 	err := n.byPath(ctx, func(ctx context.Context, at string) (failed error) {
-		before := last // it has been moved while it was listed
 		n.m.listAndCache(ctx, at, n.ino(), func(info client.Info, err error) bool {
-			if failed = err; err != nil || info.Name <= before {
+			if failed = err; err != nil || !cursor.Admit(info.Name) {
 				return err == nil
 			}
-			last = info.Name
 			return each(listed{info: info})
 		})
 		return failed
@@ -258,24 +256,60 @@ func (n node) list(ctx context.Context, each func(listed) bool) {
 	}
 }
 
+// listAndCache lists a directory, and puts the listing into the directory cache if it comes whole. Each entry is told, or the error
+// that ends the listing, until each returns false.
+func (m *view) listAndCache(ctx context.Context, at string, ino uint64, each func(client.Info, error) bool) {
+	entry, asked, learned := m.dirs.begin(at, ino), m.trust.now(), time.Now()
+	defer m.dirs.abandon(entry)
+	usual := true
+	for info, err := range m.entries(ctx, at) {
+		if err == nil && info.Path == at && !info.Dir {
+			err = syscall.ESTALE // it became a file
+		}
+		if err == nil && !validName(info.Name) {
+			m.log.Warn("hiding an entry that has an invalid name", "path", info.Path)
+			continue
+		}
+		if !each(info, err) || err != nil {
+			return
+		}
+		if usual = usual && !namesonly.Placeholder(info.ID) && entry.list.bytes < m.dirs.most/2 && entry.list.add(info) == nil; !usual {
+			entry.list = encodedDir{path: at}
+		}
+	}
+	entry.list.trim()
+	if usual && m.trust.confirmed(asked) && ctx.Err() == nil {
+		m.dirs.commit(entry, asked, learned)
+	}
+}
+
+// cacheListing lists a directory for the directory cache, unless it has more than a few entries.
+func (n node) cacheListing() {
+	if at := n.path(); at != "" {
+		n.m.stats.lists.Add(1)
+		left := 64
+		n.m.listAndCache(n.m.serving, at, n.ino(), func(client.Info, error) bool {
+			left--
+			return left >= 0
+		})
+	}
+}
+
 // listTries is how often a listing is begun that breaks because the directory changed.
 const listTries = 4
 
-// entries lists a directory, by name. A listing that a master's death interrupts, and that is not the same any more when
-// it is asked for again, goes on behind the last name: readdir promises nothing about names that come or go meanwhile.
+// entries lists a directory in pages. A listing that breaks because the directory has changed goes on behind the last name: readdir
+// promises nothing about names that come or go meanwhile.
 func (m *view) entries(ctx context.Context, at string) iter.Seq2[client.Info, error] {
 	return func(yield func(client.Info, error) bool) {
-		seen := ""
+		var cursor listing.Cursor
 		for try := 1; ; try++ {
 			changed := false
-			for info, err := range m.tree.List(ctx, at, client.StatOptions{}) {
+			for info, err := range m.tree.List(listing.InPages(ctx), at, client.StatOptions{}) {
 				if changed = errors.Is(err, syscall.EAGAIN) && try < listTries; changed {
 					break
 				}
-				if err == nil && info.Name <= seen && seen != "" {
-					continue
-				}
-				if seen = info.Name; !yield(info, err) {
+				if (err != nil || cursor.Admit(info.Name)) && !yield(info, err) {
 					return
 				}
 			}

@@ -30,7 +30,6 @@ type view struct {
 	answers     answers
 	pushes      pushes
 	listings    kernelListings
-	autoLists   lockedMap[uint64, autoList]
 	handles     *handles
 	openNodes   openNodes
 	retries     retries

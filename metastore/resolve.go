@@ -22,6 +22,8 @@ type Resolution struct {
 	Pending bool
 	// Unstored says that the UFS has nothing yet that belongs at or below the path.
 	Unstored bool
+	// ListedAt is the SyncTime of the directory that the inode is in, if all of that is loaded. Otherwise it is 0.
+	ListedAt int64
 }
 
 // Resolve looks a path up, whether it exists or not. It fails for what cannot be
@@ -51,6 +53,9 @@ func (t *tree) resolve(clean string) Resolution {
 		own := *f.inode // the cache's inodes are not given away
 		r.Inode = &own
 	}
+	if f.parent != nil && f.parent.ChildrenLoaded {
+		r.ListedAt = f.parent.SyncTime
+	}
 	if r.Mount.ID != 0 {
 		at := t.log().of(r.Mount.ID).locate(r.Mount.place(relative(clean, r.Mount.Path)))
 		r.Unstored = at.unstored || r.Mount.Vacated(clean)
@@ -73,6 +78,7 @@ func (r Resolution) Absent(op string) error {
 type found struct {
 	path        string // clean
 	inode       *Inode // nil if it does not exist
+	parent      *Inode // of inode
 	deepest     *Inode
 	deepestPath string
 }
@@ -94,9 +100,10 @@ func (t *tree) walk(clean string) found {
 		if n == nil {
 			return f
 		}
+		parent := f.deepest
 		f.deepest, f.deepestPath = n, clean[:end]
 		if end == len(clean) {
-			f.inode = n
+			f.inode, f.parent = n, parent
 			return f
 		}
 		at = end + 1

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"goosefs/client"
+	"goosefs/internal/listing"
 
 	"github.com/urfave/cli/v2"
 )
@@ -140,7 +141,7 @@ func ls(ctx context.Context, s *session, c cluster, path string, o client.StatOp
 			}
 		}
 	default:
-		for info, err := range c.List(ctx, path, o) {
+		for info, err := range c.List(listing.InPages(ctx), path, o) {
 			if err == nil {
 				err = show(info)
 			}

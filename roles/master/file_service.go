@@ -2,18 +2,12 @@ package master
 
 import (
 	"context"
-	"path"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	"goosefs/internal/link"
-	"goosefs/internal/namesonly"
-	"goosefs/metastore"
 	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/core"
-	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire"
 	"goosefs/wire/pb"
 )
@@ -94,112 +88,6 @@ func (s *fileService) GetStatusBatch(ctx context.Context, req *pb.GetStatusBatch
 	}
 	s.core.InfosGot.Add(int64(len(reply.FileInfos)))
 	return reply, nil
-}
-
-// ListStatus streams the children of a directory, by name, all of one state; a file lists itself.
-func (s *fileService) ListStatus(req *pb.ListStatusPRequest, stream grpc.ServerStreamingServer[pb.ListStatusPResponse]) error {
-	ctx := stream.Context()
-	if wire.AsksForKnown(ctx) {
-		return s.followerList(ctx, req, stream)
-	}
-	if err := s.core.Confirm(ctx); err != nil {
-		return err
-	}
-	o := req.GetOptions()
-	if o == nil {
-		o = &pb.ListStatusPOptions{}
-	}
-	max := s.core.MaxAgeForRead(req.GetPath(), o.LoadMetadataType, o.CommonOptions)
-	if o.GetLoadMetadataOnly() {
-		_, r, err := s.core.Metadata.Prepare(ctx, req.GetPath(), max)
-		if err == nil && r.Inode == nil {
-			err = r.Absent("list")
-		}
-		return err
-	}
-	abandoned := s.core.Metadata.BeginListing(req.GetPath(), max)
-	if namesonly.Asked(ctx) {
-		names, age, err := s.core.Metadata.Names(ctx, req.GetPath(), max)
-		if err != nil {
-			return err
-		}
-		if max = age; names != nil {
-			return sendNames(req.GetPath(), names, stream.Send)
-		}
-	}
-	l, err := s.core.Metadata.Listing(ctx, req.GetPath(), max)
-	if err != nil {
-		return err
-	}
-	if err = s.sendList(&l, stream.Send); err != nil {
-		abandoned()
-	}
-	return err
-}
-
-// sendNames sends placeholders for the children of a directory.
-func sendNames(dir string, names []metasync.Name, send func(*pb.ListStatusPResponse) error) error {
-	pages := &pages{send: send}
-	for _, n := range names {
-		id := int64(namesonly.Typed)
-		if n.MayBeLink {
-			id = namesonly.Untyped
-		}
-		if err := pages.add(&pb.FileInfo{FileId: &id, Name: &n.Name, Path: new(path.Join(dir, n.Name)), Folder: &n.Dir}); err != nil {
-			return err
-		}
-	}
-	return pages.flush()
-}
-
-// sendList sends the children of a directory, or a file.
-func (s *fileService) sendList(l *metastore.Listing, send func(*pb.ListStatusPResponse) error) error {
-	if l.Inode == nil {
-		return l.Absent("list")
-	}
-	pages := &pages{send: send}
-	if !l.Inode.Dir {
-		if err := pages.add(s.core.FileInfo(l.Inode, l.Path, l.Mount, l.UFSPath)); err != nil {
-			return err
-		}
-	}
-	for n := range l.Children() {
-		if err := pages.add(childInfo(s.core, l, n)); err != nil {
-			return err
-		}
-	}
-	return pages.flush()
-}
-
-// pageEntries bounds the entries of one message of a listing, besides its bytes.
-const pageEntries = 1000
-
-// pages gathers a listing into messages that clients take.
-type pages struct {
-	send func(*pb.ListStatusPResponse) error
-	page pb.ListStatusPResponse
-	size int
-}
-
-func (p *pages) add(info *pb.FileInfo) error {
-	size := proto.Size(info)
-	if len(p.page.FileInfos) == pageEntries || p.size+size > wire.MaxReply {
-		if err := p.flush(); err != nil {
-			return err
-		}
-	}
-	p.page.FileInfos = append(p.page.FileInfos, info)
-	p.size += size
-	return nil
-}
-
-func (p *pages) flush() error {
-	if len(p.page.FileInfos) == 0 {
-		return nil
-	}
-	full := &pb.ListStatusPResponse{FileInfos: p.page.FileInfos}
-	p.page.FileInfos, p.size = nil, 0
-	return p.send(full)
 }
 
 // CreateDirectory makes a directory.

@@ -8,14 +8,14 @@ import (
 )
 
 // childInfo is a child of the listed directory as clients see it.
-func childInfo(co *core.Core, l *metastore.Listing, n *metastore.Inode) *pb.FileInfo {
-	p := nspath.Child(l.Path, n.Name)
-	if mount := l.MountOf(n); mount.ID != 0 {
-		return co.FileInfo(n, p, mount, mount.UFS)
+func childInfo(co *core.Core, dir metastore.Resolution, n *metastore.Inode, mounted metastore.Mount) *pb.FileInfo {
+	p := nspath.Child(dir.Path, n.Name)
+	if mounted.ID != 0 {
+		return co.FileInfo(n, p, mounted, mounted.UFS)
 	}
 	ufsPath := ""
-	if l.Mount.ID != 0 {
-		ufsPath = nspath.Child(core.TrimSlash(l.UFSPath), n.Name)
+	if dir.Mount.ID != 0 {
+		ufsPath = nspath.Child(core.TrimSlash(dir.UFSPath), n.Name)
 	}
-	return co.FileInfo(n, p, l.Mount, ufsPath)
+	return co.FileInfo(n, p, dir.Mount, ufsPath)
 }

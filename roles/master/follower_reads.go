@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
 	"goosefs/roles/master/internal/metasync"
@@ -146,17 +144,13 @@ func (s *fileService) followerStatusBatch(ctx context.Context, req *pb.GetStatus
 	return reply, nil
 }
 
-func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPRequest, stream grpc.ServerStreamingServer[pb.ListStatusPResponse]) error {
-	o := req.GetOptions()
-	if o == nil {
-		o = &pb.ListStatusPOptions{}
-	}
-	fresh, err := s.prepareRead(ctx, []string{req.GetPath()}, true, o.LoadMetadataType, o.CommonOptions)
+func (s *fileService) followerList(ctx context.Context, p string, o *pb.ListStatusPOptions, read metasync.ReadOptions, send func(*pb.ListStatusPResponse) error) error {
+	fresh, err := s.prepareRead(ctx, []string{p}, true, o.LoadMetadataType, o.CommonOptions)
 	if err != nil {
 		return err
 	}
-	max := fresh.of(req.GetPath())
-	r, err := s.core.Store.Resolve(req.GetPath()) // first, so that nothing is listed in vain
+	max := fresh.of(p)
+	r, err := s.core.Store.Resolve(p) // first, so that nothing is listed in vain
 	switch {
 	case err != nil:
 		return err
@@ -167,12 +161,12 @@ func (s *fileService) followerList(ctx context.Context, req *pb.ListStatusPReque
 	case o.GetLoadMetadataOnly():
 		return nil
 	}
-	l, err := s.core.Store.Listing(req.GetPath())
+	page, err := s.core.Metadata.ReadKnown(r, read)
 	switch {
 	case err != nil:
 		return err
-	case !s.mayAnswer(l.Resolution, max) || !s.core.Metadata.ListingFresh(l.Resolution, max):
+	case !s.mayAnswer(page.Dir, max) || !s.core.Metadata.ListingFresh(page.Dir, max):
 		return s.core.NotLeader()
 	}
-	return s.sendList(&l, stream.Send)
+	return s.sendPage(page, read.Cursor, send)
 }

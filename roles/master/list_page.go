@@ -67,7 +67,7 @@ func (p pager) resolve(ctx context.Context, req *clusterpb.ListPageRequest) (r m
 	if req.GetMost() == 0 {
 		r, err = p.core.Metadata.Stat(ctx, req.GetPath(), age)
 	} else {
-		_, r, err = p.core.Metadata.Prepare(ctx, req.GetPath(), age)
+		r, err = p.core.Metadata.Prepare(ctx, req.GetPath(), age)
 	}
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")

@@ -9,6 +9,7 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/core"
+	"goosefs/roles/master/internal/diff"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/metasync"
 	"goosefs/roles/master/internal/sleep"
@@ -83,7 +84,7 @@ func (l snapshotLeader) Read(ctx context.Context, m metastore.Mount, read func(c
 	if err != nil {
 		return err
 	}
-	return src.CallFor(ctx, metasync.TreeLimit, read)
+	return src.CallFor(ctx, 0, read)
 }
 
 func (l snapshotLeader) Cached(n *metastore.Inode) bool {
@@ -123,7 +124,7 @@ func (l snapshotLeader) Copy(ctx context.Context, from ufs.Object, target metast
 	if dir.Inode == nil {
 		return fserr.Path("restore", dir.Path, syscall.ENOENT)
 	}
-	e := metasync.EntryOf(made)
+	e := diff.EntryOf(made)
 	e.Name, e.Mode, e.Owner, e.Group = path.Base(target.Path), like.UFSMode(), like.Owner, like.Group
 	err = l.core.Metadata.LoadEntries(ctx, look, dir, metastore.LoadEntries{Header: l.core.Header(), Entries: []metastore.Entry{e}}, target.Path)
 	if metasync.Outdated(err) {

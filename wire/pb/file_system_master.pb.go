@@ -2616,8 +2616,10 @@ func (*GetSyncPathListPRequest) Descriptor() ([]byte, []int) {
 }
 
 type ListStatusPResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FileInfos     []*FileInfo            `protobuf:"bytes,1,rep,name=fileInfos" json:"fileInfos,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FileInfos []*FileInfo            `protobuf:"bytes,1,rep,name=fileInfos" json:"fileInfos,omitempty"`
+	// Ours: in the last message of a page, the pageToken of the next one. Absent: the listing is complete.
+	NextPageToken []byte `protobuf:"bytes,1000,opt,name=nextPageToken" json:"nextPageToken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2659,6 +2661,13 @@ func (x *ListStatusPResponse) GetFileInfos() []*FileInfo {
 	return nil
 }
 
+func (x *ListStatusPResponse) GetNextPageToken() []byte {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return nil
+}
+
 type ListStatusPOptions struct {
 	state                   protoimpl.MessageState          `protogen:"open.v1"`
 	LoadMetadataType        *LoadMetadataPType              `protobuf:"varint,1,opt,name=loadMetadataType,enum=com.qcloud.cos.goosefs.grpc.file.LoadMetadataPType" json:"loadMetadataType,omitempty"`
@@ -2667,8 +2676,10 @@ type ListStatusPOptions struct {
 	DefaultLoadMetadataType *LoadMetadataPType              `protobuf:"varint,4,opt,name=defaultLoadMetadataType,enum=com.qcloud.cos.goosefs.grpc.file.LoadMetadataPType" json:"defaultLoadMetadataType,omitempty"`
 	IsLoadMetadata          *bool                           `protobuf:"varint,5,opt,name=isLoadMetadata,def=0" json:"isLoadMetadata,omitempty"`
 	CheckBlockReplicas      *int32                          `protobuf:"varint,6,opt,name=checkBlockReplicas,def=0" json:"checkBlockReplicas,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// Ours: if present, the answer may be only a page of the directory, which comes as soon as the source has sent it. Empty: the first.
+	PageToken     []byte `protobuf:"bytes,1000,opt,name=pageToken" json:"pageToken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 // Default values for ListStatusPOptions fields.
@@ -2748,6 +2759,13 @@ func (x *ListStatusPOptions) GetCheckBlockReplicas() int32 {
 		return *x.CheckBlockReplicas
 	}
 	return Default_ListStatusPOptions_CheckBlockReplicas
+}
+
+func (x *ListStatusPOptions) GetPageToken() []byte {
+	if x != nil {
+		return x.PageToken
+	}
+	return nil
 }
 
 type ListStatusPRequest struct {
@@ -8502,16 +8520,18 @@ const file_grpc_file_system_master_proto_rawDesc = "" +
 	"\ftimestampSec\x18\x03 \x01(\x03R\ftimestampSec\"i\n" +
 	"\x18GetSyncPathListPResponse\x12M\n" +
 	"\tsyncPaths\x18\x01 \x03(\v2/.com.qcloud.cos.goosefs.grpc.file.SyncPointInfoR\tsyncPaths\"\x19\n" +
-	"\x17GetSyncPathListPRequest\"_\n" +
+	"\x17GetSyncPathListPRequest\"\x86\x01\n" +
 	"\x13ListStatusPResponse\x12H\n" +
-	"\tfileInfos\x18\x01 \x03(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\tfileInfos\"\xe1\x03\n" +
+	"\tfileInfos\x18\x01 \x03(\v2*.com.qcloud.cos.goosefs.grpc.file.FileInfoR\tfileInfos\x12%\n" +
+	"\rnextPageToken\x18\xe8\a \x01(\fR\rnextPageToken\"\x80\x04\n" +
 	"\x12ListStatusPOptions\x12_\n" +
 	"\x10loadMetadataType\x18\x01 \x01(\x0e23.com.qcloud.cos.goosefs.grpc.file.LoadMetadataPTypeR\x10loadMetadataType\x12f\n" +
 	"\rcommonOptions\x18\x02 \x01(\v2@.com.qcloud.cos.goosefs.grpc.file.FileSystemMasterCommonPOptionsR\rcommonOptions\x121\n" +
 	"\x10loadMetadataOnly\x18\x03 \x01(\b:\x05falseR\x10loadMetadataOnly\x12m\n" +
 	"\x17defaultLoadMetadataType\x18\x04 \x01(\x0e23.com.qcloud.cos.goosefs.grpc.file.LoadMetadataPTypeR\x17defaultLoadMetadataType\x12-\n" +
 	"\x0eisLoadMetadata\x18\x05 \x01(\b:\x05falseR\x0eisLoadMetadata\x121\n" +
-	"\x12checkBlockReplicas\x18\x06 \x01(\x05:\x010R\x12checkBlockReplicas\"\x97\x01\n" +
+	"\x12checkBlockReplicas\x18\x06 \x01(\x05:\x010R\x12checkBlockReplicas\x12\x1d\n" +
+	"\tpageToken\x18\xe8\a \x01(\fR\tpageToken\"\x97\x01\n" +
 	"\x12ListStatusPRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12N\n" +
 	"\aoptions\x18\x02 \x01(\v24.com.qcloud.cos.goosefs.grpc.file.ListStatusPOptionsR\aoptions\x12\x1d\n" +

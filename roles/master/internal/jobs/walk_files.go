@@ -50,7 +50,7 @@ func (w fileWalk) look(ctx context.Context, p string, begins bool) (metastore.Re
 			return metastore.Resolution{}, err
 		}
 	}
-	_, r, err := w.Metadata.Prepare(ctx, p, w.maxAge())
+	r, err := w.Metadata.Prepare(ctx, p, w.maxAge())
 	if err == nil && r.Inode == nil {
 		err = r.Absent("list")
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/ufs"
 )
@@ -69,5 +70,5 @@ func (l *Syncer) tryUnfollow(ctx context.Context, p string) error {
 		return err
 	}
 	link.Described = time.Now()
-	return l.LoadEntries(ctx, look, parent, metastore.LoadEntries{Header: l.leader.Header(), Entries: []metastore.Entry{EntryOf(link)}}, p)
+	return l.LoadEntries(ctx, look, parent, metastore.LoadEntries{Header: l.leader.Header(), Entries: []metastore.Entry{diff.EntryOf(link)}}, p)
 }

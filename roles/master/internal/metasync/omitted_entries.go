@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"syscall"
 
@@ -63,12 +62,6 @@ func (o *omittedEntries) String() string {
 		text += fmt.Sprintf("; and %d more", more)
 	}
 	return text
-}
-
-// showsAsLink says whether a name of a directory is a symbolic link in the namespace. That is shown wherever it leads in the source.
-func (l *Syncer) showsAsLink(dir, name string) bool {
-	r, err := l.store.Resolve(path.Join(dir, name))
-	return err == nil && r.Inode != nil && r.Inode.Symlink != ""
 }
 
 // recordOmitted notes at the directory what of it is not shown.

@@ -2,24 +2,37 @@ package metasync
 
 import (
 	"context"
+	"errors"
 	"path"
+	"syscall"
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/listing"
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
+	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/refresh"
-	"goosefs/ufs"
 )
 
 // needOf is [decideStat] with what the background refresh knows, to which it counts as a use.
 func (l *Syncer) needOf(r metastore.Resolution, max MaxAge) syncNeed {
 	max = max.in(r.Mount)
-	r, now := l.atStart.outdate(r), l.now()
+	r, now := l.atStart.outdate(withListing(r)), l.now()
 	l.Uses.Note(path.Dir(r.Path))
 	if t := l.refreshing(max); t != nil {
 		r = t.UseName(r, time.Duration(max), now)
 	}
 	return decideStat(r, max, now)
+}
+
+// withListing returns a file with the time of its directory's listing, if that is later. A listing does not write what is unchanged.
+func withListing(r metastore.Resolution) metastore.Resolution {
+	if n := r.Inode; n != nil && !n.Dir && n.SyncTime != metastore.Unverified && n.SyncTime < r.ListedAt {
+		r.Inode = new(*n)
+		r.Inode.SyncTime = r.ListedAt
+	}
+	return r
 }
 
 // mustList is the same for [decideList].
@@ -62,58 +75,68 @@ func (l *Syncer) Loader() refresh.Loader { return refreshLoader{l} }
 // refreshLoader is a [refresh.Loader].
 type refreshLoader struct{ sync *Syncer }
 
-func (r refreshLoader) Read(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.UFS) error) error {
-	src, err := r.sync.sources.Get(m)
-	if err != nil {
-		return err
-	}
-	return src.CallFor(link.WithPriority(ctx, link.Prefetch), TreeLimit, read)
-}
-
 func (r refreshLoader) Flat(m metastore.Mount) bool {
 	src, err := r.sync.sources.Get(m)
 	return err == nil && src.Flat()
 }
 
-func (r refreshLoader) Describe(ctx context.Context, u ufs.UFS, dir metastore.Resolution, infos []ufs.Info, began time.Time) error {
-	return r.sync.describe(ctx, u, dir, infos, began, false)
+func (r refreshLoader) ComparePath(ctx context.Context, p string) error {
+	return r.sync.shareOnce(ctx, "stat "+p, time.Now(), func(ctx context.Context) error {
+		return r.sync.syncPath(link.WithPriority(ctx, link.Prefetch), p, true)
+	})
 }
 
-func (refreshLoader) Same(m metastore.Mount, n *metastore.Inode, info ufs.Info) bool {
-	_, archived := n.Xattr[metastore.ArchivedXattr]
-	switch {
-	case n.SyncTime == metastore.Unverified, !EntryOf(info).Same(n), !m.ReadOnly && n.FollowedLink != info.FollowedLink:
-		return false
-	case !info.Described.IsZero() && needsDescription(n, info, false):
-		return false
-	case n.Dir:
-		mode, _ := followedMode(m, n, info)
-		return mode == n.Mode
+var errEnough = errors.New("the refresh wants no more of the listing")
+
+func (r refreshLoader) Compare(ctx context.Context, c refresh.Comparison) error {
+	ctx = link.WithPriority(ctx, link.Prefetch)
+	err := r.sync.runPass(ctx, scope{path: c.Path, flat: c.Flat}, func(p *pass) error {
+		p.background = true
+		return p.compare(ctx, c)
+	})
+	switch errno := fserr.Errno(err); {
+	case err == errEnough || err == errNoDirectory || Outdated(err) || errors.Is(err, diff.ErrOrder):
+	case errno != syscall.ENOENT && errno != syscall.ENOTDIR:
+		return err
+	case !c.Flat: // a load finds out what has become of it
+		return r.load(ctx, c)
 	}
-	return m.ReadOnly || archived == info.Archived
+	return nil
 }
 
-func (r refreshLoader) LoadPath(ctx context.Context, p string, since time.Time) error {
-	return r.sync.share(ctx, "stat "+p, since, func(ctx context.Context) error { return r.sync.SyncPath(ctx, p) })
-}
-
-func (r refreshLoader) LoadDirectory(ctx context.Context, p string, since time.Time) error {
-	return r.sync.share(ctx, "list "+p, since, func(ctx context.Context) error { return r.sync.syncDirectory(ctx, p) })
-}
-
-// BeginListing is called before a directory is listed for a client, and abandoned if that stops reading. Mounts try a listing when a program
-// opens several names, and give up if it is long. That must not have the refresh list a large directory in every round.
-func (l *Syncer) BeginListing(p string, max MaxAge) (abandoned func()) {
-	t := l.refreshing(max)
-	if t == nil {
-		return func() {}
-	}
-	if r, _ := l.store.Resolve(p); r.Inode != nil && t.Listed(r.Inode.ID) {
-		return func() {}
-	}
-	return func() {
-		if r, _ := l.store.Resolve(p); r.Inode != nil && t.Unlist(r.Inode.ID) {
-			l.leader.Push([]string{r.Path})
+func (p *pass) compare(ctx context.Context, c refresh.Comparison) error {
+	apply := func(ctx context.Context, d *listedDir, page listing.Page) error {
+		err := p.apply(ctx, d, page)
+		if err == nil && page.Last {
+			c.Compared(d.at.Inode.ID)
 		}
+		return err
 	}
+	var tree diff.Tree[treeDir]
+	var dir *listedDir
+	return p.read(ctx, nil, func(ctx context.Context, page listing.Page) (err error) {
+		if p.flat {
+			err = p.applyTree(ctx, tree.Add(page), func(ctx context.Context, d *listedDir, part treePart) error { return apply(ctx, d, part.Page) })
+		} else {
+			if dir == nil {
+				dir = p.enter(p.root, "")
+			}
+			err = apply(ctx, dir, page)
+		}
+		if err == nil && !c.Page(len(page.Entries), page.Last) {
+			return errEnough
+		}
+		return err
+	})
+}
+
+func (r refreshLoader) load(ctx context.Context, c refresh.Comparison) error {
+	dir, err := r.sync.store.Resolve(c.Path)
+	if err != nil || dir.Inode == nil {
+		return err
+	}
+	if _, err = r.sync.awaitLoad(ctx, c.Path, reader{whole: true}, time.Now()); err == nil {
+		c.Compared(dir.Inode.ID)
+	}
+	return err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
 	"goosefs/roles/master/internal/forget"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/nspath"
@@ -18,8 +19,7 @@ import (
 	"goosefs/ufs"
 )
 
-// listPage is how many entries of an under file system's directory go into one command.
-const listPage = 1000
+const listPage = diff.PageSize
 
 // Tries is how often a look into an under file system is repeated because the namespace changed meanwhile.
 const Tries = 8
@@ -51,7 +51,9 @@ func (l *Syncer) Stat(ctx context.Context, p string, max MaxAge) (metastore.Reso
 		if what == syncMissing && l.loadIfWanted(ctx, r, path.Base(target)) {
 			continue
 		}
-		asked = target
+		if asked = target; what == syncMissing {
+			l.lookingUp(r, path.Base(target), max)
+		}
 		enough := func(r metastore.Resolution) bool { return max > 0 && decideStat(r, AnyAge, l.now()) == upToDate }
 		err = l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
 			found := func() bool {
@@ -82,96 +84,10 @@ func (l *Syncer) lastKnown(p string, err error, enough func(metastore.Resolution
 	return r, err
 }
 
-// ListingFresh says whether a listing of r can be answered without a look into the under file system. Only the listing itself
-// need be fresh: it brings its entries along.
-func (l *Syncer) ListingFresh(r metastore.Resolution, max MaxAge) bool {
-	if r.Inode == nil {
-		return l.needOf(r, max) == upToDate
-	}
-	return !l.mustList(r, max)
-}
-
-// Listing lists p, known no older than max, as the namespace is at one instant.
-func (l *Syncer) Listing(ctx context.Context, p string, max MaxAge) (metastore.Listing, error) {
-	for range Tries {
-		before, _, err := l.Prepare(ctx, p, max)
-		if err != nil {
-			return metastore.Listing{}, err
-		}
-		list, err := l.store.Listing(p)
-		if err != nil || l.listingValid(before, list.Resolution, max) {
-			return list, err
-		}
-	}
-	return metastore.Listing{}, ChangesTooOften("list", p)
-}
-
-// Prepare makes sure that what p is, and the children of a directory, are known, no older than max: what p was before its
-// listing was asked for, and after.
-func (l *Syncer) Prepare(ctx context.Context, p string, max MaxAge) (before, after metastore.Resolution, err error) {
-	before, err = l.Stat(ctx, p, min(max, AnyAge)) // its listing finds out if the directory is gone
-	if err == nil && (before.Inode == nil || !before.Inode.Dir) {
-		before, err = l.Stat(ctx, p, max)
-	}
-	if err != nil || before.Inode == nil || !before.Inode.Dir {
-		return before, before, err
-	}
-	after, err = l.List(ctx, before, max)
-	return before, after, err
-}
-
-// listingValid says whether now, after a look at what was r before, r can be listed. Meanwhile it may have become another one,
-// or one of which something was forgotten.
-func (l *Syncer) listingValid(before, r metastore.Resolution, max MaxAge) bool {
-	switch {
-	case l.ListingFresh(r, max):
-		return true
-	case before.Inode == nil || r.Inode == nil:
-		return before.Inode == nil && r.Inode == nil
-	}
-	return before.Inode.ID == r.Inode.ID && !l.mustList(r, min(max, AnyAge))
-}
-
-// List makes sure that the children of the directory r are known, no older than max. It returns what r is afterwards.
-func (l *Syncer) List(ctx context.Context, r metastore.Resolution, max MaxAge) (metastore.Resolution, error) {
-	if r.Inode != nil && r.Inode.Dir {
-		l.Uses.HoldUntil(ctx, r.Path, forget.Entries)
-		if now, err := l.store.Resolve(r.Path); err == nil && now.Inode != nil && now.Inode.ID == r.Inode.ID { // entries may have been forgotten
-			r = now
-		}
-	}
-	if !l.mustList(r, max) {
-		return r, nil
-	}
-	enough := func(r metastore.Resolution) bool { return max > 0 && l.ListingFresh(r, AnyAge) }
-	err := l.sources.Await(ctx, r.Mount, enough(r), func(ctx context.Context) error {
-		listed := func() bool {
-			now, _ := l.store.Resolve(r.Path)
-			return max > 0 && now.Inode != nil && !r.Inode.ChildrenLoaded && !l.mustList(now, max)
-		}
-		return l.shareUnless(ctx, "list "+r.Path, max.since(time.Now()), listed, func(ctx context.Context) error { return l.syncDirectory(ctx, r.Path) })
-	})
-	if max > 0 && sources.OutOfReach(err) {
-		return l.lastKnown(r.Path, err, enough)
-	}
-	if err != nil {
-		return r, err
-	}
-	if r, err = l.store.Resolve(r.Path); err == nil {
-		l.mustList(r, max) // it is in use from now on
-	}
-	return r, err
-}
-
-// share shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as
-// long as this master leads.
-func (l *Syncer) share(ctx context.Context, key string, since time.Time, do func(context.Context) error) error {
-	return l.shareUnless(ctx, key, since, func() bool { return false }, do)
-}
-
 var errAnswered = errors.New("an earlier look has answered")
 
-// shareUnless is share without a look if one that has ended since the caller decided has answered it.
+// shareUnless shares the answer to key among those who ask at the same time. The look itself goes on when they have left, as long as this
+// master leads. There is none if one that has ended since the caller decided has answered it.
 func (l *Syncer) shareUnless(ctx context.Context, key string, since time.Time, answered func() bool, do func(context.Context) error) error {
 	for {
 		err := l.shareOnce(ctx, key, since, func(ctx context.Context) error {
@@ -183,7 +99,7 @@ func (l *Syncer) shareUnless(ctx context.Context, key string, since time.Time, a
 		switch {
 		case err == errAnswered && answered():
 			return nil
-		case err != errAnswered && !errors.Is(err, errNamesOnly): // those were answers to another caller
+		case err != errAnswered: // which was an answer to another caller
 			return err
 		}
 	}
@@ -205,15 +121,25 @@ func (l *Syncer) shareOnce(ctx context.Context, key string, since time.Time, do 
 
 // SyncPath looks up one path in the under file system and tells the namespace what is there.
 func (l *Syncer) SyncPath(ctx context.Context, target string) error {
+	return l.syncPath(ctx, target, false)
+}
+
+// syncPath in the background writes only a difference.
+func (l *Syncer) syncPath(ctx context.Context, target string, background bool) error {
 	for range Tries {
-		if err := l.trySyncPath(ctx, target); !Outdated(err) {
+		succeeded := l.overtake(target)
+		err := l.trySyncPath(ctx, target, background)
+		if err == nil {
+			succeeded()
+		}
+		if !Outdated(err) {
 			return err
 		}
 	}
 	return ChangesTooOften("stat", target)
 }
 
-func (l *Syncer) trySyncPath(ctx context.Context, target string) error {
+func (l *Syncer) trySyncPath(ctx context.Context, target string, background bool) error {
 	look, err := l.leader.Look(ctx, path.Dir(target))
 	if err != nil {
 		return err
@@ -245,7 +171,7 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string) error {
 			}
 		}
 		found := []ufs.Info{info}
-		err := l.describe(ctx, u, parent, found, began, true)
+		err := l.describe(ctx, u, description{dir: parent, began: began, lookup: !background}, found)
 		if info = found[0]; err == nil {
 			err = info.Omitted
 		}
@@ -253,8 +179,9 @@ func (l *Syncer) trySyncPath(ctx context.Context, target string) error {
 	})
 	load := metastore.LoadEntries{Header: l.leader.Header()}
 	switch {
+	case err == nil && background && (diff.Rules{Mount: parent.Mount}).Judge(diff.Pair{Listed: &info, Stored: before.Inode}) == diff.Same:
 	case err == nil:
-		load.Entries = []metastore.Entry{EntryOf(info)}
+		load.Entries = []metastore.Entry{diff.EntryOf(info)}
 	case fserr.Errno(err) != syscall.ENOENT && fserr.Errno(err) != syscall.ENOTDIR:
 		return err
 	case before.Inode != nil && before.Inode.Persistence == metastore.Persisted:
@@ -313,117 +240,6 @@ func (l *Syncer) prepareLoad(ctx context.Context, dir metastore.Resolution, c *m
 		src, err := l.sources.Get(dir.Mount)
 		c.Retain, c.SourceRights = read, err == nil && !src.Flat()
 	}
-}
-
-// syncDirectory lists the directory p in the under file system and brings it into the namespace.
-func (l *Syncer) syncDirectory(ctx context.Context, p string) error {
-	defer l.Uses.Hold(ctx, p, forget.Entries)()
-	absent := false // its listing has said so. If its lookup still finds it, it is empty: some stores keep the prefix of deleted versions
-	for range Tries {
-		r, err := l.trySyncDirectory(ctx, p, absent)
-		switch {
-		case err == nil:
-			return nil
-		case Outdated(err):
-		case (fserr.Errno(err) == syscall.ENOENT || fserr.Errno(err) == syscall.ENOTDIR) && r.Inode != nil && r.Inode.MountID == 0:
-			// It is gone, or no directory any more: that is for its parent's source to say.
-			if err := l.SyncPath(ctx, p); err != nil {
-				return err
-			}
-			absent = true
-		default:
-			return rootError(r, err)
-		}
-	}
-	return ChangesTooOften("list", p)
-}
-
-// rootError: that a mount's own root is not there is a failure of the mount, not an answer about a path.
-func rootError(r metastore.Resolution, err error) error {
-	if errno := fserr.Errno(err); errno == syscall.ENOENT || errno == syscall.ENOTDIR {
-		return &metastore.Error{Text: fmt.Sprintf("the under file system of %s does not exist: %v", r.Path, err), Err: fserr.Path("list", r.Path, syscall.EIO)}
-	}
-	return err
-}
-
-func (l *Syncer) trySyncDirectory(ctx context.Context, p string, mayBeAbsent bool) (metastore.Resolution, error) {
-	look, err := l.leader.Look(ctx, p)
-	if err != nil {
-		return metastore.Resolution{}, err
-	}
-	defer look.End()
-	r, err := l.store.Resolve(p)
-	if err != nil || r.Inode == nil || !r.Inode.Dir || NotInUFS(*r.Inode) || r.Unstored {
-		return r, err
-	}
-	return r, l.readDirectory(ctx, look, r, mayBeAbsent)
-}
-
-// AwaitsKeys reports whether a directory has no marker in its bucket, and so may be absent there until a pending change has arrived.
-func AwaitsKeys(store *metastore.Store, r metastore.Resolution) bool {
-	return r.Inode != nil && r.Inode.MadeForKeys() && store.LastTouching(r.Mount.ID, r.Rel) != 0
-}
-
-// readDirectory reads the whole directory, page by page. Only what was known before it began can be gone afterwards.
-func (l *Syncer) readDirectory(ctx context.Context, look *writeback.Look, r metastore.Resolution, mayBeAbsent bool) error {
-	src, err := l.sources.Get(r.Mount)
-	if err != nil {
-		return err
-	}
-	page := metastore.LoadEntries{Header: l.headAfter(r.Inode)} // of now: what is seen is no older
-	var (
-		refused error // by the namespace: no fault of the source
-		listed  listedPage
-		asked   comparisons
-	)
-	listed.seen.begin(r.Inode)
-	err = src.CallFor(ctx, ListLimit, func(ctx context.Context, u ufs.UFS) (err error) {
-		began := time.Now()
-		for info, err := range l.listSource(ctx, u, r) {
-			if err == errNamesOnly {
-				refused = err
-				return nil
-			}
-			if fserr.Errno(err) == syscall.ENOENT && (mayBeAbsent || AwaitsKeys(l.store, r)) {
-				break
-			}
-			if err != nil {
-				return err
-			}
-			if info.Omitted != nil {
-				if !l.showsAsLink(r.Path, info.Name) {
-					listed.omit(info)
-				}
-				continue
-			}
-			if listed.seen.before {
-				if refused = l.keepUnchanged(ctx, look, u, r, info, &asked); refused != nil {
-					return nil
-				}
-			}
-			listed.seen.add(info)
-			if listed.infos = append(listed.infos, info); len(listed.infos) < listPage {
-				continue
-			}
-			if page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began); err != nil {
-				return err
-			}
-			listed.infos = listed.infos[:0]
-			if refused = l.LoadEntries(ctx, look, r, page); refused != nil {
-				return nil
-			}
-		}
-		page.Entries, err = l.take(ctx, u, r, &listed, listed.infos, began)
-		return err
-	})
-	if err = errors.Join(err, refused); err != nil {
-		return err
-	}
-	if err := l.finish(ctx, look, r, page, &listed.seen); err != nil {
-		return err
-	}
-	l.names.drop(r.Inode.ID)
-	return l.recordOmitted(ctx, r, &listed.omitted)
 }
 
 // Outdated says that the namespace refused what was seen, because the directory is not the one it was any more.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
 	"goosefs/roles/master/internal/events"
 	"goosefs/roles/master/internal/fserr"
 	"goosefs/roles/master/internal/writeback"
@@ -41,11 +42,16 @@ func affectedBy(r metastore.Resolution) string {
 
 // beingRead reports whether a lookup or a listing is under way that may bring an older state of r into the namespace.
 func (l *Syncer) beingRead(r metastore.Resolution) bool {
-	keys := []string{"stat " + r.DeepestPath, "stat " + syncMissing.target(r), "list " + r.DeepestPath, "list " + path.Dir(r.DeepestPath), "tree /"}
-	for p := r.DeepestPath; p != "/"; p = path.Dir(p) {
-		keys = append(keys, "tree "+p)
+	for p := r.DeepestPath; ; p = path.Dir(p) {
+		if l.loads.running(p, true) {
+			return true
+		}
+		if p == "/" {
+			break
+		}
 	}
-	return l.flights.underWay(keys...)
+	return l.loads.running(r.DeepestPath, false) || l.loads.running(path.Dir(r.DeepestPath), false) ||
+		l.flights.underWay("stat "+r.DeepestPath, "stat "+syncMissing.target(r))
 }
 
 func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
@@ -68,16 +74,20 @@ func (l *Syncer) trySyncKey(ctx context.Context, p string, marker bool) error {
 	if r, err = l.store.Resolve(p); err != nil || r.Pending {
 		return err
 	}
+	succeeded := l.overtake(p)
 	info, err := l.statKey(ctx, r, marker)
 	switch errno := fserr.Errno(err); {
 	case err == nil:
-		return l.enterKey(ctx, look, top, p, info)
+		err = l.enterKey(ctx, look, top, p, info)
 	case errno == syscall.ENOENT:
-		return l.removeKey(ctx, look, r, marker)
+		err = l.removeKey(ctx, look, r, marker)
 	case errno == syscall.ENOTSUP:
 		return l.SyncPath(ctx, top)
 	case errno == syscall.EINVAL:
 		return nil
+	}
+	if err == nil && !marker && (r.Inode == nil || !r.Inode.Dir) { // a key says nothing about a directory of its name
+		succeeded()
 	}
 	return err
 }
@@ -98,11 +108,11 @@ func (l *Syncer) statKey(ctx context.Context, r metastore.Resolution, marker boo
 			return syscall.ENOTSUP
 		}
 		began, attributed := time.Now(), false
-		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && EntryOf(info).Same(r.Inode) {
+		if info, attributed, err = reader.StatKey(ctx, name); err != nil || !attributed || r.Inode != nil && diff.EntryOf(info).Same(r.Inode) {
 			return err
 		}
 		found := []ufs.Info{info}
-		err = l.describe(ctx, u, metastore.Resolution{Path: path.Dir(r.Path), Rel: ufs.Parent(r.Rel)}, found, began, true)
+		err = l.describe(ctx, u, description{dir: metastore.Resolution{Path: path.Dir(r.Path), Rel: ufs.Parent(r.Rel)}, began: began, lookup: true}, found)
 		if info = found[0]; err == nil {
 			err = info.Omitted
 		}
@@ -120,10 +130,10 @@ func (l *Syncer) enterKey(ctx context.Context, look *writeback.Look, top, p stri
 	}
 	info.Name = path.Base(p)
 	known, err := l.store.Resolve(p)
-	if err != nil || known.Inode != nil && (known.Inode.Dir || EntryOf(info).Same(known.Inode)) {
+	if err != nil || known.Inode != nil && (known.Inode.Dir || diff.EntryOf(info).Same(known.Inode)) {
 		return err
 	}
-	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{EntryOf(info)}})
+	return l.loadOne(ctx, look, p, metastore.LoadEntries{Entries: []metastore.Entry{diff.EntryOf(info)}})
 }
 
 // removeKey takes away what the namespace had of a key before it was found missing. Only a listing tells whether a directory that

@@ -1,11 +1,16 @@
 // Package metasync brings what an under file system holds into the namespace: lazily, when a path is first asked for, and again when what is
 // known is older than the caller allows. However many ask for one path, it is looked up once. What is in use does not get that old: see
 // refresh.go.
+//
+// All listings are one mechanism. A pass (pass.go) reads the pages of a directory or a tree, and applies what package diff finds
+// (apply.go). A load (loads.go) shares a pass among readers, and runs only as far as they want (reach.go, read.go, read_keys.go), or as
+// their walks and lookups have earned (walks.go, list_ahead.go).
 package metasync
 
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"goosefs/metastore"
@@ -14,9 +19,6 @@ import (
 	"goosefs/roles/master/internal/sources"
 	"goosefs/roles/master/internal/writeback"
 )
-
-// ListLimit is the longest listing of one directory.
-const ListLimit = 10 * time.Minute
 
 // Leader is what a [Syncer] needs of its master.
 type Leader interface {
@@ -68,9 +70,15 @@ type Syncer struct {
 	now       func() time.Time
 	log       *slog.Logger
 	flights   *flights
+	loads     loads
+	passes    sync.Map // of those under way
+	ahead     ahead
 	atStart   startSync
 	names     nameCache
 	flatMost  int64
+
+	readers    pagedReaders
+	disordered sync.Map // of the ids of directories whose listing has left its order, until they are read from the start
 
 	// Uses protects the names that callers rely on from being forgotten.
 	Uses forget.Uses
@@ -84,4 +92,13 @@ func New(o Options) *Syncer {
 }
 
 // AskingForTree is how many callers wait for the listing of a tree that is under way.
-func (l *Syncer) AskingForTree(at string) int { return l.flights.askers("tree " + at) }
+func (l *Syncer) AskingForTree(at string) (waiters int) {
+	l.loads.mu.Lock()
+	defer l.loads.mu.Unlock()
+	for _, ld := range l.loads.byPath[at] {
+		if ld.flat {
+			waiters += ld.waiters
+		}
+	}
+	return waiters
+}

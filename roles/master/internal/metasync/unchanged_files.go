@@ -33,7 +33,7 @@ func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.
 	}
 	at := nspath.Child(dir.Path, now.Name)
 	r, err := l.store.Resolve(at)
-	if err != nil || r.Inode == nil || r.Pending || !SameButVersion(r.Inode, now) {
+	if err != nil || r.Inode == nil || r.Pending || !sameButVersion(r.Inode, now) {
 		return err
 	}
 	n := r.Inode
@@ -62,7 +62,7 @@ func (l *Syncer) keepUnchanged(ctx context.Context, look *writeback.Look, u ufs.
 	})
 }
 
-// SameButVersion says whether only its version tells a file of the under file system from the one that is known.
-func SameButVersion(n *metastore.Inode, now ufs.Info) bool {
+// sameButVersion says whether only its version tells a file of the under file system from the one that is known.
+func sameButVersion(n *metastore.Inode, now ufs.Info) bool {
 	return !n.Dir && n.Persistence == metastore.Persisted && n.MountID == 0 && n.Length == now.Size && n.Version != "" && n.Version != string(now.Version)
 }

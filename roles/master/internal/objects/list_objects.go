@@ -7,9 +7,7 @@ import (
 	"syscall"
 
 	"goosefs/metastore"
-	"goosefs/roles/master/access"
 	"goosefs/roles/master/internal/fserr"
-	"goosefs/roles/master/internal/metasync"
 	"goosefs/wire/clusterpb"
 	"goosefs/wire/pb"
 )
@@ -29,9 +27,8 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 	}
 	l := &keyWalk{
 		prefix: req.GetPrefix(), delimiter: req.GetDelimiter(), from: max(req.GetFrom(), req.GetPrefix()), limit: min(max(int(req.GetLimit()), 0), maxListed),
-		children: s.core.Store.ListByKey,
-		open:     func(key string) (*metastore.Inode, error) { return s.openDirectory(ctx, req, key) },
 	}
+	l.open = func(key string) (*keyDirectory, error) { return s.openDirectory(ctx, req, key, l.within(key)) }
 	root, err := l.open("")
 	if err != nil {
 		return nil, err
@@ -40,7 +37,7 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 		return nil, fserr.New("list", req.GetPath(), syscall.ENOENT, "There is no directory %s", req.GetPath())
 	}
 	if req.GetItself() {
-		l.addDirectory(root, "")
+		l.addDirectory(root.Inode, "")
 	}
 	if err := l.walk(root, ""); err != nil {
 		return nil, err
@@ -48,26 +45,34 @@ func (s *Service) ListObjects(ctx context.Context, req *clusterpb.ListObjectsReq
 	return &clusterpb.ObjectPage{Objects: l.found[:min(len(l.found), l.limit)], Truncated: l.full()}, nil
 }
 
-// openDirectory has the names of a directory of a listing known, if the caller may see them. It is nil if it is gone.
-func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsRequest, key string) (*metastore.Inode, error) {
+// keyDirectory is a directory of a listing.
+type keyDirectory struct {
+	*metastore.Inode
+	// children returns the next children from a key on, in the order of the keys. It returns none only at the end.
+	children func(from string) ([]*metastore.Inode, error)
+}
+
+// openDirectory begins to read a directory of a listing at a key, if the caller may see its names. It is nil if it is gone.
+func (s *Service) openDirectory(ctx context.Context, req *clusterpb.ListObjectsRequest, key, from string) (*keyDirectory, error) {
 	p := path.Clean(req.GetPath() + "/" + key)
-	age := usualAge
-	if req.GetContinued() && strings.HasPrefix(req.GetFrom(), key) {
-		age = metasync.AnyAge
-	}
-	r, err := s.list(ctx, p, age)
-	if err != nil || r.Inode == nil || !r.Inode.Dir {
+	keys, err := s.core.Metadata.OpenKeys(ctx, p, from, s.ageAt(p, usualAge), req.GetContinued() && strings.HasPrefix(req.GetFrom(), key))
+	if err != nil || keys == nil {
 		return nil, err
 	}
 	if err := s.core.Rights.Allow(ctx, &pb.ListStatusPRequest{Path: &p}); err != nil {
 		return nil, err
 	}
-	return r.Inode, s.checkComplete(ctx, r)
+	return &keyDirectory{keys.Dir().Inode, func(from string) ([]*metastore.Inode, error) {
+		page, err := keys.Children(ctx, from, keysPage)
+		if err != nil {
+			return nil, err
+		}
+		return page, s.checkComplete(ctx, keys.Dir(), keys.Omitted())
+	}}, nil
 }
 
 // checkComplete refuses a directory in which a bucket has objects that the listing would leave out.
-func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution) error {
-	omitted := string(dir.Inode.Xattr[access.OmittedXattr])
+func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution, omitted string) error {
 	if omitted == "" {
 		return nil
 	}
@@ -82,8 +87,7 @@ func (s *Service) checkComplete(ctx context.Context, dir metastore.Resolution) e
 type keyWalk struct {
 	prefix, delimiter string
 	limit             int
-	children          func(dir int64, from string, limit int) ([]*metastore.Inode, error)
-	open              func(key string) (*metastore.Inode, error)
+	open              func(key string) (*keyDirectory, error)
 
 	from  string // all before it is done
 	found []*clusterpb.ListedObject
@@ -91,27 +95,33 @@ type keyWalk struct {
 
 func (l *keyWalk) full() bool { return len(l.found) > l.limit }
 
+// within returns the key of a directory's child at which the walk goes on.
+func (l *keyWalk) within(key string) string {
+	rest := strings.TrimPrefix(max(l.from, key), key)
+	if i := strings.IndexByte(rest, '/'); i >= 0 {
+		return rest[:i+1]
+	}
+	return rest
+}
+
 // walk lists what is below a directory, which has a key.
-func (l *keyWalk) walk(dir *metastore.Inode, key string) error {
-	for {
-		rest, within := strings.CutPrefix(max(l.from, key), key)
-		if !within {
-			return nil
-		}
-		if i := strings.IndexByte(rest, '/'); i >= 0 {
-			rest = rest[:i+1]
-		}
-		page, err := l.children(dir.ID, rest, keysPage)
-		for _, n := range page {
-			if err != nil || l.full() || !strings.HasPrefix(key+n.Key(), l.prefix) {
-				return err
-			}
-			err = l.visit(n, key+n.Key())
-		}
-		if err != nil || len(page) < keysPage {
+func (l *keyWalk) walk(dir *keyDirectory, key string) error {
+	for behind := ""; !l.full() && strings.HasPrefix(max(l.from, key), key); {
+		page, err := dir.children(max(l.within(key), behind))
+		if err != nil || len(page) == 0 {
 			return err
 		}
+		for _, n := range page {
+			if l.full() || !strings.HasPrefix(key+n.Key(), l.prefix) {
+				return nil
+			}
+			if err := l.visit(n, key+n.Key()); err != nil {
+				return err
+			}
+			behind = n.Key() + "\x00"
+		}
 	}
+	return nil
 }
 
 func (l *keyWalk) visit(n *metastore.Inode, key string) error {
@@ -129,7 +139,7 @@ func (l *keyWalk) visit(n *metastore.Inode, key string) error {
 	case n.Dir:
 		dir, err := l.open(key)
 		if err == nil && dir != nil {
-			l.addDirectory(dir, key)
+			l.addDirectory(dir.Inode, key)
 			err = l.walk(dir, key)
 		}
 		l.from = behindAll(key)

@@ -32,8 +32,7 @@ func (s *Service) stat(ctx context.Context, p string, age metasync.MaxAge) (meta
 
 // list is stat that also loads the entries of a directory.
 func (s *Service) list(ctx context.Context, p string, age metasync.MaxAge) (metastore.Resolution, error) {
-	_, r, err := s.core.Metadata.Prepare(ctx, p, s.ageAt(p, age))
-	return r, err
+	return s.core.Metadata.Prepare(ctx, p, s.ageAt(p, age))
 }
 
 // checkPath refuses an invalid path, and one that lacks the source which the caller's write type needs.

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
 )
 
 // page is how many entries one request lists.
-const page = 1000
+const page = diff.PageSize
 
 // directory is one that is in use.
 type directory struct {

@@ -1,12 +1,9 @@
 // Package refresh compares the directories that are in use with their sources in the background, before what is known of them gets too old.
 //
-// A comparison only reads. That nothing has changed is kept in the leader's memory, so it costs the journal and the mounts nothing. What
-// differs is loaded again in the ordinary way, which guards against concurrent writes and notifies the mounts.
+// That nothing has changed is kept in the leader's memory, so it costs the journal and the mounts nothing. What differs is applied as in any
+// listing, which guards against concurrent writes and notifies the mounts.
 //
 // table.go records what is in use and how old it is, plan.go chooses the requests, and compare.go makes them.
-//
-// How are changes in the source found? The leader notes what is in use, and compares it in the background, by flat listings where they pay.
-// It loads only what differs (table.go, plan.go).
 package refresh
 
 import (
@@ -19,7 +16,6 @@ import (
 
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sleep"
-	"goosefs/ufs"
 )
 
 const (
@@ -37,22 +33,26 @@ const (
 type Namespace interface {
 	Resolve(path string) (metastore.Resolution, error)
 	Get(id int64) (n metastore.Inode, path string, err error)
-	List(dir int64, after string, limit int) ([]metastore.Inode, error)
 }
 
-// Loader reads sources, and brings what they hold into the namespace.
+// Loader compares sources with the namespace, and applies what differs.
 type Loader interface {
-	// Read calls read with the source of a mount.
-	Read(ctx context.Context, m metastore.Mount, read func(context.Context, ufs.UFS) error) error
-	// Flat reports whether the source of a mount is a [ufs.Flat].
+	// Flat reports whether the source of a mount can list a tree at once.
 	Flat(m metastore.Mount) bool
-	// Describe adds the attributes that may have changed to entries of a directory, from a request that began at a time.
-	Describe(ctx context.Context, u ufs.UFS, dir metastore.Resolution, infos []ufs.Info, began time.Time) error
-	// Same reports whether loading an entry of a source would leave its inode as it is.
-	Same(m metastore.Mount, n *metastore.Inode, info ufs.Info) bool
-	// LoadPath and LoadDirectory load one name, and all names of a directory, as they are at a time or later.
-	LoadPath(ctx context.Context, path string, since time.Time) error
-	LoadDirectory(ctx context.Context, path string, since time.Time) error
+	// Compare makes a listing. It is no error if that is cut short because the directory has changed.
+	Compare(ctx context.Context, c Comparison) error
+	// ComparePath looks up one name.
+	ComparePath(ctx context.Context, path string) error
+}
+
+// Comparison is a listing that the refresh asks for. In a directory that is not loaded, only the known names count.
+type Comparison struct {
+	Path string
+	Flat bool // of all below the directory
+	// Page is called after each page, and reports whether to go on.
+	Page func(entries int, last bool) bool
+	// Compared is called, perhaps concurrently, for each directory that has been compared to its end.
+	Compared func(dir int64)
 }
 
 // Options are what a [Refresher] needs.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"goosefs/metastore"
+	"goosefs/roles/master/internal/diff"
 )
 
 // The names of a directory are followed one by one while that takes fewer requests than its listing, or they are few. With more, all of
@@ -110,7 +111,7 @@ func (t *Table) use(dir int64, name string, synced int64, age time.Duration, now
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u := t.usageLocked(dir, age)
-	if InFuture(synced, now) {
+	if diff.InFuture(synced, now) {
 		synced = 0
 	}
 	known := latest(time.UnixMilli(synced), u.checked, u.names[name].checked)
@@ -339,14 +340,6 @@ func (t *Table) confirmNames(dir int64, names []string, at time.Time) {
 	}
 }
 
-// used reports whether a directory is in use.
-func (t *Table) used(dir int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	u := t.mu.dirs[dir]
-	return u != nil && u.inUse()
-}
-
 func (t *Table) forget(dir int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -366,6 +359,3 @@ func (t *Table) noteSize(tree string, entries int64) {
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
-
-// InFuture reports whether a time of the namespace is from a clock that was ahead. Such a time counts as long ago.
-func InFuture(ms int64, now time.Time) bool { return ms > now.Add(time.Second).UnixMilli() }

@@ -41,12 +41,16 @@ func (src *Source) request(ctx context.Context, call func(context.Context, ufs.U
 	})
 }
 
-// CallFor runs a listing, or another call with a time limit of its own. Such calls never hold up a [Source.Call]. The call is not
+// CallFor runs a listing, or another call with a time limit of its own; 0 is none. Such calls never hold up a [Source.Call]. The call is not
 // repeated, but sources continue a listing from the page that has failed.
 func (src *Source) CallFor(ctx context.Context, limit time.Duration, call func(context.Context, ufs.UFS) error) error {
 	return src.run(ctx, func(src *Source) error {
-		ctx, cancel := context.WithTimeout(link.WithPatience(ctx, link.Patience{Deadline: src.patience.Deadline}), limit)
-		defer cancel()
+		ctx := link.WithPatience(ctx, link.Patience{Deadline: src.patience.Deadline})
+		if limit > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, limit)
+			defer cancel()
+		}
 		release := src.takeListingSlot(ctx)
 		if release == nil {
 			return src.crowded(limit)

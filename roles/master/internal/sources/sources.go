@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"goosefs/internal/link"
+	"goosefs/internal/listing"
 	"goosefs/internal/outage"
 	"goosefs/metastore"
 	"goosefs/roles/master/internal/sealing"
@@ -239,13 +240,18 @@ func OutOfReach(err error) bool {
 }
 
 // Flat says whether the under file system lists a tree as fast as a directory.
-func (src *Source) Flat() bool {
+func (src *Source) Flat() bool { return has[ufs.Flat](src) }
+
+// Paged reports whether the source is a [listing.Pager].
+func (src *Source) Paged() bool { return has[listing.Pager](src) }
+
+func has[Ability any](src *Source) bool {
 	if !src.Shared.Acquire() {
 		return false
 	}
 	defer src.Shared.Release()
-	_, flat := src.Shared.UFS().(ufs.Flat)
-	return flat
+	_, able := src.Shared.UFS().(Ability)
+	return able
 }
 
 // LocalFolder is the folder of this host that uri names, if it does.

@@ -1,0 +1,257 @@
+package metasync
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// linger is how long a load waits for its next reader. Clients come back for each page.
+const linger = 10 * time.Second
+
+// progress is how far a load has come. Its slices do not change.
+type progress struct {
+	began time.Time // zero: it waits for an earlier load
+	pages int       // that have been applied, but for the last. The attributes of their files count as further pages
+	done  bool
+	err   error
+
+	upTo   string   // the namespace has all names up to this one, or in a tree all paths
+	except []string // but these are in doubt
+
+	// Of a directory:
+	fromStart bool      // the source cannot begin at a name, so the load serves all readers
+	omitted   string    // the summary of what is not shown so far
+	names     *nameList // it keeps only the names, and does not load them
+
+	// Of a tree:
+	lastPage string       // where the last page began
+	open     []openFolder // the directories that it is in
+}
+
+type openFolder struct {
+	rel        string
+	own, below int
+}
+
+// load is a listing that its readers share, and that goes only as far as they want. After each page it pauses until somebody wants another.
+// It ends when nobody has waited for it, and it has made no progress, for its linger time. The lock of loads guards the fields from progress on.
+type load struct {
+	scope
+	all  *loads
+	term context.Context
+
+	progress
+	wanted     int // pages
+	attributes int // for how many files its first page may be described; it keeps only names if there are more
+	waiters    int
+	changed    chan struct{} // closed and replaced at each change
+	linger     time.Duration
+	idle       *time.Timer
+	cancel     context.CancelFunc
+	canceled   bool
+}
+
+// loads has the listings that are under way, by path. A load of several pages stays for its linger time, for the readers that are behind.
+// The zero value is empty. Only the lock of a nameList is taken while its lock is held.
+type loads struct {
+	mu     sync.Mutex
+	byPath map[string][]*load
+}
+
+// request is a wish for a load.
+type request struct {
+	scope
+	term       context.Context // of the leadership
+	attributes int
+	linger     time.Duration
+	// suits reports whether a load of the same path and kind will do. It is called with the lock held.
+	suits func(*load) bool
+	run   func(context.Context, *load) error
+}
+
+// join returns a load that suits, or starts one in a goroutine of spawn. The caller counts as waiting until it calls leave.
+// A new load begins when the one before it has its first page, so that any number of callers for the present state cost two at a time.
+func (s *loads) join(spawn func(func()), r request) *load {
+	s.mu.Lock()
+	var earlier *load
+	for _, ld := range slices.Backward(s.byPath[r.path]) {
+		if ld.flat != r.flat || ld.canceled || ld.term != r.term {
+			continue
+		}
+		if r.suits(ld) {
+			ld.waiters, ld.attributes = ld.waiters+1, max(ld.attributes, r.attributes)
+			s.mu.Unlock()
+			return ld
+		}
+		if earlier == nil && ld.scope == r.scope {
+			earlier = ld
+		}
+	}
+	ld := &load{scope: r.scope, all: s, wanted: 1, attributes: r.attributes, waiters: 1, changed: make(chan struct{}), linger: r.linger}
+	ctx, cancel := context.WithCancel(r.term)
+	ld.term, ld.cancel = r.term, cancel
+	if s.byPath == nil {
+		s.byPath = map[string][]*load{}
+	}
+	s.byPath[r.path] = append(s.byPath[r.path], ld)
+	s.mu.Unlock()
+	spawn(func() {
+		defer cancel()
+		if earlier != nil {
+			_ = earlier.until(ctx, func() bool { return earlier.done || earlier.pages > 0 }) // if ctx has ended, run fails
+		}
+		ld.update(func(p *progress) { p.began = time.Now() })
+		err := r.run(ctx, ld)
+		ld.update(func(p *progress) { p.done, p.err = true, err })
+	})
+	return ld
+}
+
+// running reports whether a load of a path is under way: of the directory, or of its tree.
+func (s *loads) running(path string, flat bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.byPath[path], func(ld *load) bool { return ld.flat == flat && !ld.done })
+}
+
+// since reports whether what a load sees is no older than a time.
+func (p *progress) since(t time.Time) bool { return p.began.IsZero() || !p.began.Before(t) }
+
+// update changes the progress.
+func (ld *load) update(change func(*progress)) {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	if change(&ld.progress); ld.done && (ld.canceled || ld.err != nil || ld.pages == 0 || ld.flat) {
+		ld.endLocked()
+	}
+	ld.notifyLocked()
+}
+
+// notifyLocked wakes all who wait, and starts the idle time anew.
+func (ld *load) notifyLocked() {
+	close(ld.changed)
+	ld.changed = make(chan struct{})
+	if ld.idle != nil {
+		ld.idle.Stop()
+	}
+	if ld.waiters > 0 || ld.canceled {
+		return
+	}
+	changed := ld.changed
+	ld.idle = time.AfterFunc(ld.linger, func() {
+		ld.all.mu.Lock()
+		defer ld.all.mu.Unlock()
+		if ld.waiters == 0 && ld.changed == changed {
+			ld.endLocked()
+		}
+	})
+}
+
+// endLocked cancels the load, and lets nobody else join it. It counts as running until it has returned.
+func (ld *load) endLocked() {
+	ld.canceled = true
+	ld.cancel()
+	if !ld.done {
+		return
+	}
+	rest := slices.DeleteFunc(ld.all.byPath[ld.path], func(other *load) bool { return other == ld })
+	if ld.all.byPath[ld.path] = rest; len(rest) == 0 {
+		delete(ld.all.byPath, ld.path)
+	}
+}
+
+// until waits for a condition, which is called with the lock held.
+func (ld *load) until(ctx context.Context, condition func() bool) error {
+	for {
+		ld.all.mu.Lock()
+		met := condition()
+		changed := ld.changed
+		ld.all.mu.Unlock()
+		if met {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// advance is how the load reports a page that is not the last. It returns when another one is wanted.
+func (ld *load) advance(ctx context.Context, change func(*progress)) error {
+	ld.update(change)
+	return ld.until(ctx, func() bool { return ld.wanted > ld.pages })
+}
+
+// await has the load go on until it has come far enough or has ended. The caller has joined it.
+func (ld *load) await(ctx context.Context, enough func(progress) bool) (p progress, err error) {
+	err = ld.until(ctx, func() bool {
+		if p = ld.progress; p.done || enough(p) {
+			return true
+		}
+		ld.wantLocked(p.pages + 1)
+		return false
+	})
+	if err == nil {
+		err = p.err
+	}
+	return p, err
+}
+
+// want has the load go on to so many pages, though nobody waits for them.
+func (ld *load) want(pages int) {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	ld.wantLocked(pages)
+}
+
+func (ld *load) wantLocked(pages int) {
+	if pages > ld.wanted {
+		ld.wanted = pages
+		ld.notifyLocked()
+	}
+}
+
+// rejoin counts the caller as waiting until it calls leave. It reports false if the load has ended.
+func (ld *load) rejoin() bool {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	if !ld.canceled {
+		ld.waiters++
+	}
+	return !ld.canceled
+}
+
+func (ld *load) leave() {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	ld.waiters--
+	ld.notifyLocked()
+}
+
+func (ld *load) state() progress {
+	ld.all.mu.Lock()
+	defer ld.all.mu.Unlock()
+	return ld.progress
+}
+
+// join is [loads.join] for this leadership.
+func (l *Syncer) join(r request) (*load, error) {
+	leading, err := l.leader.TermContext()
+	if err != nil {
+		return nil, err
+	}
+	run := r.run
+	r.run = func(ctx context.Context, ld *load) error {
+		err := run(ctx, ld)
+		if err != nil && leading.Err() != nil {
+			return l.leader.NotLeader()
+		}
+		return err
+	}
+	r.term = leading
+	return l.loads.join(l.leader.Go, r), nil
+}

@@ -18,6 +18,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -56,6 +57,10 @@ func TestHadoopFileSystem(t *testing.T) {
 	c := start(t, 3, 3, "goosefs.master.worker.timeout=15s")
 	bucket := costest.Start(t)
 	bucket.Put("below/object", []byte("from the bucket"))
+	bucket.Put("below/many/part/late", nil)
+	for i := range 2500 {
+		bucket.Put("below/many/part-"+strconv.Itoa(i), nil)
+	}
 	bucket.Fault = func(_ http.ResponseWriter, r *http.Request) bool {
 		for r.Method == http.MethodPost && c.stalled.Load() && r.Context().Err() == nil {
 			time.Sleep(10 * time.Millisecond)

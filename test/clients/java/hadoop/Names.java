@@ -11,6 +11,8 @@ import java.net.URI;
 import java.nio.file.Files;
 import java.util.Arrays;
 import java.util.EnumSet;
+import java.util.HashSet;
+import java.util.Set;
 import java.util.jar.JarFile;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.*;
@@ -71,6 +73,23 @@ public class Names extends Harness {
       Files.createFile(stored(path("f" + i)));
     }
     assertEquals(2500, connect().listStatus(path("")).length);
+  }
+
+  @Test
+  public void iteratorsReadABucketInPages() throws IOException {
+    FileSystem cos = connectTo(BUCKET, MASTERS);
+    Set<String> names = new HashSet<>();
+    for (RemoteIterator<FileStatus> all = cos.listStatusIterator(new Path("/below/many")); all.hasNext(); ) {
+      assertTrue(names.add(all.next().getPath().getName()));
+    }
+    assertEquals(2501, names.size());
+    assertTrue(names.contains("part"));
+    int files = 0;
+    for (RemoteIterator<LocatedFileStatus> all = cos.listFiles(new Path("/below/many"), true); all.hasNext(); all.next()) {
+      files++;
+    }
+    assertEquals(2501, files);
+    fails(FileNotFoundException.class, "none", () -> cos.listStatusIterator(new Path("/below/none")));
   }
 
   @Test

@@ -1,7 +1,9 @@
 package com.qcloud.cos.goosefs.hadoop;
 
 import com.google.common.net.HostAndPort;
+import com.google.protobuf.ByteString;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.FileInfo;
+import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.ListStatusPResponse;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.SetAttributePOptions;
 import com.qcloud.cos.goosefs.grpc.file.FileSystemMaster.WritePType;
 import goosefs.cluster.v1.ClusterOuterClass.TierUsage;
@@ -16,6 +18,7 @@ import java.util.Collection;
 import java.util.Collections;
 import java.util.EnumSet;
 import java.util.List;
+import java.util.function.Consumer;
 import org.apache.hadoop.HadoopIllegalArgumentException;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.BlockLocation;
@@ -30,7 +33,9 @@ import org.apache.hadoop.fs.LocatedFileStatus;
 import org.apache.hadoop.fs.Options;
 import org.apache.hadoop.fs.ParentNotDirectoryException;
 import org.apache.hadoop.fs.Path;
+import org.apache.hadoop.fs.PathFilter;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
+import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.util.Progressable;
 import org.slf4j.Logger;
@@ -130,13 +135,50 @@ public abstract class ClusterFileSystem extends org.apache.hadoop.fs.FileSystem 
       List<FileStatus> all = new ArrayList<>();
       try {
         for (FileInfo info : client.namespace.list(at)) {
-          all.add(status(info.getPath().equals(at) ? directory : new Path(directory, new Path(null, null, "./" + info.getName())), info));
+          all.add(listed(directory, at, info));
         }
       } catch (CallException e) {
         throw e.is("ENOTDIR") ? notFound(path) : e;
       }
       return all.toArray(new FileStatus[0]);
     });
+  }
+
+  @Override
+  public RemoteIterator<FileStatus> listStatusIterator(Path path) throws IOException {
+    return new PagedListing<>((token, each) -> listPage(path, token, each::accept));
+  }
+
+  /** Hadoop's listFiles builds on this. */
+  @Override
+  protected RemoteIterator<LocatedFileStatus> listLocatedStatus(Path path, PathFilter filter) throws IOException {
+    return new PagedListing<>((token, each) -> listPage(path, token, status -> {
+      if (filter.accept(status.getPath())) {
+        each.accept(status);
+      }
+    }));
+  }
+
+  /** See {@link PagedListing.Pages#read}. */
+  private ByteString listPage(Path path, ByteString token, Consumer<LocatedFileStatus> each) throws IOException {
+    Path directory = makeQualified(path);
+    return read(path, at -> {
+      ByteString next = null;
+      try {
+        for (ListStatusPResponse message : client.namespace.listPage(at, token)) {
+          message.getFileInfosList().forEach(info -> each.accept(listed(directory, at, info)));
+          next = message.hasNextPageToken() ? message.getNextPageToken() : null;
+        }
+      } catch (CallException e) {
+        throw e.is("ENOTDIR") ? notFound(path) : e;
+      }
+      return next;
+    });
+  }
+
+  /** An entry of the listing of a path, which the cluster knows as at. A file lists itself. */
+  private static LocatedFileStatus listed(Path path, String at, FileInfo info) {
+    return status(info.getPath().equals(at) ? path : new Path(path, new Path(null, null, "./" + info.getName())), info);
   }
 
   private FileInfo existing(Path path, String at) throws IOException {

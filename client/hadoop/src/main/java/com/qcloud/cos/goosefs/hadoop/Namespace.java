@@ -90,6 +90,12 @@ final class Namespace {
     return all;
   }
 
+  /** The messages of one page of a directory, which comes as soon as the source has sent it. The first page has an empty token. */
+  List<ListStatusPResponse> listPage(String path, ByteString token) throws IOException {
+    ListStatusPOptions.Builder options = ListStatusPOptions.newBuilder().setCommonOptions(freshness(settings.syncIntervalMs)).setPageToken(token);
+    return masters.askAll(Methods.LIST_STATUS, ListStatusPRequest.newBuilder().setPath(path).setOptions(options).build(), settings.leaderWaitMs);
+  }
+
   void mkdirs(String path, int mode) throws IOException {
     WritePType type = isCacheOnly(settings.writeType) ? WritePType.MUST_CACHE : WritePType.CACHE_THROUGH; // a policy may still say not to wait
     masters.ask(Methods.CREATE_DIRECTORY, CreateDirectoryPRequest.newBuilder().setPath(path).setOptions(CreateDirectoryPOptions.newBuilder()

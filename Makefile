@@ -152,12 +152,12 @@ unit:
 # The race detector takes five times as long, so race runs only tests in which goroutines share state: the short tests of RACE_PACKAGES,
 # without those that have one goroutine, and chosen tests of masters and mounts. make race RACE=./... runs all short tests of some packages.
 RACE_PACKAGES := ./roles/worker ./blockcache ./client ./raftlog ./fuse ./fuse/internal/prefetch ./client/internal/... ./roles/worker/internal/... ./roles/proxy ./metastore \
-	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
+	./roles/master/internal/... ./roles/master/workers ./roles/csi ./ufs/object ./ufs/internal/ranges ./ufs/web ./ufs/limit ./ufs/pool ./ufs/internal/fetch \
 	./ufs/internal/keys ./internal/activity ./internal/lane ./internal/limits ./internal/visitors ./wire ./wire/auth
 RACE_SEQUENTIAL := TruncatedAnywhere EveryFlippedBitOfTheIndexIsNoticed AThousandFlippedBitsOfTheData TheHotSetSurvivesAScan \
 	OrdersRankEachBlockOnce Traces Model RandomObjects RandomWriteBack Transcripts SameLogSameResults ListingAmongRandomCommands \
 	ListingsAreThoseOfS3 EpochsBesidePinnedBlocks ANewDatasetThatFitsIsFetchedTwiceAtMost NightlySnapshots
-RACE_MASTER := ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
+RACE_MASTER := ParallelWalkInAnyOrder PagesHaveEachNameOnce ManyAsk ManyChanges OneOfManyMakesIt OneLookForAll LooksDoNotUndoChanges LoadTreeIsShared \
 	ChangesDuringLoadTree Invalidation.* LeadersComeAndGo LeaderDiesInTheMiddle LeadersFinishMoves BackupWhileWritesGoOn Grow Snapshot \
 	TransportOutlivesItsPeer .*Locks.* CanceledRecall Reload SourcesOpenAndClose SickMountSlowsNobody BlocksGo Copies BacklogIsBounded \
 	ReadOnlyStopsRunningWork UpdateMount SecretsAreSealed AuditLog
@@ -279,7 +279,7 @@ eviction:
 # its old table, and is named at the end. PARTS="Training Writes" chooses parts, and ROUNDS=1 the rounds of Training and Stored. QUICK=1 runs a small
 # share of each, and MOUNT=rclone one mount: both only print. It needs root, nginx and curl, and installs JuiceFS below bin. It uses rclone, s5cmd and
 # redis-server if they are installed.
-PARTS ?= Training Slower Workday Stored Secured Cached First Writes Proxy Spark
+PARTS ?= Training Slower Workday Stored Listing Walkers HugeFolder Secured Cached First Writes Proxy Spark
 PART_LIMIT ?= 30m
 bench: build
 	-tools/prepare

@@ -89,6 +89,9 @@ func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 		return status(s.m.failed("list", h.n.path(), err))
 	}
 	for ; ; off++ {
+		if off > max(in.Offset, dots) && !h.ready(off) { // a buffer may have room for many pages
+			return gofuse.OK
+		}
 		info, err := h.entry(ctx, off)
 		switch {
 		case err != nil && off > in.Offset:
@@ -110,6 +113,27 @@ func (s *fileSystem) readDir(cancel <-chan struct{}, in *gofuse.ReadIn, add func
 		if !add(h, info, e) {
 			return gofuse.OK
 		}
+	}
+}
+
+// pageGap is how long an answer that has entries waits for more. A longer pause is the wait for a page of the source.
+const pageGap = 20 * time.Millisecond
+
+// ready reports whether the entry at an offset, or the end, comes within pageGap.
+func (h *dirHandle) ready(off uint64) bool {
+	if off-h.first < uint64(len(h.recent)) || h.list == nil || h.err != nil || len(h.list) > 0 {
+		return true
+	}
+	gap := time.NewTimer(pageGap)
+	defer gap.Stop()
+	select {
+	case one, more := <-h.list:
+		if h.err = one.err; more && one.err == nil {
+			h.recent = append(h.recent, one.info)
+		}
+		return true
+	case <-gap.C:
+		return false
 	}
 }
 

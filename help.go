@@ -14,7 +14,7 @@ const aliasCommands = "formatJournal formatMasters formatWorkers runTest runHdfs
 // helpTemplate returns the program's help, with the commands in groups. The last group has all that no other one names.
 func helpTemplate(commands []*cli.Command) string {
 	groups := []struct{ title, names string }{
-		{"RUN A ROLE OR A MOUNT", "master worker fuse proxy mount umount status"},
+		{"RUN A ROLE OR A MOUNT", "master worker fuse proxy mount umount run status"},
 		{"RUN A CLUSTER ON ONE HOST", "up get down local"},
 		{"WORK WITH DATA", "fs snapshot ns job apply create"},
 		{"OPERATE A CLUSTER", "fsadmin top trace console logLevel accesskey token tls"},

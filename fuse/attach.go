@@ -49,7 +49,7 @@ func (a attachment) mount(o Options) (fd int, err error) {
 	if err := unix.Mount(o.FsName, a.point, Type, flags, data); err != nil {
 		syscall.Close(fd)
 		if err == unix.EPERM {
-			return -1, &refusal{syscall.EPERM, "the kernel refuses to mount; in a container add: --device /dev/fuse --cap-add SYS_ADMIN"}
+			return -1, &refusal{syscall.EPERM, "the kernel refuses to mount; in a container add: --device /dev/fuse --cap-add SYS_ADMIN" + withoutMount}
 		}
 		return -1, err
 	}

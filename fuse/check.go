@@ -133,17 +133,20 @@ func (s mountPointState) verdict() error {
 	return s.checkPermission()
 }
 
+// withoutMount ends the errors of a user who cannot mount.
+const withoutMount = "; without a mount, S3 clients get a cache by: goosefs run --s3 SOURCE -- PROGRAM"
+
 // checkPermission decides whether this process can mount at all.
 func (s mountPointState) checkPermission() error {
 	var errno syscall.Errno
 	errors.As(s.device, &errno)
 	switch {
 	case errno == syscall.ENOENT || errno == syscall.ENODEV || errno == syscall.ENXIO:
-		return s.refuse(errno, "this host has no FUSE (/dev/fuse); run: modprobe fuse; in a container add: --device /dev/fuse --cap-add SYS_ADMIN")
+		return s.refuse(errno, "this host has no FUSE (/dev/fuse); run: modprobe fuse; in a container add: --device /dev/fuse --cap-add SYS_ADMIN"+withoutMount)
 	case errno != 0:
-		return s.refuse(errno, "/dev/fuse cannot be opened: %v; ask for access to it, or run as root", errno)
+		return s.refuse(errno, "/dev/fuse cannot be opened: %v; ask for access to it, or run as root"+withoutMount, errno)
 	case !s.root && s.helper == "":
-		return s.refuse(syscall.EPERM, "only root can mount without fusermount3; install it (Debian: apt install fuse3), or run as root")
+		return s.refuse(syscall.EPERM, "only root can mount without fusermount3; install it (Debian: apt install fuse3), or run as root"+withoutMount)
 	}
 	return nil
 }

@@ -100,6 +100,9 @@ func (c *Connection) Alive() bool {
 	return shown && connected(int(c.Device.Fd()))
 }
 
+// Connected reports whether the kernel still uses the connection, as it does after an unmount while files are open.
+func (c *Connection) Connected() bool { return connected(int(c.Device.Fd())) }
+
 // connected reports whether the kernel still uses a descriptor of /dev/fuse.
 func connected(fd int) bool {
 	poll := []unix.PollFd{{Fd: int32(fd)}}

@@ -29,14 +29,15 @@ type Env struct {
 	Release    string   // of this program
 	Commit     string   // that it was built from; empty: the one that the Go toolchain noted
 
-	detected conf.Detected // which master of the list this is
-	quiet    bool          // goosefs local has chosen the settings, and reports them itself
-	held     bool          // this process serves a mount that another one holds, which has printed the warnings about the configuration
+	detected   conf.Detected // which master of the list this is
+	quiet      bool          // goosefs local has chosen the settings, and reports them itself
+	supervised bool          // this process belongs to goosefs run: it ignores signals, and commands do not take its cluster for the host's
+	held       bool          // this process serves a mount that another one holds, which has printed the warnings about the configuration
 }
 
 // Commands returns the commands that run or prepare processes.
 func (e Env) Commands() []*cli.Command {
-	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.proxyCommand(), proxy.KeyCommand(e.Open), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
+	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.runCommand(), e.serveRunCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.proxyCommand(), proxy.KeyCommand(e.Open), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
 		e.formatCommandOfBoth(), e.formatMastersCommand(), e.formatWorkersCommand(), e.readJournalCommand(), e.entryPointCommand()}
 }
 

@@ -69,12 +69,14 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	}
 	log := logger(cfg, os.Stderr)
 	logSettings(conf.RoleFuse, cfg, log)
-	defer publish(conf.RoleFuse, cfg, log)()
+	if !e.supervised {
+		defer publish(conf.RoleFuse, cfg, log)()
+	}
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	ctx, second, end := stopSignals(ctx)
+	ctx, second, end := e.stopSignals(ctx)
 	defer end()
 	held, err := take(ctx, cfg, log)
 	if err != nil {
@@ -91,6 +93,9 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 	defer over()
 	go relay.Run(hearing, func() bool { return ctx.Err() != nil })
 	args := append([]string{"goosefs", holdCommand}, e.Properties...)
+	if e.supervised {
+		args = append(args, "--supervised")
+	}
 	for _, o := range held.raw {
 		args = append(args, "-o", o)
 	}
@@ -281,11 +286,14 @@ func (e Env) serveHeldCommand() *cli.Command {
 	return &cli.Command{
 		Name: holdCommand, Hidden: true, Usage: "serve a mount that goosefs fuse holds",
 		Description: "goosefs fuse runs this by itself.\n\nExamples:\n  goosefs serve-mount -- /mnt/goosefs /",
-		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "o"}},
+		Flags:       []cli.Flag{&cli.StringSliceFlag{Name: "o"}, &cli.BoolFlag{Name: "supervised", Hidden: true}},
 		Action: func(c *cli.Context) error {
 			point := os.Getenv(heldPoint)
 			if point == "" {
 				return cli.Exit("goosefs fuse runs this by itself; to mount, run: goosefs fuse MOUNTPOINT", 2)
+			}
+			if c.Bool("supervised") {
+				e = e.supervise()
 			}
 			err := e.serveHeld(c.Context, point, c.Args().Get(1), c.StringSlice("o"))
 			if errors.Is(err, errHandedOver) {

@@ -42,15 +42,16 @@ func (e Env) localCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "local",
 		Usage:     "run a master and a worker on 127.0.0.1, on the ports that examples of GooseFS clients use (9200 and 9203)",
-		UsageText: "goosefs local [--dir DIR] [--workers N] [--proxy] [-Dkey=value]... [FOLDER]",
-		Description: "FOLDER is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
-			"FOLDER, and belongs to one FOLDER. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
+		UsageText: "goosefs local [--dir DIR] [--workers N] [--proxy] [-Dkey=value]... [SOURCE]",
+		Description: "SOURCE, a folder or a URI, is mounted at /. By default it is a folder below --dir, which also holds state and cache. --dir must be outside of\n" +
+			"SOURCE, and belongs to one SOURCE. The cluster runs until Ctrl-C. The command sets folders and addresses itself, unless -D\n" +
 			"does; it reads all other properties from the usual places.\n" +
 			"Ctrl-C waits for pending changes; a second one leaves them to the next start.\n" +
 			"Worker i listens on 127.0.0.i, so that clients see separate hosts: versions from 0.2.1 need two workers for ASYNC_THROUGH.\n\n" +
 			"Examples:\n" +
 			"  goosefs local\n" +
 			"  goosefs local --workers 2 /srv/data\n" +
+			"  goosefs local --proxy s3://bucket\n" +
 			"  goosefs local -Dgoosefs.master.rpc.port=19200 -Dgoosefs.worker.rpc.port=19203",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Value: localDir, Usage: "the folder for state and cache"},
@@ -74,14 +75,16 @@ type local struct {
 	master    []string // -Dkey=value
 	workers   [][]string
 	proxy     bool                  // it has the master's properties
+	scope     string                // see [proxy.Options]
+	noMaster  bool                  // another host of the job has the master
 	mounts    int                   // child processes that share its memory
 	adjust    func(*master.Options) // sets what properties cannot say; may be nil
 }
 
-// newLocal makes the plan from the command line. It reads nothing but the working directory.
+// newLocal makes the plan from the command line. It changes nothing.
 func newLocal(dir string, folders []string, workers int, typed []string) (local, error) {
 	if len(folders) > 1 {
-		return local{}, fmt.Errorf("unexpected %q; one folder is the root", folders[1])
+		return local{}, fmt.Errorf("unexpected %q; one source is the root", folders[1])
 	}
 	if workers < 1 || workers > localWorkers {
 		return local{}, fmt.Errorf("--workers %d: write a number from 1 to %d", workers, localWorkers)
@@ -93,7 +96,7 @@ func newLocal(dir string, folders []string, workers int, typed []string) (local,
 	}
 	l.root = filepath.Join(l.dir, "underFSStorage")
 	if len(folders) == 1 {
-		if l.root, err = plainPath("FOLDER", folders[0]); err != nil {
+		if l.root, err = localRoot(folders[0]); err != nil {
 			return local{}, err
 		}
 	}
@@ -140,6 +143,9 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 		if err := localFolders(cfg); err != nil {
 			return service{}, err
 		}
+		if err := probeRoot(ctx, cfg, stderr); err != nil {
+			return service{}, err
+		}
 		c, err := e.startLocal(ctx, l, cfg, log)
 		if err != nil {
 			return service{}, err
@@ -150,7 +156,7 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 		return service{
 			ready: func() {
 				fmt.Fprintf(stdout, "goosefs serves %s, its master on %s; / is %s\nIt runs until Ctrl-C; state and cache are kept in %s\n",
-					counted(len(c.workers), "worker"), cfg.MasterAddresses()[0], cfg.String(rootProperty), cfg.String("goosefs.work.dir"))
+					counted(len(c.workers), "worker"), cfg.MasterAddresses()[0], secrets.MaskURI(cfg.String(rootProperty)), cfg.String("goosefs.work.dir"))
 				if url := c.master.Visitors().URL(); url != "" {
 					fmt.Fprintln(stdout, "Its console is at", url)
 				}
@@ -175,7 +181,7 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 
 // localCluster is a master and workers that run in this process.
 type localCluster struct {
-	master  *master.Master
+	master  *master.Master // nil with local.noMaster
 	workers []*worker.Worker
 	proxy   *proxy.Proxy // may be nil
 	proxyAt net.Addr
@@ -190,11 +196,13 @@ func (e Env) startLocal(ctx context.Context, l local, cfg *conf.Conf, log *slog.
 		return c, err
 	}
 	c.log, c.memory = log, divideMemory(cfg, group, log)
-	if c.master, err = e.localMaster(ctx, cfg, l.adjust, log); err != nil {
-		return c, err
+	if !l.noMaster {
+		if c.master, err = e.localMaster(ctx, cfg, l.adjust, log); err != nil {
+			return c, err
+		}
 	}
 	if c.workers, err = e.localWorkers(ctx, l.workers, c.memory.Worker, log); err == nil && l.proxy {
-		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, c.memory.Proxy, log)
+		c.proxy, _, c.proxyAt, err = startProxy(ctx, cfg, l.scope, c.memory.Proxy, log)
 	}
 	if err != nil {
 		return c, errors.Join(err, c.stop())
@@ -215,6 +223,9 @@ func (c localCluster) stop() error {
 		if err := w.Close(); err != nil {
 			c.log.Error("cannot stop a worker cleanly", "err", err)
 		}
+	}
+	if c.master == nil {
+		return nil
 	}
 	return c.master.Close()
 }

@@ -1,8 +1,11 @@
 package roles
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"strings"
 	"syscall"
@@ -11,7 +14,40 @@ import (
 	"goosefs/conf"
 	"goosefs/fuse/mountinfo"
 	"goosefs/roles/master"
+	"goosefs/roles/standalone"
+	"goosefs/secrets"
 )
+
+// localRoot returns the value of the root's property for a URI or a folder. A mistyped URI must not become a new folder.
+func localRoot(source string) (string, error) {
+	switch first, _, _ := strings.Cut(source, "/"); {
+	case strings.Contains(source, "://") && strings.Contains(source, "${"):
+		return "", fmt.Errorf("%s: a URI must not contain ${", secrets.MaskURI(source))
+	case strings.Contains(source, "://"):
+		return source, nil
+	case strings.Contains(first, ":"):
+		if _, err := os.Stat(source); err != nil {
+			return "", fmt.Errorf("%s is neither a folder nor a URI, such as s3://bucket/prefix", source)
+		}
+	}
+	return plainPath("FOLDER", source)
+}
+
+// probeRoot checks that a root other than a folder can be read, before a new cluster mounts it for good.
+func probeRoot(ctx context.Context, cfg *conf.Conf, warnings io.Writer) error {
+	root := cfg.String(rootProperty)
+	journal, _ := os.ReadDir(cfg.String("goosefs.master.journal.folder"))
+	if _, folder := master.LocalFolder(root); folder || root == "" || len(journal) > 0 {
+		return nil
+	}
+	o, err := master.FromConf(cfg, "", nil)
+	if err != nil {
+		return err
+	}
+	maps.Copy(o.UFSOptions, o.RootOptions)
+	_, err = standalone.Request{Source: root}.Probe(ctx, o.UFSOptions, sayTo(warnings))
+	return err
+}
 
 // localFolders refuses folders that cannot be the root or hold its state, before anything is created. The master creates a
 // missing root.
@@ -36,9 +72,9 @@ func localFolders(cfg *conf.Conf) error {
 
 // sameRoot refuses a --dir that belongs to another root: a cluster mounts its root only once.
 func sameRoot(cfg *conf.Conf, mounts []client.MountPoint) error {
-	asked, dir := cfg.String(rootProperty), cfg.String("goosefs.work.dir")
+	asked, dir := secrets.MaskURI(cfg.String(rootProperty)), cfg.String("goosefs.work.dir")
 	for _, m := range mounts {
-		if m.Path != "/" || m.UFS == asked {
+		if m.Path != "/" || strings.TrimRight(m.UFS, "/") == strings.TrimRight(asked, "/") {
 			continue
 		}
 		made, local := master.LocalFolder(m.UFS)

@@ -65,6 +65,9 @@ func mountMemory(c *conf.Conf) (budget memory.Mount, kernelReadAhead int64) {
 // localGroup returns what shares the memory of a local cluster.
 func (e Env) localGroup(l local) (memory.Group, error) {
 	g := memory.Group{Masters: 1, Workers: len(l.workers), Mounts: l.mounts}
+	if l.noMaster {
+		g.Masters = 0
+	}
 	if l.proxy {
 		g.Proxies = 1
 	}

@@ -58,12 +58,16 @@ func (f optionFlag) flag() cli.Flag {
 	return &cli.BoolFlag{Name: f.names[0], Aliases: f.names[1:], Usage: f.usage, DisableDefaultText: true, Hidden: f.usage == ""}
 }
 
-func mountFlags() (flags []cli.Flag) {
+// requestFlags are those that goosefs mount and goosefs run have in common.
+func requestFlags() (flags []cli.Flag) {
 	for _, f := range optionFlags() {
 		flags = append(flags, f.flag())
 	}
-	return append(flags,
-		&cli.StringSliceFlag{Name: "o", Usage: "`OPTIONS`, separated by commas"},
+	return append(flags, &cli.StringSliceFlag{Name: "o", Usage: "`OPTIONS`, separated by commas"})
+}
+
+func mountFlags() []cli.Flag {
+	return append(requestFlags(),
 		&cli.BoolFlag{Name: "foreground", Aliases: []string{"f"}, DisableDefaultText: true, Usage: "serve until Ctrl-C or an unmount, and log to stderr"},
 		&cli.BoolFlag{Name: "sloppy", Hidden: true}, // of mount(8)
 		&cli.BoolFlag{Name: "fake", Hidden: true},

@@ -57,7 +57,7 @@ func (s *sourceMount) holdImage(ctx context.Context, e Env, ready func()) (mount
 		return false, err
 	}
 	log := logger(cfg, os.Stderr)
-	ctx, _, end := stopSignals(ctx)
+	ctx, _, end := e.stopSignals(ctx)
 	defer end()
 	image, err := withClient(ctx, cfg, log, func(fs *client.FS) (service, error) {
 		m, err := fuse.MountFrozen(ctx, fuse.FromClient(fs), s.Point, mountOptions(cfg, log, s.image, nil))

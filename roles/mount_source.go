@@ -34,44 +34,26 @@ const draftsProperty = "goosefs.fuse.drafts.folder"
 // sourceMount is a request that is being served.
 type sourceMount struct {
 	standalone.Request
-	folder  *standalone.Folder
-	root    string                           // what it shows of its own cluster
-	image   string                           // the frozen state that shows the same; empty: none
-	say     func(format string, args ...any) // to the user
-	starter *standalone.Starter              // nil in the foreground
+	options  map[string]string // all those of the source
+	identity standalone.Identity
+	folder   *standalone.Folder
+	attached string                           // where its own cluster has the source
+	root     string                           // what it shows of the cluster
+	image    string                           // the frozen state that shows the same; empty: none
+	say      func(format string, args ...any) // to the user
+	quiet    bool                             // it does not announce the mount
+	starter  *standalone.Starter              // nil in the foreground
+	leftOpen bool                             // files were still open when the mount ended
 }
 
 // runMount serves a request until it is unmounted, or the process is told to stop. Warnings and progress go to user.
 func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer, starter *standalone.Starter) error {
-	surviveLostReader()
-	if err := kernel.CheckMountLimits(1024); err != nil { // the cache alone keeps 512 files open
-		return err
-	}
-	s := &sourceMount{Request: r, say: sayTo(user), starter: starter}
-	e.Properties = r.Properties
-	masters, path, cluster := r.Cluster()
-	if !cluster {
-		forgetConfiguration()
-	} else if masters != "" {
-		e.Properties = append([]string{"-Dgoosefs.master.rpc.addresses=" + masters}, e.Properties...)
-	}
-	cfg, err := e.load(conf.RoleFuse, user)
+	s := &sourceMount{Request: r, attached: "/", root: "/", say: sayTo(user), starter: starter}
+	e, cfg, err := s.probe(ctx, e, user)
 	if err != nil {
 		return err
 	}
-	e.held = true // the warnings are printed
-	options := master.UFSOptions(cfg)
-	maps.Copy(options, r.Options)
-	identity := standalone.Identity{Text: r.Source}
-	if !cluster {
-		if err := checkNesting(r); err != nil {
-			return err
-		}
-		if identity, err = r.Probe(ctx, options, s.say); err != nil {
-			return err
-		}
-	}
-	if s.folder, err = standalone.Take(ctx, r, identity, s.say); err != nil {
+	if s.folder, err = standalone.Take(ctx, r, s.identity, s.say); err != nil {
 		return err
 	}
 	defer s.folder.Close()
@@ -80,22 +62,59 @@ func (e Env) runMount(ctx context.Context, r standalone.Request, user io.Writer,
 			return err
 		}
 	}
-	if cluster && r.Snapshot != "" {
-		shown, err := askForSnapshot(ctx, cfg, r.Snapshot, path)
+	if _, _, cluster := r.Cluster(); !cluster {
+		return s.serve(ctx, e)
+	}
+	if e, err = s.planInCluster(ctx, e, cfg); err != nil {
+		return err
+	}
+	return s.hold(ctx, e, nil, func() {})
+}
+
+// probe reads the configuration, and checks that the source can be mounted. It returns the Env for all further steps.
+func (s *sourceMount) probe(ctx context.Context, e Env, warnings io.Writer) (Env, *conf.Conf, error) {
+	surviveLostReader()
+	if err := kernel.CheckMountLimits(1024); err != nil { // the cache alone keeps 512 files open
+		return e, nil, err
+	}
+	e.Properties = s.Properties
+	masters, _, cluster := s.Cluster()
+	if !cluster {
+		forgetConfiguration()
+	} else if masters != "" {
+		e.Properties = append([]string{"-Dgoosefs.master.rpc.addresses=" + masters}, e.Properties...)
+	}
+	cfg, err := e.load(conf.RoleFuse, warnings)
+	if err != nil {
+		return e, nil, err
+	}
+	e.held = true // the warnings are printed
+	s.options, s.identity = master.UFSOptions(cfg), standalone.Identity{Text: s.Source}
+	maps.Copy(s.options, s.Options)
+	if cluster {
+		return e, cfg, nil
+	}
+	if err = checkNesting(s.Request); err == nil {
+		s.identity, err = s.Probe(ctx, s.options, s.say)
+	}
+	return e, cfg, err
+}
+
+// planInCluster finds what a mount of another cluster's directory shows, and returns the Env of its holder.
+func (s *sourceMount) planInCluster(ctx context.Context, e Env, cfg *conf.Conf) (Env, error) {
+	if _, s.root, _ = s.Cluster(); s.Snapshot != "" {
+		shown, err := askForSnapshot(ctx, cfg, s.Snapshot, s.root)
 		if err != nil {
-			return err
+			return e, err
 		}
-		if path = shown.root; s.mayUseImage() {
+		if s.root = shown.root; s.mayUseImage() {
 			s.image = shown.image
 		}
 	}
-	if cluster {
-		if cfg.String(draftsProperty) == "" && !strings.Contains(s.folder.Dir, "${") { // a property cannot have that
-			e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir))
-		}
-		return s.hold(ctx, e, path, nil, func() {})
+	if cfg.String(draftsProperty) == "" && !strings.Contains(s.folder.Dir, "${") { // a property cannot have that
+		e.Properties = append(e.Properties, "-D"+draftsProperty+"="+clearDrafts(s.folder.Dir))
 	}
-	return s.serve(ctx, e, options)
+	return e, nil
 }
 
 // forgetConfiguration hides the configuration of this host from this process and its children. It may be that of a cluster, and name
@@ -115,7 +134,7 @@ func forgetConfiguration() {
 // checkNesting refuses folders that are in each other: the process would wait for its own mount, or cache its cache.
 func checkNesting(r standalone.Request) error {
 	cache := mountinfo.Resolve(r.Cache)
-	if below(cache, r.Point) {
+	if r.Point != "" && below(cache, r.Point) {
 		return fmt.Errorf("the cache %s is inside of the mount point %s; name another folder by --cache", r.Cache, r.Point)
 	}
 	source, local := master.LocalFolder(r.Source)
@@ -123,7 +142,7 @@ func checkNesting(r standalone.Request) error {
 		return nil
 	}
 	switch source = mountinfo.Resolve(source); {
-	case below(source, r.Point) || below(r.Point, source):
+	case r.Point != "" && (below(source, r.Point) || below(r.Point, source)):
 		return fmt.Errorf("the mount point %s and the source %s are inside of each other; choose another mount point", r.Point, source)
 	case below(cache, source):
 		return fmt.Errorf("the cache %s is inside of the source %s; name another folder by --cache", r.Cache, source)
@@ -131,13 +150,15 @@ func checkNesting(r standalone.Request) error {
 	return nil
 }
 
-// sourceProperties are those that the cluster and the mount in a folder have in common, and then those of the cluster alone.
-func sourceProperties(r standalone.Request, dir string, size int64) (common, cluster []string) {
-	common = []string{
-		socketsProperty + "=" + filepath.Join(dir, "sockets"),
-		"goosefs.master.rpc.addresses=127.0.0.1:9200",
-		draftsProperty + "=" + filepath.Join(dir, "drafts"),
-	}
+// socketProperties connect the processes of a folder by Unix sockets.
+func socketProperties(dir string) []string {
+	return []string{socketsProperty + "=" + filepath.Join(dir, "sockets"), "goosefs.master.rpc.addresses=127.0.0.1:9200"}
+}
+
+// sourceProperties are those that the cluster and the mount in a folder have in common, and then those of the cluster alone. network says
+// how they reach each other.
+func sourceProperties(r standalone.Request, dir string, size int64, network []string) (common, cluster []string) {
+	common = append(slices.Clone(network), draftsProperty+"="+filepath.Join(dir, "drafts"))
 	interval := "-1"
 	switch {
 	case r.Refresh == standalone.AtOnce: // each lookup brings fresh attributes, so only fstat lags
@@ -155,33 +176,35 @@ func sourceProperties(r standalone.Request, dir string, size int64) (common, clu
 	}
 }
 
-// serve runs the cluster and the mount. options are all those of the source.
-func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]string) error {
+// plan prepares the folder, and returns the plan of its cluster, and the Env of the mount's holder.
+func (s *sourceMount) plan(e Env, network []string) (l local, holder Env, err error) {
 	dir, err := plainPath("--cache", s.folder.Dir)
 	if err != nil {
-		return err
+		return l, e, err
 	}
-	common, own := sourceProperties(s.Request, dir, cmp.Or(s.Size, s.folder.Size()))
+	common, own := sourceProperties(s.Request, dir, cmp.Or(s.Size, s.folder.Size()), network)
 	if segment, small := s.folder.JournalSegment(); small {
 		raftlog.SetSegmentBytes(segment)
 		own = append(own, "goosefs.master.journal.space.reserved="+conf.FormatSize(2*segment))
 	}
-	l, err := newLocal(dir, nil, 1, slices.Concat(common, own, s.Properties))
-	if err != nil {
-		return err
+	if l, err = newLocal(dir, nil, 1, slices.Concat(common, own, s.Properties)); err != nil {
+		return l, e, err
 	}
 	// The options are not those of the mount in the namespace: its journal would keep the secrets, and use them after they have changed.
 	l.adjust = func(o *master.Options) {
-		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, options
+		o.RootUFS, o.RootReadOnly, o.UFSOptions = s.Source, !s.Writable, s.options
 		o.NewMountsOnly, o.SyncAtStart = !mountIsKept(), true
+		if s.attached != "/" {
+			o.RootUFS, o.RootReadOnly = "", false
+		}
 	}
 	if err := prepareFolder(dir, common); err != nil {
-		return err
+		return l, e, err
 	}
 	if draft.CheckDir("") != nil { // the worker buffers parts of uploads in TMPDIR
 		os.Setenv("TMPDIR", filepath.Join(dir, "drafts"))
 	}
-	holder := e
+	holder = e
 	holder.Properties = []string{"-D" + spaceProperty + "=" + spaceOf(s.Source)}
 	for _, p := range slices.Concat(common, s.Properties) { // every user can read the child's arguments
 		p = strings.TrimPrefix(p, "-D")
@@ -189,7 +212,17 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 			holder.Properties = append(holder.Properties, "-D"+p)
 		}
 	}
-	e.Properties, l.mounts = l.master, 1
+	l.mounts = 1
+	return l, holder, nil
+}
+
+// serve runs the cluster and the mount.
+func (s *sourceMount) serve(ctx context.Context, e Env) error {
+	l, holder, err := s.plan(e, socketProperties(s.folder.Dir))
+	if err != nil {
+		return err
+	}
+	e.Properties = l.master
 	return e.run(ctx, conf.RoleMaster, os.Stderr, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (service, error) {
 		c, err := e.startLocal(ctx, l, cfg, log)
 		if err != nil {
@@ -204,7 +237,7 @@ func (s *sourceMount) serve(ctx context.Context, e Env, options map[string]strin
 		if err = awaitWorkers(ctx, masters, 1); err == nil {
 			err = s.setAccess(ctx, masters)
 		}
-		if s.root = "/"; err == nil && s.Frozen() {
+		if err == nil && s.Frozen() {
 			err = s.prepareSnapshot(ctx, masters)
 		}
 		if err != nil {
@@ -262,26 +295,33 @@ func (s *sourceMount) setAccess(ctx context.Context, masters *client.FS) error {
 	}
 	pending := left.Total().Changes
 	if s.folder.Record.Pending = pending > 0; pending > 0 {
-		s.say("an earlier mount has left %s; goosefs status %s says whether the source takes them", counted(int(pending), "pending change"), s.Point)
+		advice := ""
+		if s.Point != "" {
+			advice = fmt.Sprintf("; goosefs status %s says whether the source takes them", s.Point)
+		}
+		s.say("an earlier mount has left %s%s", counted(int(pending), "pending change"), advice)
 	}
 	want := !s.Writable && pending == 0
-	is, err := rootReadOnly(ctx, masters)
+	is, err := s.readOnly(ctx, masters)
 	if err != nil || is == want {
 		return err
 	}
-	if err := masters.UpdateMount(ctx, "/", client.MountOptions{ReadOnly: want}); err != nil {
+	if err := masters.UpdateMount(ctx, s.attached, client.MountOptions{ReadOnly: want}); err != nil {
 		return err
 	}
-	if is, err = rootReadOnly(ctx, masters); is && s.Writable {
+	if is, err = s.readOnly(ctx, masters); is && s.Writable {
 		s.say("warning: the mount is read-only: %s cannot be written", s.Shown())
 	}
 	return err
 }
 
-func rootReadOnly(ctx context.Context, masters *client.FS) (bool, error) {
+func (s *sourceMount) readOnly(ctx context.Context, masters *client.FS) (bool, error) {
 	mounts, err := masters.Mounts(ctx)
-	return slices.ContainsFunc(mounts, func(m client.MountPoint) bool { return m.Path == "/" && m.ReadOnly }), err
+	return slices.ContainsFunc(mounts, func(m client.MountPoint) bool { return m.Path == s.attached && m.ReadOnly }), err
 }
+
+// ownOptions returns the default FUSE options of a mount that has its own cluster.
+func (s *sourceMount) ownOptions() []string { return append(s.ownerOptions(), "no_allow_other") }
 
 // ownerOptions returns the FUSE options that give this user what the source has, since the store decides access by the credentials.
 func (s *sourceMount) ownerOptions() []string {
@@ -308,8 +348,7 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 		case <-lives.Done():
 		}
 	}()
-	defaults := append(s.ownerOptions(), "no_allow_other")
-	held := s.hold(holding, holder, s.root, defaults, ready)
+	held := s.hold(holding, holder, s.ownOptions(), ready)
 	record, manager := &s.folder.Record, newManager(log)
 	if record.Dev == "" || errors.Is(held, errSecondSignal) {
 		return held
@@ -339,14 +378,16 @@ func (s *sourceMount) holdAndDrain(ctx context.Context, holder Env, m *master.Ma
 	return errors.Join(held, err)
 }
 
-// hold mounts a path of the cluster, and returns when the mount has ended. defaults are options that the user's override.
-func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []string, ready func()) error {
+// hold mounts s.root, and returns when the mount has ended. defaults are options that the user's override.
+func (s *sourceMount) hold(ctx context.Context, e Env, defaults []string, ready func()) error {
 	if err := makeMountPoint(s.Point); err != nil {
 		return fmt.Errorf("cannot make the mount point: %v; choose a folder of your own", err)
 	}
 	_, _, cluster := s.Cluster()
 	announce := func() {
-		s.say("%s is mounted at %s; %s", s.Shown(), s.Point, s.whereabouts(cluster))
+		if !s.quiet {
+			s.say("%s is mounted at %s; %s", s.Shown(), s.Point, s.whereabouts(cluster))
+		}
 		if s.starter != nil {
 			s.starter.Ready()
 		}
@@ -359,7 +400,7 @@ func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []s
 		}
 		s.say("mounting through FUSE, because the snapshot's image cannot be mounted: %v", err)
 	}
-	mount := ownMount(s.Point, path, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse))
+	mount := ownMount(s.Point, s.root, slices.Concat(defaults, []string{standalone.Escape("fsname=" + s.Shown())}, s.Fuse))
 	err := e.holdMount(ctx, func(ctx context.Context, cfg *conf.Conf, log *slog.Logger) (heldMount, error) {
 		waits := time.AfterFunc(masterSilent, func() {
 			if cluster && s.starter != nil { // the log says it in the foreground
@@ -375,7 +416,11 @@ func (s *sourceMount) hold(ctx context.Context, e Env, path string, defaults []s
 			held.leave()
 			return held, err
 		}
-		held.ready = announce
+		connection, leave := held.Connection, held.leave
+		held.ready, held.leave = announce, func() {
+			s.leftOpen = s.leftOpen || connection.Connected()
+			leave()
+		}
 		return held, nil
 	})
 	s.folder.Record.Stopping = true

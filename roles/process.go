@@ -82,7 +82,7 @@ func (e Env) run(ctx context.Context, role conf.Role, w io.Writer, start func(co
 		return err
 	}
 	defer stopProfile()
-	ctx, second, end := stopSignals(ctx)
+	ctx, second, end := e.stopSignals(ctx)
 	defer end()
 	if role == conf.RoleMaster {
 		paceGC(ctx, gcPercent)

@@ -28,7 +28,7 @@ func (e Env) ServeSource(ctx context.Context, source string) (folder string, sto
 func (e Env) startSource(ctx context.Context, r standalone.Request) (c localCluster, err error) {
 	const cacheSize = 1 << 30
 	forgetConfiguration()
-	common, own := sourceProperties(r, r.Cache, cacheSize)
+	common, own := sourceProperties(r, r.Cache, cacheSize, socketProperties(r.Cache))
 	l, err := newLocal(r.Cache, nil, 1, slices.Concat(common, own, e.Properties))
 	if err == nil {
 		err = prepareFolder(r.Cache, common)

@@ -35,6 +35,22 @@ func stopSignals(ctx context.Context) (stopping context.Context, second <-chan s
 	}
 }
 
+// stopSignals is the function of that name, except in the processes of goosefs run, which only ctx ends.
+func (e Env) stopSignals(ctx context.Context) (stopping context.Context, second <-chan struct{}, end func()) {
+	if !e.supervised {
+		return stopSignals(ctx)
+	}
+	stopping, end = context.WithCancel(ctx)
+	return stopping, nil, end
+}
+
+// supervise returns the Env of a process of goosefs run. Launchers signal every process of a job, and the cache has to outlast the program.
+func (e Env) supervise() Env {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
+	e.supervised = true
+	return e
+}
+
 // sameSignal is how soon after the first signal another one is taken for the same: when a parent process ends, the kernel may
 // send the signal that its children asked for once for each of its threads.
 const sameSignal = 100 * time.Millisecond

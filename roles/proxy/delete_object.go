@@ -33,6 +33,9 @@ func (q *request) deleteObject() error {
 }
 
 func (q *request) delete(o object, match string) error {
+	if s := scope(q.proxy.options.Scope); !s.contains(o) {
+		return s.refusal()
+	}
 	return q.fs.DeleteObject(q.ctx, &clusterpb.DeleteObjectRequest{Path: o.path(), Directory: o.directory(), IfMatch: match})
 }
 

@@ -51,6 +51,9 @@ type Options struct {
 	// Domains are names under which clients reach the proxy. A request to BUCKET.DOMAIN has only the key as its path.
 	Domains []string
 
+	// Scope, such as /bucket/prefix, is the only directory that is served; empty: all are.
+	Scope string
+
 	// Certificate is shown to clients that speak TLS; nil: there is no TLS.
 	Certificate func() *tls.Certificate
 	// Plain says whether a client may do without TLS; nil: all may.

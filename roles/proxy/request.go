@@ -84,7 +84,10 @@ func (q *request) admit() (op operation, err error) {
 	if q.object, err = parseObject(target); err != nil {
 		return op, err
 	}
-	return route(q.r.Method, q.object, q.query, q.r.Header)
+	if op, err = route(q.r.Method, q.object, q.query, q.r.Header); err != nil {
+		return op, err
+	}
+	return op, q.checkScope(op)
 }
 
 func (q *request) verify() error {

@@ -2,18 +2,14 @@ package standalone
 
 import (
 	"bufio"
-	"bytes"
-	"encoding/gob"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"strconv"
 	"sync"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"goosefs/roles/internal/background"
 )
 
 // ServeCommand is the command of the process that [Start] starts.
@@ -28,16 +24,8 @@ type reported struct{}
 func (reported) Error() string { return "" }
 
 // Start starts the process that serves a request, in a session of its own, and returns when the mount is ready. What the process says until
-// then goes to w. The request is not in its arguments, which every user can read. SIGINT and SIGTERM end it.
+// then goes to w. SIGINT and SIGTERM end it.
 func Start(r Request, w io.Writer) error {
-	program, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	var request bytes.Buffer
-	if err := gob.NewEncoder(&request).Encode(r); err != nil {
-		return err
-	}
 	hear, talk, err := os.Pipe()
 	if err != nil {
 		return err
@@ -47,10 +35,7 @@ func Start(r Request, w io.Writer) error {
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	defer close(signals)
 	defer signal.Stop(signals)
-	server := exec.Command(program)
-	server.Args, server.Dir, server.Stdin = []string{"goosefs", ServeCommand, r.Shown(), r.Point}, "/", &request
-	server.ExtraFiles, server.SysProcAttr = []*os.File{talk}, &syscall.SysProcAttr{Setsid: true}
-	err = server.Start()
+	server, err := background.Start([]string{ServeCommand, r.Shown(), r.Point}, r, talk)
 	talk.Close()
 	if err != nil {
 		return err
@@ -81,26 +66,11 @@ type Starter struct {
 // Started gives the request to a process that [Start] has started.
 func Started() (Request, *Starter, error) {
 	var r Request
-	var talk syscall.Stat_t
-	if syscall.Fstat(3, &talk) != nil || talk.Mode&syscall.S_IFMT != syscall.S_IFIFO || gob.NewDecoder(os.Stdin).Decode(&r) != nil {
+	talk, ok := background.Started(&r, syscall.S_IFIFO)
+	if !ok {
 		return r, nil, fmt.Errorf("goosefs mount runs this by itself; to mount, run: goosefs mount SOURCE MOUNTPOINT")
 	}
-	syscall.CloseOnExec(3)
-	closeInherited()
-	return r, &Starter{talk: os.NewFile(3, "starter")}, nil
-}
-
-// closeInherited closes the descriptors that the user's shell or script has passed on. Whoever reads such a pipe, or waits for such a
-// lock, would wait until the mount ends. Go opens its own with close-on-exec.
-func closeInherited() {
-	open, _ := os.ReadDir("/proc/self/fd")
-	for _, e := range open {
-		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > 3 {
-			if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err == nil && flags&unix.FD_CLOEXEC == 0 {
-				unix.Close(fd)
-			}
-		}
-	}
+	return r, &Starter{talk: talk}, nil
 }
 
 // Write never fails: the user may be gone.

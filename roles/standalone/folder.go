@@ -47,6 +47,9 @@ type candidate struct {
 	here bool // its process is in this one's mount namespace; only [servers] finds that out
 }
 
+// serves reports whether the folder's process has, or had, a mount at a point. goosefs run --s3 has no point.
+func (c candidate) serves(point string) bool { return c.busy && c.Point == point && point != "" }
+
 // Take takes the folder for a request. It waits for a mount at the same point that is ending, because that has the warm cache, and changes
 // that must arrive before new ones.
 func Take(ctx context.Context, r Request, identity Identity, say func(format string, args ...any)) (*Folder, error) {
@@ -56,7 +59,7 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 	stem := r.stem(identity)
 	for patience := time.Now().Add(noticeWithin); ; {
 		all := candidates(r.Cache, filepath.Base(stem)+".")
-		if i := slices.IndexFunc(all, func(c candidate) bool { return c.busy && c.Point == r.Point }); i >= 0 {
+		if i := slices.IndexFunc(all, func(c candidate) bool { return c.serves(r.Point) }); i >= 0 {
 			at, mounted, _ := mountinfo.At(r.Point)
 			var err error
 			switch before := all[i]; {
@@ -77,7 +80,7 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 				continue
 			}
 		}
-		f, err := lock(choose(stem, all, r.Point), r)
+		f, err := lock(choose(stem, all, r), r)
 		if err == errTaken {
 			if err = pause(ctx); err == nil {
 				continue
@@ -88,11 +91,11 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 		}
 		for _, c := range candidates(r.Cache, "") {
 			if c.Pending && !c.busy && c.Source == r.Shown() {
-				say("warning: %s may have changes that its source has not got; to send them, mount that at %s again, from the same endpoint", c.dir, c.Point)
+				say("warning: %s may have changes that its source has not got; to send them, %s", c.dir, c.remedy())
 			}
 		}
 		for _, c := range all {
-			if c.busy && c.Point == r.Point {
+			if c.serves(r.Point) {
 				say("warning: process %d still serves an earlier mount of this point, for a bind mount, a container or open files; "+
 					"this mount starts without its cache and pending changes, which are in %s", c.PID, c.dir)
 			}
@@ -103,6 +106,12 @@ func Take(ctx context.Context, r Request, identity Identity, say func(format str
 		f.Record.Pins = identity.Pins
 		return f, nil
 	}
+}
+
+// HasPending reports whether [Take] would take a folder that may have pending changes.
+func (r Request) HasPending(identity Identity) bool {
+	stem := r.stem(identity)
+	return readRecord(choose(stem, candidates(r.Cache, filepath.Base(stem)+"."), r)).Pending
 }
 
 // stem is what the paths of a source's folders begin with.
@@ -135,18 +144,22 @@ func ours(path string) bool {
 	return unix.Lstat(path, &st) == nil && int(st.Uid) == os.Geteuid()
 }
 
-// choose prefers the free folder that served this point, then one with pending changes, then any free one, to a new one.
-func choose(stem string, all []candidate, point string) string {
+// choose prefers the free folder that served this point, then one with pending changes, then any free one, to a new one. Pending changes
+// stay with their journal: a worker that joined another would put them aside.
+func choose(stem string, all []candidate, r Request) string {
 	best, most := "", -1
 	for _, c := range all {
 		worth := 0
-		if c.Point == point {
+		if c.Point == r.Point {
 			worth += 2
 		}
 		if c.Pending {
 			worth++
 		}
-		if !c.busy && worth > most {
+		if c.Pending && c.Master.Cluster != "" { // the job's master waits for this very folder
+			worth += 2
+		}
+		if !c.busy && (!c.Pending || c.Master.Cluster == r.Master.Cluster) && worth > most {
 			best, most = c.dir, worth
 		}
 	}
@@ -178,7 +191,7 @@ func lock(dir string, r Request) (*Folder, error) {
 	entries, _ := os.ReadDir(dir)
 	before := readRecord(dir)
 	f := &Folder{Dir: dir, lock: file, unused: len(entries) == 1}
-	f.Record = Record{Source: r.Shown(), Point: r.Point, PID: os.Getpid(), Size: before.Size, Pins: before.Pins, Pending: before.Pending}
+	f.Record = Record{Source: r.Shown(), Point: r.Point, PID: os.Getpid(), Size: before.Size, Pins: before.Pins, Pending: before.Pending, Master: r.Master}
 	if free, _, err := diskspace.Free(dir); f.Record.Size == 0 {
 		if err != nil {
 			free = math.MaxInt64

@@ -47,6 +47,27 @@ func TestEachMountFindsItsFolderAgain(t *testing.T) {
 	}
 }
 
+func TestPendingChangesStayWithTheirJournal(t *testing.T) {
+	cache, dirs := t.TempDir(), map[string]string{}
+	for range 2 {
+		for _, cluster := range []string{"", "a", "b"} {
+			r, id := Request{Source: "s3://b", Point: "/none/a", Cache: cache, Master: Master{Cluster: cluster}}, Identity{Text: "b"}
+			before, again := dirs[cluster]
+			if r.HasPending(id) != again {
+				t.Errorf("cluster %q: pending is not %v", cluster, again)
+			}
+			f, err := Take(t.Context(), r, id, t.Logf)
+			must(t, err)
+			if f.Record.Pending != again || again && f.Dir != before {
+				t.Errorf("cluster %q got %s, pending: %v; before: %v", cluster, f.Dir, f.Record.Pending, dirs)
+			}
+			must(t, f.Mounted(true))
+			f.Close()
+			dirs[cluster] = f.Dir
+		}
+	}
+}
+
 func TestTakeWaitsForAMountThatEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cache := t.TempDir()

@@ -34,7 +34,25 @@ type Record struct {
 	Failure  string `json:"failure,omitempty"`  // why it gave up
 	Unstored string `json:"unstored,omitempty"` // what the source cannot hold
 
-	Pins map[string]string `json:"pins,omitempty"` // see [Identity]
+	Pins   map[string]string `json:"pins,omitempty"` // see [Identity]
+	Master Master            `json:"master,omitzero"`
+}
+
+// Master names the journal that a folder's pending changes are in, if another host of a job has it. It is zero for the folder's own journal.
+type Master struct {
+	Cluster string `json:"cluster"`
+	Host    string `json:"host"`
+}
+
+// remedy says how the pending changes of a folder get to its source.
+func (r Record) remedy() string {
+	switch {
+	case r.Master != Master{}:
+		return "repeat its goosefs run on hosts that include this one and " + r.Master.Host
+	case r.Point == "":
+		return "repeat its goosefs run --s3, with the same endpoint"
+	}
+	return "mount that at " + r.Point + " again, from the same endpoint"
 }
 
 // readRecord reads the record of a folder. Of one that cannot be read nothing is known, so changes may be pending.

@@ -42,6 +42,7 @@ type Request struct {
 	Fuse          []string          // options of the mount, one each
 	Options       map[string]string // of the source
 	Properties    []string          // -Dkey=value
+	Master        Master            // of the job, on its other hosts
 }
 
 // Parse reads the options of a mount: lists as typed after -o, of which later ones win. sloppy ignores unknown ones.

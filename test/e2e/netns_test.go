@@ -3,13 +3,18 @@ package e2e_test
 import (
 	"crypto/rand"
 	"fmt"
+	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"goosefs/test/need"
 	"goosefs/test/program"
+
+	"golang.org/x/sys/unix"
 )
 
 // lan is a few hosts on a switch of their own: network namespaces on a bridge, which is in a namespace too, so that
@@ -91,4 +96,23 @@ func (l *lan) table() string {
 		entries = append(entries, host+"="+l.addresses[host])
 	}
 	return strings.Join(entries, ",")
+}
+
+// listen listens on a free port of a host.
+func (l *lan) listen(host string) (listener net.Listener) {
+	l.t.Helper()
+	namespace, err := os.Open(filepath.Join("/run/netns", l.prefix+host))
+	must(l.t, err)
+	defer namespace.Close()
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good: the thread must not serve others from this namespace
+		err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			listener, err = net.Listen("tcp", l.addresses[host]+":0")
+		}
+		done <- err
+	}()
+	must(l.t, <-done)
+	return listener
 }

@@ -22,34 +22,24 @@ const (
 	juicefsWriteBack = "JuiceFS, write-back"
 )
 
-// contenders are the columns of the headline, with their colours in the chart.
-var contenders = []struct{ name, colour string }{
-	{"goosefs", "#0969da"}, {goosefsRemote, "#80ccff"}, {"JuiceFS", "#bc4c00"}, {juicefsWriteBack, "#f0b37e"}, {localDisk, "#afb8c1"},
-}
+// The chart's colours for goosefs and for its peer.
+const ownColour, peerColour = "#0969da", "#bc4c00"
 
-// headlines are the rows of the page's tables that the headline repeats. They are chosen here, and not by how a run turns out.
-var headlines = []struct{ title, section, row string }{
-	{"30,000 files of 100 KiB, first read, seconds", "training", "30,000 files of 100 KiB, first read"},
-	{"30,000 files of 100 KiB, from the cache's disk, seconds", "training", "30,000 files of 100 KiB, from the cache's disk"},
-	{"30,000 files of 100 KiB, warm, seconds", "training", "30,000 files of 100 KiB, warm"},
-	{"a file of 2 GiB, first read, seconds", "training", "a file of 2 GiB, first read"},
-	{"a file of 2 GiB, from the cache's disk, seconds", "training", "a file of 2 GiB, from the cache's disk"},
-	{"32 shards of 64 MiB, first read, seconds", "training", "32 shards of 64 MiB, first read"},
-	{"6,000 files of 100 KiB, first read, slower bucket, seconds", "slower", "6,000 files of 100 KiB, first read"},
-	{"a file of 2 GiB, first read, slower bucket, seconds", "slower", "a file of 2 GiB, first read"},
-	{"32 shards of 64 MiB, first read, slower bucket, seconds", "slower", "32 shards of 64 MiB, first read"},
-	{"a mapped model of 1 GiB, first read, slower bucket, seconds", "slower", "a mapped model of 1 GiB, first read"},
-	{"untar a source tree, bucket 20 ms away, seconds", "workday", "untar"},
-	{"30 commits to SQLite, bucket 20 ms away, seconds", "workday", "30 commits to SQLite"},
-	{"small files until a local bucket has them, files/s", "writes", storedRow},
+// headlines are the rows of the page's tables that the headline repeats, each with the column of one peer. They are chosen here, and not
+// by how a run turns out. The README has room for eight.
+var headlines = []struct{ title, section, row, peer string }{
+	{"read 30,000 files of 100 KiB from the cache's disk", "training", "30,000 files of 100 KiB, from the cache's disk", "JuiceFS"},
+	{"read them again, warm", "training", "30,000 files of 100 KiB, warm", "JuiceFS"},
+	{"read a file of 2 GiB from the cache's disk", "training", "a file of 2 GiB, from the cache's disk", "JuiceFS"},
+	{"untar 200 files", "workday", "untar", juicefsWriteBack},
+	{"write a checkpoint of 2 GiB, until it is stored", "stored", "checkpoint", "s5cmd"},
+	{"write 300 files of 3 MiB, until they are stored", "stored", "photos", "s5cmd"},
+	{"rename a folder of 5,000 files, until it is stored", "stored", "move", "s5cmd"},
 }
 
 // headline picks its figures from the tables of the page.
 func headline(page string) (table, error) {
-	all := table{{""}}
-	for _, c := range contenders {
-		all[0] = append(all[0], c.name)
-	}
+	all := table{{"seconds", "goosefs", "peer", "the peer is"}}
 	for _, h := range headlines {
 		_, text, _, err := section(page, h.section)
 		if err != nil {
@@ -60,12 +50,15 @@ func headline(page string) (table, error) {
 		if i < 0 || !slices.Contains(from[0], "goosefs") {
 			return nil, fmt.Errorf("the table %q has no figure of goosefs for %q", h.section, h.row)
 		}
-		for _, c := range contenders {
-			if j := slices.Index(from[0], c.name); j >= 0 {
-				figure, _, _ := strings.Cut(from[i][j], " ")
-				all.set(h.title, c.name, figure)
+		figure := func(column string) string {
+			j := slices.Index(from[0], column)
+			if j < 0 {
+				return "–"
 			}
+			first, _, _ := strings.Cut(from[i][j], " ")
+			return first
 		}
+		all = append(all, []string{h.title, figure("goosefs"), figure(h.peer), h.peer})
 	}
 	return all, nil
 }
@@ -78,11 +71,9 @@ func chart(headline table) string {
 	for rows := range slices.Chunk(headline[1:], 2) {
 		bottom := top
 		for i, row := range rows {
-			x, y, better := gap+i*panel, top+title, ""
-			if strings.HasSuffix(row[0], "seconds") {
-				better = " (less is better)"
-			}
-			fmt.Fprintf(&body, `<text x="%d" y="%d" font-weight="bold">%s</text>`+"\n", x, top+12, html.EscapeString(row[0]+better))
+			x, y := gap+i*panel, top+title
+			fmt.Fprintf(&body, `<text x="%d" y="%d" font-weight="bold">%s, seconds</text>`+"\n", x, top+12, html.EscapeString(row[0]))
+			contenders := []struct{ name, colour string }{{"goosefs", ownColour}, {row[3], peerColour}}
 			figures := make([]float64, len(contenders))
 			for j := range figures {
 				figures[j], _ = strconv.ParseFloat(strings.ReplaceAll(row[1+j], ",", ""), 64) // 0 if it was not measured
@@ -152,7 +143,7 @@ func TestReportUpdatesHeadline(t *testing.T) {
 	}
 	settings{docs: root + "/docs"}.report(t, "training", captioned("one round", madeUpTraining(76.54, "goosefs")))
 
-	const row = "| 32 shards of 64 MiB, first read, seconds | 76.54 | – | – | – | – |\n"
+	const row = "| read a file of 2 GiB from the cache's disk | 76.54 | – | JuiceFS |\n"
 	for name, want := range map[string]string{"/README.md": row, "/docs/internals/performance.md": row, "/docs/internals/performance.svg": ">76.54<"} {
 		if text := readText(t, root+name); !strings.Contains(text, want) {
 			t.Errorf("%s lacks %q:\n%s", name, want, text)

@@ -32,9 +32,9 @@ const (
 // Options are all the options of a COS mount, as the users of GooseFS, Hadoop and Fluid write them.
 func Options() options.Table {
 	return slices.Concat(options.Table{
-		{Name: secretID, Aliases: []string{"fs.cos.accessKeyId"}, Secret: true, Default: "$COS_SECRET_ID", Meaning: "id of the secret"},
-		{Name: secretKey, Aliases: []string{"fs.cos.accessKeySecret"}, Secret: true, Default: "$COS_SECRET_KEY", Meaning: "the secret"},
-		{Name: sessionToken, Aliases: []string{"fs.cosn.userinfo.token", "fs.cosn.session.token"}, Secret: true, Default: "$COS_SESSION_TOKEN", Meaning: "token of a temporary secret"},
+		{Name: secretID, Aliases: []string{"fs.cos.accessKeyId"}, Secret: true, Default: "$COS_SECRET_ID", Meaning: "the SecretId of the API credentials"},
+		{Name: secretKey, Aliases: []string{"fs.cos.accessKeySecret"}, Secret: true, Default: "$COS_SECRET_KEY", Meaning: "their SecretKey"},
+		{Name: sessionToken, Aliases: []string{"fs.cosn.userinfo.token", "fs.cosn.session.token"}, Secret: true, Default: "$COS_SESSION_TOKEN", Meaning: "the session token of temporary credentials"},
 		{Name: keyFile, Meaning: "file with the lines secretId=, secretKey= and sessionToken=, read again when it changes"},
 		{Name: keyEndpoint, Meaning: "URL of a role, or of the list of roles, in a service like the metadata service of CVM"},
 		{Name: provider, Accepts: keys.Accepts(provider, classes()), Meaning: "Hadoop's classes that say where the secret is looked for, in order. Anonymous: requests are not signed. An unknown class is refused"},

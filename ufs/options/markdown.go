@@ -23,7 +23,7 @@ func (t Table) Markdown() string {
 		}
 		meaning := strings.TrimSuffix(o.Meaning, ".") + "."
 		if o.Secret {
-			meaning += " Secret."
+			meaning += " Its value is never shown."
 		}
 		fmt.Fprintf(&used, "| %s | %s | %s |\n", name, o.Default, meaning)
 	}

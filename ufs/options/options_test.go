@@ -98,7 +98,7 @@ func TestBool(t *testing.T) {
 func TestMarkdown(t *testing.T) {
 	page := table().Markdown()
 	for _, row := range []string{
-		"| `goosefs.underfs.x.user`<br>`alluxio.underfs.x.user`<br>`x.user` |  | Who. |\n", "| `x.secret.key` |  | The key. Secret. |\n",
+		"| `goosefs.underfs.x.user`<br>`alluxio.underfs.x.user`<br>`x.user` |  | Who. |\n", "| `x.secret.key` |  | The key. Its value is never shown. |\n",
 		"| `x.buffer.size` | Buffers grow by themselves. |\n",
 	} {
 		if !strings.Contains(page, row) {

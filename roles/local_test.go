@@ -62,7 +62,7 @@ func TestLocalRefuses(t *testing.T) {
 		workers int
 		want    string
 	}{
-		"two roots":     {"d", []string{"a", "b"}, 1, `unexpected "b"; one folder is the root`},
+		"two roots":     {"d", []string{"a", "b"}, 1, `unexpected "b"; one source is the root`},
 		"no worker":     {"d", nil, 0, "--workers 0: write a number from 1 to 16"},
 		"many workers":  {"d", nil, 17, "--workers 17: write a number from 1 to 16"},
 		"a comma":       {"/a,b", nil, 1, `--dir "/a,b": this path must not contain a comma, a line end or ${; choose another folder`},

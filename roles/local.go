@@ -143,8 +143,10 @@ func (e Env) runLocal(ctx context.Context, l local, stdout, stderr io.Writer) er
 		if err := localFolders(cfg); err != nil {
 			return service{}, err
 		}
-		if err := probeRoot(ctx, cfg, stderr); err != nil {
-			return service{}, err
+		if strings.Contains(l.root, "://") {
+			if err := probeRoot(ctx, cfg, stderr); err != nil {
+				return service{}, err
+			}
 		}
 		c, err := e.startLocal(ctx, l, cfg, log)
 		if err != nil {

@@ -37,7 +37,7 @@ func localRoot(source string) (string, error) {
 func probeRoot(ctx context.Context, cfg *conf.Conf, warnings io.Writer) error {
 	root := cfg.String(rootProperty)
 	journal, _ := os.ReadDir(cfg.String("goosefs.master.journal.folder"))
-	if _, folder := master.LocalFolder(root); folder || root == "" || len(journal) > 0 {
+	if _, folder := master.LocalFolder(root); folder || len(journal) > 0 {
 		return nil
 	}
 	o, err := master.FromConf(cfg, "", nil)
@@ -74,7 +74,7 @@ func localFolders(cfg *conf.Conf) error {
 func sameRoot(cfg *conf.Conf, mounts []client.MountPoint) error {
 	asked, dir := secrets.MaskURI(cfg.String(rootProperty)), cfg.String("goosefs.work.dir")
 	for _, m := range mounts {
-		if m.Path != "/" || strings.TrimRight(m.UFS, "/") == strings.TrimRight(asked, "/") {
+		if m.Path != "/" || strings.TrimRight(secrets.MaskURI(m.UFS), "/") == strings.TrimRight(asked, "/") {
 			continue
 		}
 		made, local := master.LocalFolder(m.UFS)

@@ -16,7 +16,7 @@ import (
 // The rules of Fluid 1.0.8, by the command whose output they read. Fluid trims all output first.
 
 var (
-	fluidRow   = regexp.MustCompile("(?m)^\\| `goosefs ([^`]+)` \\|.*\\| ok \\|$")
+	fluidRow   = regexp.MustCompile("(?m)^\\| `goosefs ([^`]+)` \\|.*\\|$")
 	fluidSize  = regexp.MustCompile(`^(\d+(\.\d+)*) ?([kKmMgGtTpP])?[iI]?[bB]?$`)
 	fluidCount = regexp.MustCompile(`\(Type:\sCOUNTER,\sValue:\s(.*)\)`)
 	fluidGauge = regexp.MustCompile(`\(Type:\sGAUGE,\sValue:\s(.*)/MIN\)`)

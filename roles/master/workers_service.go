@@ -19,6 +19,8 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // workersService is what workers call.
@@ -96,6 +98,9 @@ func (s *workersService) receive(stream grpc.BidiStreamingServer[clusterpb.Worke
 			return wire.NotLeader("")
 		}
 		if worker == 0 {
+			if err := s.core.Workers.CheckUnique(report); err != nil {
+				return status.Error(codes.AlreadyExists, err.Error())
+			}
 			worker = report.GetWorkerId()
 			s.log.Info("worker connected", "worker", report.GetHost(), "id", worker)
 		}

@@ -14,6 +14,8 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 const (
@@ -96,12 +98,16 @@ func (r *reporter) run(m *masterAcks) {
 		return
 	}
 	defer conn.Close()
+	warnOnce := sync.Once{}
 	for first := true; w.ctx.Err() == nil; first = false {
 		err := r.report(conn, m)
 		if w.ctx.Err() != nil {
 			return
 		}
-		if wasUp := m.disconnected(); wasUp || first {
+		if wasUp := m.disconnected(); status.Code(err) == codes.AlreadyExists {
+			warnOnce.Do(func() { w.log.Warn("a master refuses this worker", "master", m.master, "reason", wire.Reason(err)) })
+			ufs.Sleep(w.ctx, time.Second) // each attempt lists the whole cache
+		} else if wasUp || first {
 			w.log.Info("stopped reporting to a master", "master", m.master, "reason", wire.Reason(err))
 		}
 		ufs.Sleep(w.ctx, reportPause)

@@ -16,7 +16,7 @@ import (
 
 // Which package may import which. A folder's rule holds for all below it, unless a longer one is here.
 var mayImport = map[string][]string{
-	".":                               {"conf", "roles", "shell", "ufs/scheme"},
+	".":                               {"conf", "roles", "shell", "ufs/s3", "ufs/scheme"},
 	"roles":                           {"internal/memory", "roles", "accounts", "client", "conf", "secrets", "fuse", "wire", "blockcache", "raftlog", "diskspace", "ufs/frozen", "ufs/scheme", "internal/pki", "internal/hostmode", "internal/activity", "hostcheck", "internal/ports", "internal/instant", "shell", "draft", "internal/kernel"},
 	"roles/master":                    {"roles/internal/enroll", "internal/hits", "roles/usage", "internal/shares", "raftlog", "metastore", "filelock", "internal/extent", "ufs", "wire", "conf", "secrets", "roles/inspect", "roles/metrics", "internal/pki", "internal/limits", "internal/visitors", "internal/history", "internal/coherence", "internal/namesonly", "internal/linkscope"},
 	"roles/master/access":             {"metastore", "wire", "internal/pki", "ufs/frozen"},
@@ -44,7 +44,7 @@ var mayImport = map[string][]string{
 	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace", "roles/internal/background", "internal/instant", "internal/shorthand"},
 	"roles/internal/job":              {"wire"},
 	"roles/internal/background":       {},
-	"roles/systemd":                   {"conf", "manifest", "internal/pki", "secrets"},
+	"roles/systemd":                   {"roles/internal/units", "conf", "manifest", "internal/pki", "secrets"},
 	"roles/trial":                     {"conf", "ufs"},
 	"roles/rolestest":                 {"roles", "client", "wire", "blockcache", "raftlog", "internal/pki", "internal/limits"},
 	"roles/internal/offline":          {"metastore", "raftlog", "ufs/frozen"},
@@ -77,7 +77,7 @@ var mayImport = map[string][]string{
 	"internal/seekahead":              {},
 	"internal/shares":                 {},
 	"fuse":                            {"internal/listing", "internal/memory", "internal/activity", "client", "draft", "filelock", "accounts", "latency", "ufs/frozen", "internal/extent", "internal/history", "internal/pagecache", "internal/kernel", "internal/namesonly", "internal/linkscope"},
-	"shell":                           {"internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
+	"shell":                           {"internal/shorthand", "internal/listing", "internal/linkscope", "internal/activity", "internal/hits", "client", "internal/shares", "fuse/mountinfo", "fuse/servers", "conf", "hostcheck", "secrets", "accounts", "ufs/frozen", "internal/pki", "internal/history", "internal/instant", "internal/pathlist"},
 	"client":                          {"internal/listing", "internal/uploads", "internal/blockcodec", "internal/room", "internal/activity", "internal/hits", "wire", "filelock", "internal/coherence", "internal/extent", "internal/lane", "internal/pack", "internal/pagecache", "internal/pki", "internal/limits", "internal/history", "internal/pathlist"},
 	"manifest":                        {"conf"},
 	"accounts":                        {},

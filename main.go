@@ -23,6 +23,7 @@ import (
 	"goosefs/roles/up"
 	"goosefs/shell"
 	"goosefs/shell/reference"
+	"goosefs/ufs/s3"
 	"goosefs/ufs/scheme"
 
 	"github.com/urfave/cli/v2"
@@ -100,7 +101,7 @@ func newApp(properties []string, stdin io.Reader, stdout, stderr io.Writer) *cli
 		ExitErrHandler:            func(*cli.Context, error) {},
 		Commands: slices.Concat([]*cli.Command{up.Command(version, properties), up.GetCommand(), up.DownCommand(), apply.Command(env.Open), apply.CreateCommand(env.Open), systemd.Command(env.Load), certs.Command(env.Conf), certs.TokenCommand(env.Conf),
 			bench.Command(bench.Deps{Open: env.Open, Properties: properties, Version: version}), csi.Command(release)}, env.Commands(),
-			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: roles.Formats()}), trial.Commands(trial.Deps{Open: scheme.Open, Options: env.UFSOptions}), reference.Commands()),
+			shell.Commands(shell.Deps{HostMounts: hostMounts(env), Open: env.Open, Conf: env.Conf, FormatMaster: env.FormatMaster, MountOptions: scheme.Help(), WithCredentials: s3.WithOwnCredentials, Properties: properties, Version: version, Release: release, Commit: commit, Date: date, Formats: roles.Formats()}), trial.Commands(trial.Deps{Open: scheme.Open, Options: env.UFSOptions}), reference.Commands()),
 		Action: noCommand,
 	}
 	app.CustomAppHelpTemplate = helpTemplate(app.Commands)

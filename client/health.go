@@ -36,6 +36,17 @@ func (f *FS) Health(ctx context.Context, probe bool) (Health, error) {
 	return h, err
 }
 
+// ProbeSource has each worker send a request to the source that is mounted at a path, and returns the faults of that source.
+func (f *FS) ProbeSource(ctx context.Context, path string) (faults []Fault, err error) {
+	r, err := clusterpb.NewHealthClient(f.toLeader("health", path)).CheckHealth(ctx, &clusterpb.HealthRequest{ProbeMount: path})
+	for _, x := range r.GetFaults() {
+		if x.GetKind() == "source" && x.GetSubject() == path {
+			faults = append(faults, Fault{x.GetKind(), x.GetSubject(), x.GetProblem(), x.GetRemedy()})
+		}
+	}
+	return faults, err
+}
+
 const proxyReportEvery = 5 * time.Second
 
 // ReportProxy tells all masters that a proxy runs at an address, and which faults it finds, until ctx ends. Then it tells them that the

@@ -83,6 +83,7 @@ func (e Env) holdMount(ctx context.Context, take func(context.Context, *conf.Con
 		return err
 	}
 	h.heldMount = held
+	defer publishMount(cfg, held.Point, held.root)()
 	defer func() { h.leave() }()
 	defer trimMemorySoon()()
 	relay, err := notify.FromEnv(os.Getenv, os.Getpid()).NewRelay()

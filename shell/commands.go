@@ -30,6 +30,9 @@ type Deps struct {
 	// MountOptions names the options of mounts, for the help of fs mount.
 	MountOptions string
 
+	// WithCredentials adds the caller's S3 keys to the options of a mount, and reports whether they expire.
+	WithCredentials func(ctx context.Context, options map[string]string) (all map[string]string, temporary bool, err error)
+
 	// Properties are the -D pairs of the command line.
 	Properties []string
 
@@ -51,9 +54,10 @@ type env struct {
 	release string
 	formats string
 
-	mountOptions string
-	mounts       HostMounts
-	statfs       func(ctx context.Context, point string) error
+	mountOptions    string
+	withCredentials func(context.Context, map[string]string) (map[string]string, bool, error)
+	mounts          HostMounts
+	statfs          func(ctx context.Context, point string) error
 
 	formatMaster func(c *cli.Context, w io.Writer) error
 	built        func() sourceState   // what it was built from
@@ -81,16 +85,17 @@ func Commands(d Deps) []*cli.Command {
 		},
 		conf: d.Conf,
 
-		formatMaster: d.FormatMaster,
-		version:      d.Version,
-		release:      d.Release,
-		formats:      d.Formats,
-		mountOptions: d.MountOptions,
-		mounts:       d.HostMounts,
-		statfs:       statfsWithin,
-		built:        func() sourceState { return cmp.Or(sourceState{revision: d.Commit, date: d.Date}, readSourceState()) },
-		zone:         time.Local,
-		terminal:     isTerminal,
+		formatMaster:    d.FormatMaster,
+		version:         d.Version,
+		release:         d.Release,
+		formats:         d.Formats,
+		mountOptions:    d.MountOptions,
+		withCredentials: d.WithCredentials,
+		mounts:          d.HostMounts,
+		statfs:          statfsWithin,
+		built:           func() sourceState { return cmp.Or(sourceState{revision: d.Commit, date: d.Date}, readSourceState()) },
+		zone:            time.Local,
+		terminal:        isTerminal,
 
 		surroundings: thisHost(d.Properties),
 

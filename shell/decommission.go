@@ -20,7 +20,7 @@ const unlistedFor = 30 * time.Second
 
 func decommissionVerb() verb {
 	return verb{
-		name: "decommission", args: "[--stay] <host:port>...",
+		name: "decommission", args: "[--stay] <host[:port]>...",
 		summary: "have workers hand on what only they have, so that they can be stopped",
 		about: "The workers take no new data, and have others copy the blocks of files that are in no under file system, also of those that are on their way there. The command returns " +
 			"when they can be stopped for good. They empty their caches when they stop. Interrupting the command does not stop that; --stay does. " +
@@ -42,6 +42,10 @@ func runDecommission(ctx context.Context, s *session) error {
 	before, err := c.Workers(ctx)
 	if err != nil {
 		return err
+	}
+	named = slices.Clone(named)
+	for i, name := range named {
+		named[i] = s.workerName(name, before)
 	}
 	live, _ := byLife(before)
 	var left []string // that are to be waited for

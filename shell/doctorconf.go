@@ -5,12 +5,14 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"goosefs/client"
 )
 
 // sameEverywhere are the properties that must have one value on all masters and, where it says so, on all workers, too.
 func sameEverywhere() map[string]bool {
 	return map[string]bool{
-		"goosefs.master.embedded.journal.addresses":                  false,
+		mastersProperty:                                              false,
 		"goosefs.master.mount.table.root.ufs":                        false,
 		"goosefs.master.worker.timeout":                              false,
 		"goosefs.security.authentication.type":                       true,
@@ -47,6 +49,11 @@ func checkConfiguration(ctx context.Context, s *session, c cluster) (healthy boo
 		values[p] = properties
 	}
 	differing := differences(values)
+	if lists := differing[mastersProperty]; lists != nil {
+		if state, _ := c.Cluster(ctx); eachNamesMajority(lists, state.Masters) {
+			delete(differing, mastersProperty)
+		}
+	}
 	if len(differing) == 0 {
 		return true, errors.Join(err, s.allWell("No server-side configuration errors or warnings."))
 	}
@@ -94,4 +101,15 @@ func differences(values map[process]map[string]string) map[string][]configured {
 		}
 	}
 	return found
+}
+
+const mastersProperty = "goosefs.master.embedded.journal.addresses"
+
+// eachNamesMajority reports whether each list of masters has most of the members. Such lists may differ, as after a master was replaced: the journal
+// says who is a member, and a list only has to lead there.
+func eachNamesMajority(lists []configured, members []client.Master) bool {
+	return !slices.ContainsFunc(lists, func(list configured) bool {
+		missing := slices.DeleteFunc(slices.Clone(members), func(m client.Master) bool { return slices.Contains(strings.Split(list.Value, ","), m.JournalAddress) })
+		return len(members)-len(missing) <= len(members)/2
+	})
 }

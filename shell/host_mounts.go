@@ -34,6 +34,8 @@ type HostMounts struct {
 	Conf   func(folder string) (*conf.Conf, error)
 	// Serve runs a temporary cluster whose root is a source, until stop is called. Open and Conf take its folder.
 	Serve func(ctx context.Context, source string) (folder string, stop func() error, err error)
+	// Roots returns, for each mount point of a cluster on this host, the directory that it shows.
+	Roots func(*conf.Conf) map[string]string
 }
 
 // inFolder returns an env whose cluster is the mount that runs in a folder.
@@ -62,11 +64,24 @@ func pathArguments(command string, args []string) []string {
 	return args
 }
 
-// redirect turns the session to a mount of this host if the command's paths are in one, and rewrites them as paths within it.
+// targetFlag is the flag of a command whose value is a path of the namespace, or "".
+func targetFlag(command string) string {
+	return map[string]string{"decompress": "C", "restore": "to", "distributedLoad": "root"}[command]
+}
+
+// redirect lets a command take the paths of this host's mounts.
+func (s *session) redirect(ctx context.Context, command string) error {
+	if err := s.redirectToSource(ctx, command); err != nil || s.mount.Point != "" {
+		return err
+	}
+	return s.translatePaths(ctx, command)
+}
+
+// redirectToSource turns the session to a mount of this host if the command's paths are in one, and rewrites them as paths within it.
 //
 // An absolute path could also be one of a cluster, and has always meant that. So the cluster takes precedence if the configuration names
 // one, or if one runs at the default address and has the path of the mount point.
-func (s *session) redirect(ctx context.Context, command string) error {
+func (s *session) redirectToSource(ctx context.Context, command string) error {
 	args := slices.Clone(s.flags.Args().Slice())
 	paths := pathArguments(command, args)
 	if command == "distributedLoad" && s.flags.Bool("index") { // the arguments are lists
@@ -91,7 +106,7 @@ func (s *session) redirect(ctx context.Context, command string) error {
 			return err
 		}
 	}
-	if target := map[string]string{"decompress": "C", "restore": "to", "distributedLoad": "root"}[command]; target != "" && s.flags.IsSet(target) {
+	if target := targetFlag(command); target != "" && s.flags.IsSet(target) {
 		into, err := s.pathWithin(m, s.flags.String(target))
 		if err == nil {
 			err = s.flags.Set(target, into)
@@ -100,13 +115,19 @@ func (s *session) redirect(ctx context.Context, command string) error {
 			return err
 		}
 	}
+	s.env, s.loaded, s.mount = s.env.inFolder(m.Folder), nil, m
+	return s.setArguments(command, args)
+}
+
+// setArguments replaces the command's arguments.
+func (s *session) setArguments(command string, args []string) error {
 	set := flag.NewFlagSet(command, flag.ContinueOnError)
 	if err := set.Parse(append([]string{"--"}, args...)); err != nil {
 		return err
 	}
 	rewritten := cli.NewContext(s.flags.App, set, s.flags) // flags are found in its parent
 	rewritten.Command = s.flags.Command
-	s.flags, s.env, s.loaded, s.mount = rewritten, s.env.inFolder(m.Folder), nil, m
+	s.flags = rewritten
 	return nil
 }
 

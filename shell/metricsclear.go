@@ -57,6 +57,9 @@ func runMetricsClear(ctx context.Context, s *session) error {
 	live, _ := byLife(workers)
 	if named != "" {
 		hosts := strings.Split(named, ",")
+		for i := range hosts {
+			hosts[i] = s.workerName(hosts[i], live)
+		}
 		for _, host := range hosts {
 			if !slices.ContainsFunc(live, func(w client.Worker) bool { return w.Host == host }) {
 				return usagef("there is no live worker %q", host)

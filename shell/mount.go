@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"strings"
 	"syscall"
@@ -21,16 +22,17 @@ func mountVerb() verb {
 	return verb{
 		name: "mount", args: "[--readonly] [--shared] [--option <key=val>] <path> <ufsURI>",
 		summary: "mount an under file system at a path, or list what is mounted",
-		about:   "Without arguments it lists the mounts. Option values that look secret are shown as ******.",
+		about:   "Without arguments it lists the mounts. Option values that look secret are shown as ******. After a mount it names the workers that cannot read the source.",
 		examples: []string{"goosefs fs mount", "goosefs fs mount --readonly /hbase https://mirrors.tuna.tsinghua.edu.cn/apache/hbase/stable/",
+			"goosefs fs mount --endpoint-url http://store:9000 --store-credentials /data s3://bucket/prefix",
 			"goosefs fs mount --option goosefs.underfs.web.connnection.timeout=10s /data http://example.org/data/"},
 		flags: func() []cli.Flag {
-			return []cli.Flag{
+			return append([]cli.Flag{
 				jsonFlag(),
 				toggle("readonly", "mount read-only"),
 				toggle("shared", "let all users of the cluster access it"),
 				&cli.GenericFlag{Name: "option", Usage: "a property of this mount, `key=val`; may be repeated", Value: options{}},
-			}
+			}, sourceFlags()...)
 		},
 		lookup: func(e env) string { return e.mountOptions },
 		max:    2,
@@ -69,11 +71,18 @@ func runMount(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	given, _ := s.flags.Generic("option").(options)
+	given, err := s.sourceOptions(ctx, s.arg(1))
+	if err != nil {
+		return err
+	}
+	if s.flags.Bool("store-credentials") {
+		maps.DeleteFunc(given, func(_, value string) bool { return value == "" })
+	}
 	o := client.MountOptions{ReadOnly: s.flags.Bool("readonly"), Shared: s.flags.Bool("shared"), Options: given}
 	if err := c.Mount(ctx, at, s.arg(1), o); err != nil {
 		return mountRemedy(err, at, s.arg(1))
 	}
+	defer s.warnOfWorkers(ctx, c, at)
 	return s.sayf("Mounted %s at %s\n", s.name(secrets.MaskURI(s.arg(1))), s.name(at))
 }
 

@@ -57,7 +57,7 @@ func chosenWorkers(s *session, workers []client.Worker) (which string, chosen []
 		return "all", workers, nil
 	}
 	for _, host := range strings.Split(hosts, ",") {
-		found := false
+		host, found := s.workerName(host, workers), false
 		for _, w := range workers {
 			if w.Host == host {
 				chosen, found = append(chosen, w), true

@@ -15,7 +15,7 @@ import (
 
 func snapshotCreateVerb() verb {
 	return verb{
-		name: "create", args: "[--at <time>] [--store] [--pin] [--image] [--sync] <path> <name>",
+		name: "create", args: "[--at <time>] [--store] [--pin] [--image] [--sync] [--keep <n>] <path> <name>",
 		summary: "keep the present or a past version of a directory under a name",
 		about: "The snapshot appears at " + frozen.SnapshotDir + "/<name>. It copies no data: in a bucket with versioning it names the objects' versions, " +
 			"and elsewhere a file that is changed stays readable only while it is cached. Pending writes below the path are waited for.\n\n" +
@@ -29,6 +29,7 @@ func snapshotCreateVerb() verb {
 			return []cli.Flag{
 				&cli.StringFlag{Name: "at", Usage: "take the directory as its bucket with versioning had it at this `time`, such as '2h ago' or 2026-12-28T09:00Z"},
 				toggle("store", "also write its list into the source: see goosefs snapshot store"), pinFlag(), imageFlag(),
+				&cli.IntFlag{Name: "keep", Usage: "name it <name>-TIME, and then remove all but the newest `n` of the directory's snapshots that are named so"},
 				toggle("sync", "compare the directory with its source at once, which saves a listing if a bucket has changed"),
 			}
 		},
@@ -48,7 +49,19 @@ func runSnapshotCreate(ctx context.Context, s *session) error {
 			return usagef("--at: %v", err)
 		}
 	}
-	return s.atSnapshotPath(ctx, "create", 0, func(c cluster, p snapshotPath) error { return s.createSnapshot(ctx, c.(clientCluster), p, o) })
+	if s.flags.IsSet("keep") && s.flags.Int("keep") < 1 {
+		return usagef("--keep: write 1 or more")
+	}
+	return s.atSnapshotPath(ctx, "create", 0, func(c cluster, p snapshotPath) error {
+		create := func(name string) error { return s.createSnapshot(ctx, c.(clientCluster), p, name, o) }
+		switch {
+		case !s.flags.IsSet("keep"):
+			return create(s.arg(1))
+		case p.source != "":
+			return usagef("--keep needs a cluster")
+		}
+		return s.extendSeries(ctx, c, s.arg(1), s.flags.Int("keep"), create)
+	})
 }
 
 func snapshotImportVerb() verb {
@@ -61,14 +74,14 @@ func snapshotImportVerb() verb {
 		min:      2, max: 2,
 		run: func(ctx context.Context, s *session) error {
 			return s.atSnapshotPath(ctx, "import", 0, func(c cluster, p snapshotPath) error {
-				return s.createSnapshot(ctx, c.(clientCluster), p, client.SnapshotOptions{Stored: true})
+				return s.createSnapshot(ctx, c.(clientCluster), p, s.arg(1), client.SnapshotOptions{Stored: true})
 			})
 		},
 	}
 }
 
-func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapshotPath, o client.SnapshotOptions) error {
-	tree, name := p.path, s.arg(1)
+func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapshotPath, name string, o client.SnapshotOptions) error {
+	tree := p.path
 	if !o.Stored && o.At.IsZero() {
 		if _, err := s.drain(ctx, c, tree, s.env.failingFor); err != nil {
 			return err

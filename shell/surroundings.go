@@ -25,8 +25,10 @@ type surroundings struct {
 	pages     string // the file that has the kernel drop its pages
 	now       func() time.Time
 	fuse      fuseHost
-	fallbacks func() []servers.Fallback // nil: the mounts of this host are of no interest
-	isHere    func(host string) bool    // whether an address is one of this host
+	fallbacks func() []servers.Fallback  // nil: the mounts of this host are of no interest
+	isHere    func(host string) bool     // whether an address is one of this host
+	resolve   func(host string) []string // nil: names are not resolved
+	listens   func(addr string) bool     // whether a connection to it succeeds; nil: none does
 }
 
 func thisHost(properties []string) surroundings {
@@ -51,6 +53,14 @@ func thisHost(properties []string) surroundings {
 		fuse:      realFuseHost(properties),
 		fallbacks: servers.Fallbacks,
 		isHere:    isHere,
+		resolve:   resolve,
+		listens: func(addr string) bool {
+			conn, err := net.DialTimeout("tcp", addr, time.Second)
+			if err == nil {
+				conn.Close()
+			}
+			return err == nil
+		},
 	}
 }
 

@@ -18,11 +18,11 @@ func updateMountVerb() verb {
 			"What is cached stays. Nothing changes if the under file system cannot be read with the new settings.",
 		examples: []string{"goosefs fs updateMount --option fs.cosn.userinfo.secretId=x --option fs.cosn.userinfo.secretKey=y /data"},
 		flags: func() []cli.Flag {
-			return []cli.Flag{
+			return append([]cli.Flag{
 				toggle("readonly", "mount read-only"),
 				toggle("shared", "let all users of the cluster access it"),
 				&cli.GenericFlag{Name: "option", Usage: "a property of this mount, `key=val`; may be repeated", Value: options{}},
-			}
+			}, sourceFlags()...)
 		},
 		min: 1, max: 1,
 		run: runUpdateMount,
@@ -34,8 +34,7 @@ func runUpdateMount(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	given, _ := s.flags.Generic("option").(options)
-	if len(given) == 0 && !s.flags.IsSet("readonly") && !s.flags.IsSet("shared") {
+	if !slices.ContainsFunc([]string{"option", "readonly", "shared", "endpoint-url", "region", "profile", "store-credentials"}, s.flags.IsSet) {
 		return usagef("no change is given: use --readonly, --shared or --option")
 	}
 	c, err := s.cluster()
@@ -49,6 +48,10 @@ func runUpdateMount(ctx context.Context, s *session) error {
 	i := slices.IndexFunc(mounts, func(m client.MountPoint) bool { return m.Path == path })
 	if i < 0 {
 		return &exit{code: exitFailure, text: s.name(path) + " is not a mount point"}
+	}
+	given, err := s.sourceOptions(ctx, mounts[i].UFS)
+	if err != nil {
+		return err
 	}
 	// The masters put secret values back where this has ******.
 	o := client.MountOptions{ReadOnly: mounts[i].ReadOnly, Shared: mounts[i].Shared, Options: map[string]string{}}

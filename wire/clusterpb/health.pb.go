@@ -298,6 +298,7 @@ func (x *SourceState) GetOutage() bool {
 type HealthRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ProbeSources  bool                   `protobuf:"varint,1,opt,name=probe_sources,json=probeSources,proto3" json:"probe_sources,omitempty"` // send a request to every source, not only to those that have failed
+	ProbeMount    string                 `protobuf:"bytes,2,opt,name=probe_mount,json=probeMount,proto3" json:"probe_mount,omitempty"`        // have the workers send a request to the source at this path
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +338,13 @@ func (x *HealthRequest) GetProbeSources() bool {
 		return x.ProbeSources
 	}
 	return false
+}
+
+func (x *HealthRequest) GetProbeMount() string {
+	if x != nil {
+		return x.ProbeMount
+	}
+	return ""
 }
 
 type HealthReport struct {
@@ -580,9 +588,11 @@ const file_cluster_health_proto_rawDesc = "" +
 	"\x05probe\x18\x02 \x01(\bR\x05probe\"A\n" +
 	"\vSourceState\x12\x1a\n" +
 	"\breadable\x18\x01 \x01(\bR\breadable\x12\x16\n" +
-	"\x06outage\x18\x02 \x01(\bR\x06outage\"4\n" +
+	"\x06outage\x18\x02 \x01(\bR\x06outage\"U\n" +
 	"\rHealthRequest\x12#\n" +
-	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\"\x7f\n" +
+	"\rprobe_sources\x18\x01 \x01(\bR\fprobeSources\x12\x1f\n" +
+	"\vprobe_mount\x18\x02 \x01(\tR\n" +
+	"probeMount\"\x7f\n" +
 	"\fHealthReport\x121\n" +
 	"\x06faults\x18\x01 \x03(\v2\x19.goosefs.cluster.v1.FaultR\x06faults\x12\"\n" +
 	"\rfiles_at_risk\x18\x02 \x01(\x03R\vfilesAtRisk\x12\x18\n" +

@@ -29,6 +29,12 @@ type Record struct {
 	Hosts      map[string]string `json:"hosts,omitempty"`      // addresses that take precedence over DNS
 	Properties map[string]string `json:"properties,omitempty"` // what else a client needs
 	File       string            `json:"file,omitempty"`       // its properties file; for goosefs up, that of its clients
+	Folder     string            `json:"folder,omitempty"`     // a master's journal, or a worker's own folder
+	PID        int               `json:"-"`                    // as the kernel says; only in what [Registry.List] returns
+
+	// Only a record of [Mounts] has these.
+	Point string `json:"point,omitempty"`
+	Root  string `json:"root,omitempty"` // the directory that it shows
 
 	// Only goosefs up has these.
 	StateDir string `json:"stateDir,omitempty"`
@@ -40,6 +46,9 @@ type Registry string
 
 // Host is the registry of all goosefs processes.
 const Host Registry = "@goosefs-cluster"
+
+// Mounts is the registry of the mounts of clusters.
+const Mounts Registry = "@goosefs-mounts"
 
 const (
 	timeout   = 3 * time.Second
@@ -132,6 +141,7 @@ func fetch(name string, trusted func(uid int) bool) (r Record, err error) {
 	}
 	conn.SetDeadline(time.Now().Add(timeout))
 	err = json.NewDecoder(io.LimitReader(conn, maxRecord)).Decode(&r)
+	r.PID = int(peer.Pid)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("no cluster is configured, and the goosefs process %d on this host %w; name the cluster with --masters", peer.Pid, errSilent)
 	}

@@ -26,6 +26,7 @@ func TestRecordsOfTrustedRunningProcesses(t *testing.T) {
 	reg := Registry("@test-" + rand.Text())
 	r := Record{Role: "worker", Masters: []string{"m1:9200"}, Hosts: map[string]string{"m1": "192.0.2.1"}}
 	stop := publish(t, reg, r)
+	r.PID = os.Getpid()
 	if got, err := reg.List(caller); err != nil || !reflect.DeepEqual(got, []Record{r}) {
 		t.Errorf("got %v, %v", got, err)
 	}

@@ -61,9 +61,11 @@ func (s *Service) CheckHealth(ctx context.Context, req *clusterpb.HealthRequest)
 	}
 	if req.GetProbeSources() {
 		var both sync.WaitGroup
-		both.Go(func() { s.workers.await(ctx, s.leader) })
+		both.Go(func() { s.workers.await(ctx, s.leader, s.leader.Mounts()) })
 		s.sources.await(ctx, s.leader.Mounts())
 		both.Wait()
+	} else if at := req.GetProbeMount(); at != "" {
+		s.workers.await(ctx, s.leader, slices.DeleteFunc(slices.Clone(s.leader.Mounts()), func(m metastore.Mount) bool { return m.Path != at }))
 	}
 	report := s.Report()
 	report.Faults = append(report.Faults, s.leader.Following().hints()...)

@@ -24,10 +24,10 @@ type workerProbes struct {
 }
 
 // await returns when the workers have reported a recent round, or have had the time to.
-func (p *workerProbes) await(ctx context.Context, leader Leader) {
+func (p *workerProbes) await(ctx context.Context, leader Leader, mounts []metastore.Mount) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	round, mounts := time.Now().UnixNano(), leader.Mounts()
+	round := time.Now().UnixNano()
 	asked := pendingWorkers(leader.Workers(), round)
 	if time.Since(p.ended) < probeEvery && maps.Equal(asked, p.workers) && slices.EqualFunc(mounts, p.mounts, sameMount) {
 		return

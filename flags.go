@@ -16,8 +16,12 @@ func propertyFlags(command string) []conf.Flag {
 	switch command {
 	case "worker", "validateConf", "validateEnv", "getConf", "format", "formatWorker", "formatWorkers":
 		return conf.Flags()
-	case "master", "fuse", "serve-mount", "proxy":
+	case "master":
+		names = "masters dir hostname token-file unverified-networks config"
+	case "fuse", "serve-mount", "proxy":
 		names = "masters dir hostname token-file config"
+	case "join":
+		names = "masters dir tier high low hostname token-file unverified-networks"
 	case "fsadmin", "formatMaster", "formatMasters", "formatJournal":
 		names = "masters dir hostname config"
 	case "tls", "token", "readJournal", "collectInfo", "collectLogs":

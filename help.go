@@ -15,9 +15,10 @@ const aliasCommands = "formatJournal formatMasters formatWorkers runTest runHdfs
 func helpTemplate(commands []*cli.Command) string {
 	groups := []struct{ title, names string }{
 		{"RUN A ROLE OR A MOUNT", "master worker fuse proxy mount umount run status"},
+		{"RUN A CLUSTER UNDER SYSTEMD", "token join leave"},
 		{"RUN A CLUSTER ON ONE HOST", "up get down local"},
 		{"WORK WITH DATA", "fs snapshot ns job apply create"},
-		{"OPERATE A CLUSTER", "fsadmin top trace console logLevel accesskey token tls"},
+		{"OPERATE A CLUSTER", "fsadmin top trace console logLevel accesskey tls"},
 		{"INSTALL AND CONFIGURE", "getConf validateConf validateEnv bootstrapConf systemd csi format formatMaster formatWorker"},
 		{"TEST AND DIAGNOSE", "bench runTests runUfsTests runUfsIOTest collectInfo collectLogs readJournal clearCache"},
 	}

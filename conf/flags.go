@@ -44,6 +44,9 @@ func Flags() []Flag {
 		{Name: "token-file", Argument: "FILE", expand: expandTokenFile,
 			Usage: "require mutual TLS, and get this host's certificate with the token in this file; see goosefs token",
 			sets:  code(tokenFileProperty)},
+		{Name: "unverified-networks", Argument: "NETWORKS", expand: expandNetworks,
+			Usage: "with TLS, also admit clients without it, such as GooseFS's own, from these networks: 10.1.0.0/16,…",
+			sets:  code(networksProperty)},
 		{Name: "config", Argument: "FILE", expand: func(flagUse) ([]Pair, error) { return nil, nil }, // see candidates
 			Usage: "read properties from this file instead of " + SiteFile,
 			sets:  "those in the file"},
@@ -144,6 +147,19 @@ func expandDir(u flagUse) ([]Pair, error) {
 func expandTokenFile(u flagUse) ([]Pair, error) {
 	file, err := u.absolute(u.last())
 	return []Pair{{Key: tokenFileProperty, Value: file}}, err
+}
+
+const networksProperty = "goosefs.security.unverified.networks"
+
+func expandNetworks(u flagUse) ([]Pair, error) {
+	networks := SplitWords(strings.Join(u.values, ","))
+	for _, text := range networks {
+		_, notNetwork := netip.ParsePrefix(text)
+		if _, notAddress := netip.ParseAddr(text); notNetwork != nil && notAddress != nil {
+			return nil, invalidf("%q is not a network or an address; write e.g. 10.1.0.0/16", text)
+		}
+	}
+	return []Pair{{Key: networksProperty, Value: strings.Join(networks, ",")}}, nil
 }
 
 // absolute resolves a relative path, and a ~, which shells leave alone in the middle of a word.

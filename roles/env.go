@@ -37,8 +37,8 @@ type Env struct {
 
 // Commands returns the commands that run or prepare processes.
 func (e Env) Commands() []*cli.Command {
-	return []*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.runCommand(), e.serveRunCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.proxyCommand(), proxy.KeyCommand(e.Open), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
-		e.formatCommandOfBoth(), e.formatMastersCommand(), e.formatWorkersCommand(), e.readJournalCommand(), e.entryPointCommand()}
+	return append([]*cli.Command{e.mountCommand(), unmountCommand(), e.serveSourceCommand(), e.runCommand(), e.serveRunCommand(), e.localCommand(), e.masterCommand(), e.workerCommand(), e.proxyCommand(), proxy.KeyCommand(e.Open), e.fuseCommand(), e.serveHeldCommand(), e.formatMasterCommand(), e.formatJournalCommand(), e.formatWorkerCommand(),
+		e.formatCommandOfBoth(), e.formatMastersCommand(), e.formatWorkersCommand(), e.readJournalCommand(), e.entryPointCommand()}, e.joinCommands()...)
 }
 
 // load reads the configuration of a process of the given role, and writes warnings to w.

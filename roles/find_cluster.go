@@ -39,6 +39,12 @@ func publish(role conf.Role, c *conf.Conf, log *slog.Logger) (stop func()) {
 
 func recordOf(role conf.Role, c *conf.Conf) discovery.Record {
 	r := discovery.Record{Role: string(role), Masters: c.MasterAddresses(), Hosts: c.HostTable(), Properties: map[string]string{}}
+	switch role {
+	case conf.RoleMaster:
+		r.Folder, _ = filepath.Abs(c.String("goosefs.master.journal.folder"))
+	case conf.RoleWorker:
+		r.Folder, _ = filepath.Abs(c.String("goosefs.worker.data.folder"))
+	}
 	if c.File() != "" {
 		r.File = discovery.RealPath(c.File())
 	}

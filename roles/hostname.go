@@ -18,6 +18,8 @@ import (
 
 const masterHostname = "goosefs.master.hostname"
 
+var errNotListed = errors.New("this host is not in the list of masters")
+
 // detectMaster finds this host in the list of masters, unless the configuration says which one it is.
 func detectMaster(c *conf.Conf) (conf.Detected, error) {
 	var hosts []string
@@ -55,8 +57,8 @@ func findSelf(hosts []string, own string, isLocal func(host string) bool) (strin
 	case 1:
 		return local[0], nil
 	case 0:
-		return "", fmt.Errorf("this host is not in the list of masters: none of %s is its host name (%s) or resolves to one of its addresses; "+
-			"correct the list, DNS or /etc/hosts", strings.Join(hosts, ", "), own)
+		return "", fmt.Errorf("%w: none of %s is its host name (%s) or resolves to one of its addresses; "+
+			"correct the list, DNS or /etc/hosts", errNotListed, strings.Join(hosts, ", "), own)
 	}
 	return "", fmt.Errorf("several masters of the list are on this host (%s); say which one this is with --hostname", strings.Join(local, ", "))
 }

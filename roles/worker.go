@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"syscall"
 
 	"goosefs/conf"
 	"goosefs/internal/memory"
@@ -48,6 +49,9 @@ func (e Env) runWorker(ctx context.Context) error {
 		if err != nil {
 			return service{}, explainStart(err, conf.RoleWorker, cfg)
 		}
+		// goosefs leave sends these: a worker's certificate does not allow it to decommission the worker through the masters.
+		context.AfterFunc(ctx, onSignal(func() { w.SetLeaving(true) }, syscall.SIGUSR2))
+		context.AfterFunc(ctx, onSignal(func() { w.SetLeaving(false) }, syscall.SIGUSR1))
 		return service{
 			ready:  e.logReady(log, "worker", "host", o.Host, "port", o.Port, "id", w.ID(), "masters", o.Masters, "tiers", len(o.Cache.Tiers)),
 			does:   duty{"a master", w.AwaitRegistration, w.Alive},

@@ -78,6 +78,7 @@ type site struct {
 	running  map[string]io.Closer
 	networks map[string]wire.Network
 	data     []byte // of /file
+	remote   bool   // callers count as those of other hosts
 	restore  string // the backup that a master with empty folders starts from
 }
 
@@ -175,7 +176,7 @@ func (s *site) start(host, mode string) {
 		s.check(old.Close())
 	}
 	n, dir := s.network(host, mode, roleOf(host)), filepath.Join(s.dir, host)
-	gate := auth.Options{Scheme: auth.SIMPLE}
+	gate := auth.Options{Scheme: auth.SIMPLE, NoKernel: s.remote}
 	var p io.Closer
 	var err error
 	if roleOf(host) == pki.Master {

@@ -20,7 +20,14 @@ import (
 	"goosefs/wire/clusterpb"
 
 	"github.com/urfave/cli/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/emptypb"
 )
 
 // token runs goosefs token on a host, and returns what it prints, or its error.
@@ -274,4 +281,74 @@ func TestTokenFileIsPrivate(t *testing.T) {
 	if info, _ := f.Stat(); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
+}
+
+// TestStrangersGetNothing makes every call of goosefs at every port of a master and a worker: in plain text, with TLS and no certificate, and with
+// the certificate of another token's cluster.
+func TestStrangersGetNothing(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.remote = true
+	token := s.token("m0")
+	for _, host := range []string{"m0", "w0"} {
+		s.check(s.process(host, roleOf(host), token).Run(t.Context()))
+		s.start(host, "REQUIRED")
+	}
+	s.check(s.read(t.Context(), s.client("w0", "REQUIRED")))
+	ours := s.installed("m0").Authority.Certificate
+	foreign := pkitest.New(t).Files(pki.Master, "m0", 0)
+	foreign[pki.AuthorityFile] = pki.EncodeCertificates(ours)
+	delete(foreign, pki.AuthorityKeyFile)
+	methods := map[string]proto.Message{}
+	for file := range protoregistry.GlobalFiles.RangeFiles {
+		if !strings.Contains(string(file.Package()), "goosefs") {
+			continue
+		}
+		for i := range file.Services().Len() {
+			service := file.Services().Get(i)
+			for j := range service.Methods().Len() {
+				method := service.Methods().Get(j)
+				methods["/"+string(service.FullName())+"/"+string(method.Name())] = withRequired(dynamicpb.NewMessage(method.Input()))
+			}
+		}
+	}
+	for name, network := range map[string]wire.Network{
+		"plain": s.net, "anonymous": wire.NewTLS(s.net, pkitest.Folder(t, pki.Files{pki.AuthorityFile: foreign[pki.AuthorityFile]}), true, nil),
+		"foreign": wire.NewTLS(s.net, pkitest.Folder(t, foreign), true, nil),
+	} {
+		for _, addr := range []string{"m0:9200", "m0:9202", "w0:9203"} {
+			conn, err := wire.Dial(network, addr)
+			s.check(err)
+			refused := 0
+			for method, request := range methods {
+				stream, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+				if err == nil {
+					stream.SendMsg(request)
+					stream.CloseSend()
+					err = stream.RecvMsg(&emptypb.Empty{})
+				}
+				switch code := status.Code(err); {
+				case code == codes.Unauthenticated, code == codes.PermissionDenied, code == codes.Unavailable && name == "foreign":
+					refused++
+				case code != codes.Unimplemented:
+					t.Errorf("%s at %s: %s: %v", name, addr, method, err)
+				}
+			}
+			if conn.Close(); refused == 0 {
+				t.Errorf("%s at %s: no call was served", name, addr)
+			}
+		}
+	}
+}
+
+// withRequired sets the fields without which a message cannot be sent.
+func withRequired(m protoreflect.Message) proto.Message {
+	required := m.Descriptor().RequiredNumbers()
+	for i := range required.Len() {
+		field := m.Descriptor().Fields().ByNumber(required.Get(i))
+		if m.Set(field, m.NewField(field)); field.Message() != nil {
+			withRequired(m.Mutable(field).Message())
+		}
+	}
+	return m.Interface()
 }

@@ -1,3 +1,4 @@
+// Package systemd is goosefs systemd, which writes units, and for each host of a cluster a folder to install.
 package systemd
 
 import (
@@ -12,6 +13,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/manifest"
+	"goosefs/roles/internal/units"
 
 	"github.com/urfave/cli/v2"
 )
@@ -163,16 +165,23 @@ func unitsCommand() *cli.Command {
 		Usage:       "write units for any host, which read /etc/goosefs/goosefs-site.properties",
 		UsageText:   "goosefs systemd units --out DIR",
 		Description: "The packages of goosefs have them.\n\nExamples:\n  goosefs systemd units --out /etc/systemd/system",
-		Flags:       []cli.Flag{programPath(), &cli.StringFlag{Name: "out", Usage: "the folder to write to"}},
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: programFlag, Usage: "the path of goosefs on the hosts; by default that of this program"},
+			&cli.StringFlag{Name: "out", Usage: "the folder to write to"},
+		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() || c.String("out") == "" {
 				return cli.Exit("systemd units: name a folder by --out", 2)
 			}
-			if err := os.MkdirAll(c.String("out"), 0o755); err != nil {
+			program, err := c.String(programFlag), error(nil)
+			if program == "" {
+				program, err = os.Executable()
+			}
+			if err = cmp.Or(err, os.MkdirAll(c.String("out"), 0o755)); err != nil {
 				return cli.Exit("error: "+err.Error(), 1)
 			}
-			for _, name := range []string{masterUnit, workerUnit, proxyUnit, fuseUnit, datasetUnit} {
-				text, err := unit(name, c.String(programFlag))
+			for _, name := range []string{units.Master, units.Worker, units.Proxy, units.Fuse, units.Dataset} {
+				text, err := units.Text(name, units.Options{Program: program})
 				if err == nil {
 					err = os.WriteFile(filepath.Join(c.String("out"), name), []byte(text), 0o644)
 				}

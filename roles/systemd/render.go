@@ -15,6 +15,7 @@ import (
 	"goosefs/conf"
 	"goosefs/manifest"
 	"goosefs/manifest/properties"
+	"goosefs/roles/internal/units"
 )
 
 // cluster is what is to run, and where.
@@ -60,23 +61,23 @@ func (c cluster) render() ([]file, error) {
 		h := hostFiles{host: host, program: c.program}
 		h.add(conf.SiteFile, 0o644, text)
 		if slices.Contains(c.masters, host) {
-			h.unit(masterUnit, masterUnit, "-Dgoosefs.master.hostname="+host)
+			h.unit(units.Master, units.Master, "-Dgoosefs.master.hostname="+host)
 			h.environment("master", c.runtime.Master.Process, secret, rootSecrets(c.dataset), c.keyProperties())
 		}
 		if host == c.masters[0] {
-			h.unit(datasetUnit, datasetUnit)
+			h.unit(units.Dataset, units.Dataset)
 			h.add("dataset.yaml", 0o600, dataset)
 		}
 		if slices.Contains(c.workers, host) {
-			h.unit(workerUnit, workerUnit, "-Dgoosefs.worker.hostname="+host)
+			h.unit(units.Worker, units.Worker, "-Dgoosefs.worker.hostname="+host)
 			h.environment("worker", c.runtime.Worker.Process, secret)
 			if c.runtime.Proxy.Enabled {
-				h.unit(proxyUnit, proxyUnit)
+				h.unit(units.Proxy, units.Proxy)
 				h.environment("proxy", c.runtime.Proxy.Process)
 			}
 		}
 		if slices.Contains(c.mounts, host) {
-			h.unit(fuseUnit, strings.Replace(fuseUnit, "@", "@"+escapePath(c.mountPoint), 1))
+			h.unit(units.Fuse, units.Mount(c.mountPoint))
 			h.environment("fuse", c.runtime.Fuse.Process, secret)
 		}
 		h.add("install", 0o755, []byte(installScript(host, c.program, c.tlsScript(), h.started)))
@@ -212,7 +213,7 @@ func (h *hostFiles) add(name string, mode uint32, text []byte) {
 
 // unit adds a unit, which is started under the name instance.
 func (h *hostFiles) unit(name, instance string, arguments ...string) {
-	text, err := unit(name, h.program, arguments...)
+	text, err := units.Text(name, units.Options{Program: h.program, Arguments: arguments})
 	h.err = errors.Join(h.err, err)
 	h.add(name, 0o644, []byte(text))
 	h.started = append(h.started, instance)
@@ -238,20 +239,4 @@ func (h *hostFiles) environment(role string, p manifest.Process, secrets ...map[
 		fmt.Fprintf(&text, "%s=\"%s\"\n", name, strings.NewReplacer(`\`, `\\`, `"`, `\"`, "`", "\\`", "$", `\$`).Replace(variables[name]))
 	}
 	h.add(role+".env", 0o600, []byte(text.String()))
-}
-
-// escapePath is systemd-escape --path.
-func escapePath(p string) string {
-	var b strings.Builder
-	for i, c := range []byte(strings.Trim(path.Clean(p), "/")) {
-		switch {
-		case c == '/':
-			b.WriteByte('-')
-		case c >= '0' && c <= '9', c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c == '_', c == ':', c == '.' && i > 0:
-			b.WriteByte(c)
-		default:
-			fmt.Fprintf(&b, `\x%02x`, c)
-		}
-	}
-	return b.String()
 }

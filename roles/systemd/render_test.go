@@ -11,6 +11,7 @@ import (
 
 	"goosefs/conf"
 	"goosefs/manifest"
+	"goosefs/roles/internal/units"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -157,7 +158,7 @@ func TestMistakes(t *testing.T) {
 
 func TestEscapePath(t *testing.T) {
 	for path, want := range map[string]string{"/mnt/goosefs": "mnt-goosefs", "/mnt/a-b//.c/": `mnt-a\x2db-.c`, "/.a b": `\x2ea\x20b`} {
-		if got := escapePath(path); got != want {
+		if got := units.Mount(path); got != "goosefs-fuse@"+want+".service" {
 			t.Errorf("%s: %s, want %s", path, got, want)
 		}
 	}
@@ -176,7 +177,7 @@ func TestWriteAgain(t *testing.T) {
 		if err := write(dir, files); err != nil {
 			t.Fatal(err)
 		}
-		_, err = os.Stat(filepath.Join(dir, "a", workerUnit))
+		_, err = os.Stat(filepath.Join(dir, "a", units.Worker))
 		if there := err == nil; there != (len(workers) == 2) {
 			t.Errorf("workers %v: the unit is there: %t", workers, there)
 		}

@@ -28,8 +28,9 @@ type leaving struct {
 		how  *clusterpb.Departure // nil: it stays
 		stop context.CancelFunc
 
-		dismissed bool // an administrator told it to leave, so it does not come back for its cache
-		stopping  bool // the process ends, so it cannot stay
+		dismissed  bool // an administrator told it to leave, so it does not come back for its cache
+		keepsCache bool // though it is dismissed
+		stopping   bool // the process ends, so it cannot stay
 	}
 }
 
@@ -50,6 +51,18 @@ func (w *Worker) leave() {
 	defer w.leaving.mu.Unlock()
 	w.leaving.mu.dismissed = true
 	w.leaveLocked()
+}
+
+// SetLeaving has the worker leave as one that is decommissioned does, or stay after all. Unlike that one, it keeps its cache when it stops.
+func (w *Worker) SetLeaving(leave bool) {
+	w.leaving.mu.Lock()
+	w.leaving.mu.keepsCache = leave
+	w.leaving.mu.Unlock()
+	if leave {
+		w.leave()
+	} else {
+		w.stay()
+	}
 }
 
 // leaveToStop leaves for as long as the process lives. The channel is closed when no write is served any more.
@@ -225,7 +238,7 @@ func (w *Worker) copyBlock(ctx context.Context, from *clusterpb.BlockHolder, blo
 // emptyIfLeft drops the whole cache of a worker that has left: nobody comes back for it.
 func (w *Worker) emptyIfLeft() {
 	w.leaving.mu.Lock()
-	left := w.leaving.mu.dismissed && w.leaving.mu.how.GetDone()
+	left := w.leaving.mu.dismissed && !w.leaving.mu.keepsCache && w.leaving.mu.how.GetDone()
 	w.leaving.mu.Unlock()
 	if !left {
 		return

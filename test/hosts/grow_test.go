@@ -10,24 +10,25 @@ import (
 	"goosefs/test/wait"
 )
 
-// fromManual returns the first block of docs/start/cluster.md that has a text, from the line with that text on.
+// fromManual returns the first block of docs/reference/installation.md that has a text, from the line with that text on.
 func fromManual(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/start/cluster.md")
+	page, err := os.ReadFile("../../docs/reference/installation.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	block := regexp.MustCompile(`(?m)^    ` + regexp.QuoteMeta(text) + `.*\n(    .*\n)*`).Find(page)
 	if block == nil {
-		t.Fatalf("docs/start/cluster.md has no line %q", text)
+		t.Fatalf("docs/reference/installation.md has no line %q", text)
 	}
 	return strings.ReplaceAll("\n"+string(block), "\n    ", "\n")
 }
 
-// TestFromOneHostToThree follows docs/start/cluster.md: the package starts a cluster on each host, and the properties for several hosts make one
+// TestFromOneHostToThree follows docs/reference/installation.md: the package starts a cluster on each host, and the properties for several hosts make one
 // of them. It has the namespace of the host that was in use, also without that host.
 func TestFromOneHostToThree(t *testing.T) {
-	s, hosts := bootWithPackage(t, nil), []string{"m1", "m2", "m3"}
+	hosts := []string{"m1", "m2", "m3"}
+	s := bootWithPackage(t, nil, hosts...)
 	for _, host := range hosts {
 		s.run(host, "rm -f /var/lib/man-db/auto-update; dpkg -i /in/goosefs.deb")
 		s.run(host, fromManual(t, "systemctl enable --now goosefs-master"))

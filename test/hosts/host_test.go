@@ -16,7 +16,7 @@ import (
 )
 
 // addresses are those that testdata/boot writes to /etc/hosts.
-var addresses = map[string]string{"m1": "10.213.8.11", "m2": "10.213.8.12", "m3": "10.213.8.13", "h1": "10.213.8.14"}
+var addresses = map[string]string{"m1": "10.213.8.11", "m2": "10.213.8.12", "m3": "10.213.8.13", "h1": "10.213.8.14", "m4": "10.213.8.15"}
 
 // site is the hosts and the switch that connects them, in a network namespace of its own.
 type site struct {
@@ -24,20 +24,21 @@ type site struct {
 	network string // namespace of the switch
 	files   string // what every host finds at /in
 	inits   map[string]int
+	powers  map[string]*os.Process // that boot a host, and boot it again
 }
 
-// newSite boots all hosts. They end with the test.
-func newSite(t testing.TB, files string) *site {
+// newSite boots hosts. They end with the test.
+func newSite(t testing.TB, files string, names ...string) *site {
 	t.Helper()
-	s := &site{t: t, network: fmt.Sprintf("goosefs-hosts-%d", os.Getpid()), files: files, inits: map[string]int{}}
+	s := &site{t: t, network: fmt.Sprintf("goosefs-%s-%d", t.Name(), os.Getpid()), files: files, inits: map[string]int{}, powers: map[string]*os.Process{}}
 	for _, args := range []string{"netns add " + s.network, "-n " + s.network + " link add switch type bridge", "-n " + s.network + " link set switch up"} {
 		program.Need(t, command("ip", strings.Fields(args)...))
 	}
 	t.Cleanup(func() { command("ip", "netns", "del", s.network) })
-	for name := range addresses {
+	for _, name := range names {
 		s.boot(name)
 	}
-	for name := range addresses {
+	for _, name := range names {
 		if state := s.try(name, "systemctl is-system-running --wait"); state != "running" {
 			t.Fatalf("%s is %s\n%s", name, state, s.try(name, "systemctl --failed; journalctl -p 4 --no-pager"))
 		}
@@ -97,7 +98,7 @@ func (s *site) boot(name string) {
 	if err := errors.Join(os.Mkdir(dir, 0o755), os.Symlink(s.files, dir+".files")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork", "--kill-child", script, name, dir)
+	cmd := exec.Command("unshare", "--mount", "--net", script, name, dir)
 	var out program.Output
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, UseCgroupFD: true, CgroupFD: int(group.Fd())}
@@ -107,13 +108,12 @@ func (s *site) boot(name string) {
 	t.Cleanup(func() { // with it the kernel ends all others of its namespace
 		cmd.Process.Kill()
 		cmd.Wait()
+		if said := out.String(); t.Failed() {
+			t.Logf("the console of %s: %s", name, said[:min(len(said), 1000)])
+		}
 	})
-	wait.Until(s.t, name+" boots", func() bool {
-		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", cmd.Process.Pid, cmd.Process.Pid))
-		s.inits[name], _ = strconv.Atoi(strings.TrimSpace(string(children)))
-		program, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.inits[name]))
-		return string(program) == "systemd\n" && s.try(name, "test -S /run/systemd/private && echo up") == "up"
-	})
+	s.powers[name] = cmd.Process
+	s.awaitInit(name)
 	number := strconv.Itoa(s.inits[name])
 	for _, args := range []string{"link add " + name + " type veth peer name eth0 netns " + number, "link set " + name + " master switch up"} {
 		if err := command("ip", append([]string{"-n", s.network}, strings.Fields(args)...)...); err != nil {
@@ -123,10 +123,26 @@ func (s *site) boot(name string) {
 	s.run(name, "ip addr add "+addresses[name]+"/24 dev eth0 && ip link set eth0 up")
 }
 
+// awaitInit returns when a host has a new systemd that answers.
+func (s *site) awaitInit(name string) {
+	s.t.Helper()
+	child := func(pid int) int {
+		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
+		pid, _ = strconv.Atoi(strings.TrimSpace(string(children)))
+		return pid
+	}
+	old := s.inits[name]
+	wait.Until(s.t, name+" boots", func() bool {
+		s.inits[name] = child(child(s.powers[name].Pid))
+		program, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.inits[name]))
+		return s.inits[name] != old && string(program) == "systemd\n" && s.try(name, "test -S /run/systemd/private && echo up") == "up"
+	})
+}
+
 // on is a command line of a shell on a host.
 func (s *site) on(host, line string) *exec.Cmd {
 	return exec.Command("nsenter", "-t", strconv.Itoa(s.inits[host]), "-m", "-p", "-n", "-u", "-i", "-C", "-r", "-w",
-		"env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", line)
+		"env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LC_ALL=C", "AWS_EC2_METADATA_DISABLED=true", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", line)
 }
 
 // try is what a command line prints, whether it fails or not.

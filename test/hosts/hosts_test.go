@@ -55,11 +55,12 @@ wait
 `
 
 // bootWithPackage boots the hosts, with the package and more files at /in.
-func bootWithPackage(t *testing.T, more map[string]string) *site {
+func bootWithPackage(t *testing.T, more map[string]string, hosts ...string) *site {
 	t.Helper()
 	if *packages == "" {
 		t.Skip("it boots four hosts: make systemd")
 	}
+	t.Parallel()
 	files := t.TempDir()
 	found, err := filepath.Glob(filepath.Join(*packages, "goosefs_*_amd64.deb"))
 	if err != nil || len(found) != 1 {
@@ -78,16 +79,16 @@ func bootWithPackage(t *testing.T, more map[string]string) *site {
 	}
 	_, err = os.Stat("/lib/systemd/systemd")
 	program.Need(t, err)
-	return newSite(t, files)
+	return newSite(t, files, hosts...)
 }
 
 // TestHosts installs the package and what goosefs systemd render writes on four hosts. The dataset is there for programs; a
 // second installation disturbs nothing; what is killed or stuck comes back; what docs/operate/operations.md says works;
 // programs read and write while each host goes away, comes back and is upgraded; and purging the package leaves the data.
 func TestHosts(t *testing.T) {
-	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtime, "load": load})
+	s := bootWithPackage(t, map[string]string{"dataset.yaml": dataset, "runtime.yaml": runtime, "load": load}, "m1", "m2", "m3", "h1")
 	s.run("h1", "mkdir /srv/web; head -c 20000000 /dev/urandom > /srv/web/file; systemd-run --working-directory=/srv/web python3 -m http.server 8000")
-	for host := range addresses {
+	for host := range s.inits {
 		s.run(host, "rm -f /var/lib/man-db/auto-update; dpkg -i /in/goosefs.deb") // or each host indexes all manual pages
 	}
 	s.run("h1", "grep -q com/qcloud/cos/goosefs/hadoop/FileSystem.class /usr/share/java/goosefs-hadoop.jar")

@@ -1,11 +1,13 @@
 package enroll
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -100,6 +102,13 @@ func Install(dir string, files pki.Files, keep func(*pki.Credentials) bool) erro
 		return OtherCluster(dir)
 	case keep(has):
 		return nil
+	}
+	if old, _ := os.ReadFile(filepath.Join(dir, pki.SecretsKeyFile)); files[pki.SecretsKeyFile] != nil { // backups may need its keys
+		for line := range bytes.Lines(old) {
+			if !bytes.Contains(files[pki.SecretsKeyFile], bytes.TrimSpace(line)) {
+				files[pki.SecretsKeyFile] = fmt.Appendf(nil, "%s\n%s", bytes.TrimSpace(files[pki.SecretsKeyFile]), line)
+			}
+		}
 	}
 	return files.Write(dir)
 }

@@ -1,4 +1,4 @@
-package systemd
+package units
 
 import (
 	"os"
@@ -14,8 +14,8 @@ import (
 func TestUnitsSatisfySystemd(t *testing.T) {
 	need.Installed(t, "systemd-analyze")
 	dir := t.TempDir()
-	for name, most := range map[string]string{masterUnit: "20", workerUnit: "20", proxyUnit: "20", datasetUnit: "20", fuseUnit: "40"} {
-		text, err := unit(name, "/bin/true", "-Da=b")
+	for name, most := range map[string]string{Master: "20", Worker: "20", Proxy: "20", Dataset: "20", Fuse: "40"} {
+		text, err := Text(name, Options{"/bin/true", []string{"-Da=b", `50% "of" $all\;`}, []string{"/home/a b"}})
 		if err != nil {
 			t.Fatal(err)
 		}

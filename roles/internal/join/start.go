@@ -1,0 +1,229 @@
+package join
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"goosefs/conf"
+	"goosefs/fuse/servers"
+	"goosefs/roles/internal/enroll"
+	"goosefs/wire"
+)
+
+// start brings the units up to date, one after the other. Once one of them waits for other hosts, the rest are only queued.
+func (h *host) start(ctx context.Context, p plan, fingerprints map[string]string) error {
+	missing := "" // the masters without which the cluster cannot serve
+	for _, v := range p.services {
+		was, err := show(v.name)
+		if err != nil {
+			return err
+		}
+		began, changed, outcome := time.Now(), p.Started[v.name] != fingerprints[v.name], "is running, unchanged"
+		switch {
+		case changed && was.ready() && v.role == conf.RoleFuse && v.mountsAs(was.pid, p.Mount):
+			if missing != "" {
+				h.say("%s goes on as it was. Run goosefs join again when the cluster serves.", v.name)
+				continue
+			}
+			outcome, err = "has been updated in place", h.replaceServer(ctx, v, was.pid, p.Mount)
+		case changed && was.pid != 0:
+			outcome, err = "has been restarted", systemctl("restart", "--no-block", "--", v.name)
+		case !was.ready():
+			outcome, err = "is running", systemctl("start", "--no-block", "--", v.name)
+		}
+		if err != nil {
+			return err
+		}
+		p.Started[v.name] = fingerprints[v.name]
+		if err := p.record.write(); err != nil {
+			return err
+		}
+		if missing != "" {
+			continue
+		}
+		if missing, err = h.await(ctx, v, began); err != nil {
+			return err
+		}
+		if missing == "" && v.role == conf.RoleMaster {
+			err = h.awaitVote(ctx, v.conf)
+		}
+		if err != nil {
+			return err
+		}
+		if missing == "" {
+			h.say("%s %s.", v.name, outcome)
+		}
+	}
+	if missing != "" {
+		h.say("This host is set up, and waits for %s. It starts by itself when goosefs join has run there.", missing)
+	}
+	return nil
+}
+
+// When a unit that waits is looked into: whether the cluster can serve at all, and what its log says.
+const (
+	firstLook = 300 * time.Millisecond
+	lookEvery = time.Second
+	explainAt = 3 * time.Second
+)
+
+// await returns when a unit is ready, or else names the masters without which it cannot be.
+func (h *host) await(ctx context.Context, v service, began time.Time) (missing string, err error) {
+	last, said, look := unitState{restarts: -1}, map[string]bool{"": true}, began.Add(firstLook)
+	sayOnce := func(text string) {
+		if !said[text] {
+			said[text] = true
+			h.say("%s: %s", v.name, text)
+		}
+	}
+	for deadline := time.Now().Add(h.wait); ; {
+		now, err := show(v.name)
+		switch {
+		case err != nil:
+			return "", err
+		case now.ready():
+			return "", nil
+		case !now.busy && (now.active == "failed" || now.active == "inactive" || now.sub == "auto-restart"), last.restarts >= 0 && now.restarts > last.restarts:
+			return "", fmt.Errorf("%s has failed: %s\nSee journalctl -u '%[1]s'. Correct that, and run goosefs join again", v.name, lastWarning(v.name, began.Add(-lookEvery*2)))
+		case now.active == "deactivating": // a worker may have much to hand over
+			deadline = time.Now().Add(h.wait)
+		case time.Now().After(deadline):
+			return "", fmt.Errorf("%s is not ready after %s, and keeps trying: %s\nSee journalctl -u '%[1]s'", v.name, h.wait, now.status)
+		}
+		if last = now; time.Now().After(look) {
+			look = time.Now().Add(lookEvery)
+			slow := time.Since(began) > explainAt
+			if now.sub == "start" && (strings.HasPrefix(now.status, "waiting") || slow) {
+				if missing = missingMasters(ctx, v.conf); missing != "" {
+					return missing, nil
+				}
+				if v.role == conf.RoleMaster {
+					if err := h.enterQuorum(ctx, v.conf); err != nil {
+						return "", err
+					}
+				}
+			}
+			if slow {
+				sayOnce(now.status)
+				sayOnce(lastWarning(v.name, began))
+			}
+		}
+		if err := pause(ctx); err != nil {
+			return "", err
+		}
+	}
+}
+
+// missingMasters names the masters that the cluster cannot serve without; empty if enough of them run.
+func missingMasters(ctx context.Context, c *conf.Conf) string {
+	network, journals := wire.TCP{Hosts: c.HostTable()}, c.JournalAddresses()
+	addresses := slices.Concat(journals, c.MasterAddresses())
+	open := make([]bool, len(addresses))
+	var dials sync.WaitGroup
+	for i, addr := range addresses {
+		dials.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, lookEvery)
+			defer cancel()
+			if conn, err := network.Dial(ctx, addr); err == nil {
+				open[i] = true
+				conn.Close()
+			}
+		})
+	}
+	dials.Wait()
+	has, _ := enroll.Installed(c.String(folderProperty))
+	needsAll := has == nil && strings.EqualFold(c.String(modeProperty), modeOptional)
+	return decideMissing(journals, open[:len(journals)], open[len(journals):], needsAll)
+}
+
+// decideMissing is missingMasters, given which ports are open. A master opens that for clients only as a member of a cluster, and a host that is no
+// master may be shut out of the journal's. A new cluster needs a majority with the first master in it.
+func decideMissing(journals []string, journalOpen, clientOpen []bool, needsAll bool) string {
+	var absent []string
+	firstAbsent := ""
+	for i, addr := range journals {
+		if journalOpen[i] || i < len(clientOpen) && clientOpen[i] {
+			continue
+		}
+		host, _, _ := net.SplitHostPort(addr)
+		if absent = append(absent, host); addr == slices.Min(journals) && !slices.Contains(clientOpen, true) {
+			firstAbsent = host
+		}
+	}
+	switch more := len(journals)/2 + 1 - (len(journals) - len(absent)); {
+	case len(absent) == 0:
+		return ""
+	case needsAll || more == len(absent):
+		return strings.Join(absent, " and ")
+	case firstAbsent != "" && more <= 1:
+		return firstAbsent + ", the first master"
+	case firstAbsent != "":
+		return fmt.Sprintf("%s and %d more of the masters", firstAbsent, more-1)
+	case more > 0:
+		return fmt.Sprintf("%d of the masters %s", more, strings.Join(absent, ", "))
+	}
+	return ""
+}
+
+// mountsAs reports whether a running mount has the unit's program and options, so that it needs no new mount.
+func (v service) mountsAs(pid int, point string) bool {
+	withoutToken := func(args []string) []string {
+		return slices.DeleteFunc(args, func(arg string) bool { return arg == tokenArgument })
+	}
+	return slices.Equal(withoutToken(commandLine(pid)), withoutToken(slices.Concat([]string{v.options.Program, "fuse"}, v.options.Arguments, []string{point})))
+}
+
+// replaceServer has the holder of a mount start the installed program with the present properties. Open files stay open where the kernel allows that.
+func (h *host) replaceServer(ctx context.Context, v service, holder int, point string) error {
+	began, old := time.Now(), serverOf(holder)
+	if old == 0 {
+		return systemctl("restart", "--no-block", "--", v.name)
+	}
+	if err := syscall.Kill(old, syscall.SIGTERM); err != nil && err != syscall.ESRCH {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.wait)
+	defer cancel()
+	for serverOf(holder) == old && pause(ctx) == nil {
+	}
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		for syscall.Statfs(point, new(syscall.Statfs_t)) != nil && pause(ctx) == nil { // only a server can answer it
+		}
+	}()
+	select {
+	case <-answered:
+	case <-ctx.Done():
+	}
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("%s has not taken over its mount yet: %s", v.name, lastWarning(v.name, began))
+	case slices.ContainsFunc(servers.Fallbacks(), func(f servers.Fallback) bool { return f.Point == point }):
+		return fmt.Errorf("the new program cannot take over the mount, so the earlier one serves it again: see journalctl -u '%s'", v.name)
+	}
+	return nil
+}
+
+// serverOf returns the child that serves a holder's mount, or 0.
+func serverOf(holder int) int {
+	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, path := range stats {
+		text, _ := os.ReadFile(path)
+		fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])) // state, parent
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+		if len(fields) > 1 && fields[1] == strconv.Itoa(holder) && slices.Contains(commandLine(pid), "serve-mount") {
+			return pid
+		}
+	}
+	return 0
+}

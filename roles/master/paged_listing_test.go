@@ -393,6 +393,21 @@ func TestRequestsOfWalks(t *testing.T) {
 	}
 }
 
+// A program that works on each directory outlasts the listings ahead of it. Those have paid all the same.
+func TestSlowWalkStaysFlat(t *testing.T) {
+	overBucket(t, keysLike("t/%03d/%03d", 100, 100), func(t *testing.T, m *lone, b *keyBucket) {
+		for _, dir := range names(t, m.FS, "/t", false) {
+			if got, err := namesInPages(t, m, "/t/"+dir, known); len(got) != 100 || err != nil {
+				t.Fatalf("%s: %d names, %v", dir, len(got), err)
+			}
+			time.Sleep(3 * time.Second)
+		}
+		if requests := b.requests(); requests > 20 {
+			t.Errorf("100 directories took %d requests", requests)
+		}
+	})
+}
+
 func TestParallelWalkInAnyOrder(t *testing.T) {
 	overBucket(t, keysLike("t/%03d/%02d", 400, 20), func(t *testing.T, m *lone, b *keyBucket) {
 		dirs := names(t, m.FS, "/t", false)

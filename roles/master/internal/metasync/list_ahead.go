@@ -73,10 +73,13 @@ func (l *Syncer) nearestFlat(r metastore.Resolution, max MaxAge) *flatListing {
 
 // place returns the entry of a directory that a flat listing is in, or whether the listing has left it behind.
 func (p progress) place(rel string) (open *openFolder, passed bool) {
+	if p.done && p.err == nil {
+		return nil, true
+	}
 	if i := slices.IndexFunc(p.open, func(f openFolder) bool { return f.rel == rel }); i >= 0 {
 		return &p.open[i], false
 	}
-	return nil, p.done && p.err == nil || p.upTo >= rel+"/"
+	return nil, p.upTo >= rel+"/"
 }
 
 // awaitFlat waits for a flat listing to pass a directory. It reports whether the listing has come to it.

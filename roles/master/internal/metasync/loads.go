@@ -109,11 +109,11 @@ func (s *loads) join(spawn func(func()), r request) *load {
 	return ld
 }
 
-// running reports whether a load of a path is under way: of the directory, or of its tree.
-func (s *loads) running(path string, flat bool) bool {
+// running reports whether a load of a path is under way whose scope matches.
+func (s *loads) running(path string, matches func(scope) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.byPath[path], func(ld *load) bool { return ld.flat == flat && !ld.done })
+	return slices.ContainsFunc(s.byPath[path], func(ld *load) bool { return !ld.done && matches(ld.scope) })
 }
 
 // since reports whether what a load sees is no older than a time.

@@ -40,17 +40,20 @@ func affectedBy(r metastore.Resolution) string {
 	return ""
 }
 
-// beingRead reports whether a lookup or a listing is under way that may bring an older state of r into the namespace.
+// beingRead reports whether a lookup or a listing is under way that may bring an older state of r into the namespace. The listing ahead of a
+// walk may go on for hours, so it counts only if the key would not be looked up. Otherwise that lookup overtakes it.
 func (l *Syncer) beingRead(r metastore.Resolution) bool {
+	tree := func(s scope) bool { return s.flat && (s.after == "" || affectedBy(r) == "") }
 	for p := r.DeepestPath; ; p = path.Dir(p) {
-		if l.loads.running(p, true) {
+		if l.loads.running(p, tree) {
 			return true
 		}
 		if p == "/" {
 			break
 		}
 	}
-	return l.loads.running(r.DeepestPath, false) || l.loads.running(path.Dir(r.DeepestPath), false) ||
+	directory := func(s scope) bool { return !s.flat }
+	return l.loads.running(r.DeepestPath, directory) || l.loads.running(path.Dir(r.DeepestPath), directory) ||
 		l.flights.underWay("stat "+r.DeepestPath, "stat "+syncMissing.target(r))
 }
 

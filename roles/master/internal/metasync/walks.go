@@ -58,7 +58,7 @@ func (f *flatListing) rel(dir string) (rel string, ok bool) {
 }
 
 // pays reports whether a listing that has come so far is worth going on with.
-func (f *flatListing) pays(p progress) bool { return p.err == nil && 2*f.saved >= p.pages }
+func (f *flatListing) pays(p progress) bool { return 2*f.saved >= p.pages }
 
 // above returns the walks of the directories above one, in its mount, from the top on.
 func (s *walks) above(dir, mount string, now time.Time) (above []*walk) {

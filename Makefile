@@ -23,7 +23,7 @@ $(TESTING): export GOOSEFS_TEST_BINARY ?= $(PROGRAM)
 GOTEST = $(GO) test -vet=off -count=1 $(TESTFLAGS)
 TEST = $(GOTEST) -exec 'env -u GOGC'
 
-.PHONY: build jar packages image release test test-all test-rest announce suite program short short-rest stress short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
+.PHONY: build jar packages image release test test-all test-rest announce suite program short short-rest stress short-modules long long-modules quick clients compile check unit race sim mutants writeback writeback-profiles chaos half-dead write-chaos shared-mounts coherence mount-chaos failover eviction test-clients test-stores test-hadoop systemd old-kernels test-kubernetes upgrade upgrade-newest record prepare generate generated tools bench bench-long bench-clients bench-full-disk bench-listing bench-transfers microbench clean
 
 # The version of the program itself. A release is built with VERSION=0.6.0.
 VERSION ?= $(shell sed -n 's/^var release = "\(.*\)"/\1/p' main.go)
@@ -200,6 +200,12 @@ writeback-profiles:
 # installs them below bin/clients.
 test-clients: prepare clients
 	$(TEST) -timeout 20m -skip '^Test(Hadoop|EveryTestRuns)' ./test/clients
+
+# test-stores runs the suites of sources and of write-back, and an undelete, on Debian's Ceph and conda-forge's MinIO. It runs goosefs check on
+# those and three more stores, and writes the results to docs/reference/buckets.md. It installs the servers, for which it needs root.
+test-stores: build
+	tools/prepare --stores
+	$(GO) test -count=1 -timeout 30m -v -run 'TestRealStores$$' ./test/snapshots -stores $(CURDIR)/goosefs
 
 # test-hadoop has Hadoop's contract tests and Spark use clusters of real processes through the jar. It downloads them below bin/engines.
 test-hadoop: prepare jar

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"io"
@@ -72,6 +73,12 @@ func (f *FS) RestoreFile(ctx context.Context, path, target string, replaces int6
 // FindOmitted takes the relative paths of files that a directory of a snapshot lacks. It returns those that the bucket had at the
 // snapshot's instant, going by each key's own versions.
 func (f *FS) FindOmitted(ctx context.Context, dir string, names []string) (omitted []string, err error) {
+	omitted, _, err = f.FindOmittedOrExpired(ctx, dir, names)
+	return omitted, err
+}
+
+// FindOmittedOrExpired is [FS.FindOmitted] that also names a lifecycle rule, if one may have removed the evidence of the other files.
+func (f *FS) FindOmittedOrExpired(ctx context.Context, dir string, names []string) (omitted []string, expiry string, err error) {
 	const namesPerCall = 256
 	for batch := range slices.Chunk(names, namesPerCall) {
 		req := &clusterpb.FindOmittedRequest{Path: dir}
@@ -80,13 +87,14 @@ func (f *FS) FindOmitted(ctx context.Context, dir string, names []string) (omitt
 		}
 		reply, err := clusterpb.NewSnapshotChecksClient(f.toLeader("restore", dir)).FindOmitted(ctx, req)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
+		expiry = cmp.Or(expiry, reply.GetExpiry())
 		for i, name := range batch {
 			if existed := reply.GetExisted(); i >= len(existed) || existed[i] {
 				omitted = append(omitted, name)
 			}
 		}
 	}
-	return omitted, nil
+	return omitted, expiry, nil
 }

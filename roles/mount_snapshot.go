@@ -115,6 +115,7 @@ func (s *sourceMount) snapshotPast(ctx context.Context, masters *client.FS) (str
 		return "", err
 	}
 	s.say("the mount shows the bucket at %s; versions that a lifecycle rule has removed cannot be seen", instant.Format(s.At))
+	s.say("a file that another program was still uploading in parts can show as finished, since Amazon dates it by the start of its upload")
 	s.warnOfVersions(made.GetUnversioned())
 	for _, flaw := range made.GetFlaws() {
 		s.say("warning: %s", flaw)

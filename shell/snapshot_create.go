@@ -102,6 +102,7 @@ func (s *session) createSnapshot(ctx context.Context, c clientCluster, p snapsho
 	}
 	if !one.Instant.IsZero() {
 		s.printf("It shows the bucket at %s. Versions that a lifecycle rule has removed cannot be seen\n", instant.Format(one.Instant))
+		s.printf("A file that another program was still uploading in parts can show as finished, since Amazon dates it by the start of its upload\n")
 	}
 	if made.GetPrivate() {
 		s.printf("Only you can enter it, because it cannot be told who else could read its files\n")

@@ -168,21 +168,25 @@ func extraEntries(want, have entryMap) (extra []restoreStep) {
 }
 
 // checkExtra returns the reasons not to delete the extra files of a plan: an error for each that the snapshot should have, or one if that
-// cannot be checked. findOmitted is [client.FS.FindOmitted].
-func checkExtra(ctx context.Context, one snapshot, plan restorePlan, findOmitted func(context.Context, string, []string) ([]string, error)) (conflicts []error) {
+// cannot be checked. findOmitted is [client.FS.FindOmittedOrExpired]. force accepts that versions may have expired.
+func checkExtra(ctx context.Context, one snapshot, plan restorePlan, force bool, findOmitted func(context.Context, string, []string) ([]string, string, error)) (conflicts []error) {
 	var names []string
 	for _, step := range plan.extra {
 		if rel, _ := relativeTo(plan.to, step.to); !step.old.Dir {
 			names = append(names, rel)
 		}
 	}
-	omitted, err := findOmitted(ctx, plan.from, names)
+	omitted, expiry, err := findOmitted(ctx, plan.from, names)
 	switch {
 	case isUnknownCall(err) && one.Instant.IsZero(): // two listings were compared when it was made
 	case isUnknownCall(err):
 		return []error{faultf("restore", plan.to, syscall.ENOTSUP, "nothing is deleted, because the masters cannot check that %s is complete: upgrade them", one.Name)}
 	case err != nil:
 		return []error{faultf("restore", plan.to, errnoOf(err), "nothing is deleted, because %s cannot be compared with its source: %v", one.Name, err)}
+	}
+	if expiry != "" && !force {
+		conflicts = append(conflicts, faultf("restore", plan.to, syscall.ESTALE, "nothing is deleted, because %s. So %s may lack files that existed at %s "+
+			"and were rewritten since: see what --dry-run --force would delete, and add --force if that is right", oneLine(expiry), one.Name, instant.Format(one.Instant)))
 	}
 	for _, rel := range omitted {
 		p := path.Join(plan.to, rel)

@@ -17,7 +17,7 @@ import (
 
 func snapshotRestoreVerb() verb {
 	return verb{
-		name: "restore", args: "[--overwrite] [--delete] [--dry-run] [--to <path>] <name> <path>",
+		name: "restore", args: "[--overwrite] [--delete [--force]] [--dry-run] [--to <path>] <name> <path>",
 		summary: "bring back a file or a directory as a snapshot has it",
 		about: "The path is the snapshot's directory, or one in it. Another directory gets a copy of the whole snapshot. " +
 			"Files that differ, or that the snapshot does not have, are named and stay. Within one bucket, the store copies the bytes for a superuser.\n\n" +
@@ -29,6 +29,7 @@ func snapshotRestoreVerb() verb {
 		flags: func() []cli.Flag {
 			return []cli.Flag{
 				toggle("overwrite", "replace files that differ"), toggle("delete", "remove what the snapshot does not have, once all else is restored"),
+				toggle("force", "with --delete: also if a lifecycle rule may have removed versions that the snapshot should have"),
 				toggle("dry-run", "say what would be done, and change nothing"), &cli.StringFlag{Name: "to", Usage: "write to this `path` instead"},
 			}
 		},
@@ -54,7 +55,7 @@ func (s *session) restoreSnapshot(ctx context.Context, c cluster, p snapshotPath
 		return err
 	}
 	if s.flags.Bool("delete") && len(plan.conflicts) == 0 {
-		plan.conflicts = checkExtra(ctx, one, plan, c.(clientCluster).FindOmitted)
+		plan.conflicts = checkExtra(ctx, one, plan, s.flags.Bool("force"), c.(clientCluster).FindOmittedOrExpired)
 	}
 	for _, conflict := range plan.conflicts {
 		s.report(conflict)

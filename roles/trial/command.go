@@ -7,15 +7,19 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
+	"maps"
+	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"goosefs/conf"
+	"goosefs/internal/proof"
 	"goosefs/ufs"
 
 	"github.com/urfave/cli/v2"
@@ -31,7 +35,7 @@ type Deps struct {
 
 // Commands are those that try an under file system, by the names that GooseFS 1.x gave them.
 func Commands(d Deps) []*cli.Command {
-	return []*cli.Command{testsCommand(d, "runUfsTests", "/srv/data"), testsCommand(d, "runHdfsMountTests", "hdfs://namenode:8020/tmp"), speedCommand(d)}
+	return []*cli.Command{testsCommand(d, "runUfsTests", "s3://bucket/folder", "check"), testsCommand(d, "runHdfsMountTests", "hdfs://namenode:8020/tmp"), speedCommand(d)}
 }
 
 const optionFlag = "option"
@@ -43,59 +47,50 @@ func flags() []cli.Flag {
 	}
 }
 
-func testsCommand(d Deps, name, example string) *cli.Command {
+func testsCommand(d Deps, name, example string, aliases ...string) *cli.Command {
 	return &cli.Command{
 		Name:      name,
-		Usage:     "try whether an under file system can be used, before it is mounted",
-		UsageText: "goosefs " + name + " --path URI [--option key=val]... [--test NAME]",
-		Description: "It writes, reads, lists, renames and removes files in a folder of its own, which it removes. No cluster is needed. Of a source that\n" +
-			"is read-only it reads a file. The exit code is 1 if a test fails.\n\n" +
-			"Examples:\n  goosefs " + name + " --path " + example,
-		Flags: append(flags(), &cli.StringFlag{Name: "test", Usage: "run this one only: " + strings.Join(testNames(), ", ")}),
-		Action: func(c *cli.Context) error {
-			chosen := tests()
-			if one := c.String("test"); one != "" {
-				chosen = slices.DeleteFunc(chosen, func(t test) bool { return t.name != one })
-				if len(chosen) == 0 {
-					return cli.Exit(fmt.Sprintf("%s: there is no test %q; one of %s", name, one, strings.Join(testNames(), ", ")), 2)
-				}
-			}
-			return d.within(c, func(ctx context.Context, u ufs.UFS, dir string) error {
-				if dir == "" {
-					fmt.Fprintf(c.App.Writer, "%s is read-only\n", c.String("path"))
-					chosen = []test{{"readFile", readFile}}
-				}
-				return runTests(ctx, c.App.Writer, u, dir, chosen)
-			})
-		},
+		Aliases:   aliases,
+		Usage:     "check that a source does all that goosefs depends on" + strings.Join(append([]string{""}, aliases...), "; also: goosefs "),
+		UsageText: "goosefs " + name + " URI [--option key=val]... [--test NAME] [--json]",
+		Description: "It reads, writes, lists, renames and removes, and in a bucket tries each condition, parts, copies, pages, metadata and versions. It prints\n" +
+			"what it finds, what that means, and how to fix it. It writes about 25 MB into a new folder, which it removes, also after Ctrl-C. With\n" +
+			"credentials that only read, it only reads. No cluster is needed. The exit code is 1 if a check fails, and 0 with warnings.\n\n" +
+			"Examples:\n  goosefs " + name + " " + example,
+		Flags: append(flags(), &cli.StringFlag{Name: "test", Usage: "run only the check of this `name`"},
+			&cli.BoolFlag{Name: "json", Usage: "print a report in JSON, without secrets", DisableDefaultText: true}),
+		Action: d.check,
 	}
 }
 
-func runTests(ctx context.Context, w io.Writer, u ufs.UFS, dir string, chosen []test) error {
-	failed := 0
-	for _, t := range chosen {
-		fmt.Fprintf(w, "Running test: %s...\n", t.name)
-		start := time.Now()
-		below := dir
-		if dir != "" {
-			below = dir + "/" + t.name
-			if err := u.Mkdir(ctx, below, 0o755); err != nil {
-				return err
-			}
-		}
-		err := t.run(ctx, u, below)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil {
-			failed++
-			fmt.Fprintf(w, "Failed the test! %v\n", err)
-			continue
-		}
-		fmt.Fprintf(w, "Passed the test! time: %dms\n", time.Since(start).Milliseconds())
+func (d Deps) check(c *cli.Context) error {
+	s, err := d.openSource(c)
+	if err != nil {
+		return err
 	}
-	fmt.Fprintf(w, "Tests completed with %d failed.\n", failed)
-	if failed > 0 {
+	defer s.close()
+	e := newExamination(s.u, func(dir string) (ufs.UFS, error) {
+		u, _, err := d.Open(strings.TrimSuffix(s.uri, "/")+"/"+dir, s.options)
+		return u, err
+	})
+	chosen := e.checks()
+	if one := c.String("test"); one != "" {
+		if chosen = slices.DeleteFunc(chosen, func(check proof.Check) bool { return check.Name != one }); len(chosen) == 0 {
+			return cli.Exit(fmt.Sprintf("%s: there is no test %q; one of %s", c.Command.Name, one, names(e.checks())), 2)
+		}
+	}
+	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	r := newReport(s.uri, s.kind, e.run(ctx, chosen), s.secrets())
+	r.Interrupted = ctx.Err() != nil
+	write := r.writeTable
+	if c.Bool("json") {
+		write = r.writeJSON
+	}
+	if err := write(c.App.Writer); err != nil {
+		return cli.Exit(err.Error(), 1)
+	}
+	if r.Failed > 0 || r.Interrupted {
 		return cli.Exit("", 1)
 	}
 	return nil
@@ -119,6 +114,8 @@ func speedCommand(d Deps) *cli.Command {
 			switch {
 			case err != nil:
 				return cli.Exit("runUfsIOTest: --io-size: "+err.Error(), 2)
+			case c.Args().Present():
+				return cli.Exit("runUfsIOTest: name an under file system by --path\nUsage: "+c.Command.UsageText, 2)
 			case size < 1 || c.Int("threads") < 1:
 				return cli.Exit("runUfsIOTest: --io-size and --threads begin with 1", 2)
 			case c.Bool("cluster"):
@@ -143,34 +140,98 @@ func speedCommand(d Deps) *cli.Command {
 	}
 }
 
-// within opens the under file system, and runs do in a new folder of it, which is removed. The folder is "" where nothing can be
-// written.
-func (d Deps) within(c *cli.Context, do func(ctx context.Context, u ufs.UFS, dir string) error) error {
-	uri := c.String("path")
-	if uri == "" || c.Args().Present() {
-		return cli.Exit(c.Command.Name+": name an under file system by --path\nUsage: "+c.Command.UsageText, 2)
+// source is the under file system that a command names.
+type source struct {
+	u         ufs.UFS
+	uri, kind string
+	options   map[string]string
+}
+
+// openSource opens what the argument or --path names. Flags may follow the argument.
+func (d Deps) openSource(c *cli.Context) (s source, err error) {
+	usage := cli.Exit(c.Command.Name+": name one source\nUsage: "+c.Command.UsageText, 2)
+	if s.uri = c.String("path"); c.Args().Present() {
+		if s.uri != "" {
+			return s, usage
+		}
+		s.uri = c.Args().First()
+		if err := parseTrailing(c); err != nil {
+			return s, cli.Exit(c.Command.Name+": "+err.Error()+"\nUsage: "+c.Command.UsageText, 2)
+		}
 	}
-	options, err := d.Options(c)
-	if err != nil {
-		return cli.Exit(err.Error(), 1)
+	if s.uri == "" {
+		return s, usage
+	}
+	if info, err := os.Stat(s.uri); err == nil && info.IsDir() {
+		s.uri, _ = filepath.Abs(s.uri) // without a working directory it is refused below
+	}
+	if s.options, err = d.Options(c); err != nil {
+		return s, cli.Exit(err.Error(), 1)
 	}
 	for _, pair := range c.StringSlice(optionFlag) {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return cli.Exit(fmt.Sprintf("%s: --option %s: write key=val", c.Command.Name, key), 2)
+			return s, cli.Exit(fmt.Sprintf("%s: --option %s: write key=val", c.Command.Name, key), 2)
 		}
-		options[key] = value
+		s.options[key] = value
 	}
-	u, _, err := d.Open(uri, options)
+	if s.u, s.kind, err = d.Open(s.uri, s.options); err != nil {
+		return s, cli.Exit(err.Error(), 1)
+	}
+	return s, nil
+}
+
+// parseTrailing sets the flags that follow the first argument, which the library leaves alone.
+func parseTrailing(c *cli.Context) error {
+	set := flag.NewFlagSet(c.Command.Name, flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	for _, f := range c.Command.Flags {
+		name, declare := f.Names()[0], set.Func
+		if _, toggle := f.(*cli.BoolFlag); toggle {
+			declare = set.BoolFunc
+		}
+		declare(name, "", func(value string) error { return c.Set(name, value) })
+	}
+	if err := set.Parse(c.Args().Tail()); err != nil || set.NArg() == 0 {
+		return err
+	}
+	return errors.New("name one source")
+}
+
+func (s source) close() {
+	if closer, ok := s.u.(io.Closer); ok {
+		closer.Close()
+	}
+}
+
+// secrets returns the values of options and variables that must not be shown.
+func (s source) secrets() (values []string) {
+	const shortest = 6 // masking less would garble all texts
+	all := maps.Clone(s.options)
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		all[name] = value
+	}
+	for name, value := range all {
+		if len(value) >= shortest && conf.IsSecret(name) {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// within opens the under file system, and runs do in a new folder of it, which is removed. The folder is "" where nothing can be
+// written.
+func (d Deps) within(c *cli.Context, do func(ctx context.Context, u ufs.UFS, dir string) error) error {
+	s, err := d.openSource(c)
 	if err != nil {
-		return cli.Exit(err.Error(), 1)
+		return err
 	}
-	if closer, ok := u.(io.Closer); ok {
-		defer closer.Close()
-	}
+	defer s.close()
+	u := s.u
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	dir := "goosefs-test-" + rand.Text()
+	dir := proof.DirPrefix + rand.Text()
 	switch err := u.Mkdir(ctx, dir, 0o755); {
 	case ufs.Errno(err) == syscall.EROFS:
 		dir = ""

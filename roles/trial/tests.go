@@ -2,13 +2,17 @@ package trial
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
+	"strings"
 	"syscall"
 
+	"goosefs/internal/proof"
 	"goosefs/ufs"
 )
 
@@ -23,13 +27,6 @@ func tests() []test {
 		{"createFile", createFile}, {"createEmptyFile", createEmptyFile}, {"readPart", readPart}, {"replaceFile", replaceFile}, {"abandonFile", abandonFile},
 		{"listDirectory", listDirectory}, {"renameFile", renameFile}, {"deleteFile", deleteFile}, {"deleteDirectory", deleteDirectory},
 	}
-}
-
-func testNames() (names []string) {
-	for _, t := range tests() {
-		names = append(names, t.name)
-	}
-	return names
 }
 
 // content is what is in test files. Different seeds make different content of the same length.
@@ -216,20 +213,47 @@ func deleteDirectory(ctx context.Context, u ufs.UFS, dir string) error {
 	return gone(ctx, u, dir+"/a")
 }
 
-// readFile reads the first bytes of the first file at the top: what can be tried where nothing can be written.
-func readFile(ctx context.Context, u ufs.UFS, _ string) error {
-	for info, err := range u.List(ctx, "") {
-		if err != nil {
+// someEntries is how many entries the checks that only read look at.
+const someEntries = 100
+
+func listSome(ctx context.Context, u ufs.UFS) error {
+	seen := 0
+	for _, err := range u.List(ctx, "") {
+		if seen++; err != nil || seen == someEntries {
 			return err
 		}
-		if info.Dir || info.Omitted != nil {
-			continue
-		}
-		if info, err = u.Stat(ctx, info.Name); err != nil {
-			return err
-		}
-		_, err = read(ctx, u, info.Name, info.Version, 0, min(info.Size, 1<<20))
-		return err
 	}
 	return nil
+}
+
+// readFile reads the first bytes and the last one of the first file that it finds.
+func readFile(ctx context.Context, u ufs.UFS) (found bool, err error) {
+	seen := 0
+	for dirs := []string{""}; len(dirs) > 0 && seen < someEntries; {
+		dir := dirs[len(dirs)-1]
+		dirs = dirs[:len(dirs)-1]
+		for info, err := range u.List(ctx, dir) {
+			name := path.Join(dir, info.Name)
+			switch seen++; {
+			case err != nil && dir == "":
+				return false, err
+			case err != nil, info.Omitted != nil, info.Archived, strings.HasPrefix(info.Name, proof.DirPrefix):
+			case info.Dir:
+				dirs = append(dirs, name)
+			default:
+				if info, err = u.Stat(ctx, name); err != nil {
+					return true, err
+				}
+				if info.Size > 0 {
+					_, first := read(ctx, u, name, info.Version, 0, min(info.Size, 1<<20))
+					_, last := read(ctx, u, name, info.Version, info.Size-1, 1)
+					return true, cmp.Or(first, last)
+				}
+			}
+			if seen >= someEntries/2 && len(dirs) > 0 || seen >= someEntries {
+				break
+			}
+		}
+	}
+	return false, nil
 }

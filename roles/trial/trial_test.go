@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -56,6 +57,9 @@ func run(u ufs.UFS, words ...string) (out string, code int) {
 	var printed bytes.Buffer
 	app := &cli.App{Writer: &printed, ErrWriter: &printed, ExitErrHandler: func(*cli.Context, error) {}, Commands: Commands(Deps{
 		Open: func(uri string, options map[string]string) (ufs.UFS, string, error) {
+			if strings.HasPrefix(uri, "mem://x/goosefs-test-") {
+				return mem.New(), "mem", nil
+			}
 			if uri != "mem://x" || options["a"] != "b" {
 				return nil, "", errors.New("nothing at " + uri)
 			}
@@ -81,20 +85,22 @@ func TestTests(t *testing.T) {
 		code int
 		says []string
 	}{
-		{source, "--path mem://x", 0, []string{"Running test: createFile...\nPassed the test!", "Tests completed with 0 failed."}},
-		{source, "--path mem://x --test readPart", 0, []string{"readPart...\nPassed"}},
-		{source, "--path mem://x --test nothing", 2, []string{`there is no test "nothing"; one of createFile,`}},
+		{source, "--path mem://x", 0, []string{"createFile ok", "writeConflict ok", "cleanup ok", "Tests completed with 0 failed."}},
+		{source, "mem://x --test readPart", 0, []string{"delete ok\nreadPart ok\ncleanup"}},
+		{source, "mem://x --json", 0, []string{`"source": "mem://x",`, `"failed": 0,`}},
+		{source, "mem://x mem://y", 2, []string{"name one source"}},
+		{source, "--path mem://x --test nothing", 2, []string{`there is no test "nothing"; one of readFile, createFile,`}},
 		{source, "--path mem://y", 1, []string{"nothing at mem://y"}},
 		{source, "--path mem://x --option a=c", 1, []string{"nothing at mem://x"}},
 		{source, "--path mem://x --option a", 2, []string{"--option a: write key=val"}},
-		{source, "", 2, []string{"name an under file system by --path\nUsage: goosefs runUfsTests"}},
-		{&broken{UFS: source, keeps: true}, "--path mem://x", 1, []string{"deleteFile...\nFailed the test! a name that is not there was not refused", "with 1 failed."}},
+		{source, "", 2, []string{"name one source\nUsage: goosefs runUfsTests"}},
+		{&broken{UFS: source, keeps: true}, "--path mem://x", 1, []string{"deleteFile FAILED a name that is not there was not refused", "with 1 failed."}},
 		{&broken{UFS: source, replaces: true}, "--path mem://x --test renameFile", 1, []string{"a rename to a name that is taken was not refused"}},
 		{&broken{UFS: source, full: true}, "--path mem://x --test createFile", 1, []string{"no space left on device"}},
-		{&broken{UFS: source, shut: true}, "--path mem://x", 0, []string{"mem://x is read-only\nRunning test: readFile...\nPassed"}},
+		{&broken{UFS: source, shut: true}, "--path mem://x", 0, []string{"write warning the source is read-only", "readFile ok\nTests completed"}},
 	} {
 		out, code := run(c.u, append([]string{"runUfsTests"}, strings.Fields(c.args)...)...)
-		if code != c.code || slices.ContainsFunc(c.says, func(s string) bool { return !strings.Contains(out, s) }) {
+		if out = regexp.MustCompile(" +").ReplaceAllString(out, " "); code != c.code || slices.ContainsFunc(c.says, func(s string) bool { return !strings.Contains(out, s) }) {
 			t.Errorf("%s: exit code %d, want %d and %q in\n%s", c.args, code, c.code, c.says, out)
 		}
 		for info := range source.List(t.Context(), "") {

@@ -32,6 +32,7 @@ type datedBucket struct {
 
 	skips  atomic.Bool // listings of versions lack the keys with "skipped"
 	denies atomic.Bool // they are refused
+	rules  sync.Map    // under "xml": the bucket's lifecycle rules
 }
 
 // mark dates the versions that are new, and returns an instant between them and all later ones.
@@ -65,6 +66,11 @@ func (b *datedBucket) cluster(o rolestest.Options) *site {
 		return bytes.Replace(entry, []byte(v.LastModified), []byte(at.(string)), 1)
 	}
 	return b.behindProxy(o, func(answer *http.Response) error {
+		if rules, set := b.rules.Load("xml"); set && answer.Request.URL.Query().Has("lifecycle") {
+			answer.Body.Close()
+			answer.Header.Del("Content-Length")
+			answer.StatusCode, answer.Body = http.StatusOK, io.NopCloser(strings.NewReader(rules.(string)))
+		}
 		if answer.Header.Set("Server", "MinIO"); !answer.Request.URL.Query().Has("versions") {
 			return nil
 		}
@@ -137,10 +143,18 @@ func TestUndelete(t *testing.T) {
 		s.says(0, "fs rm -R /m/d/"+name)
 	}
 	s.says(0, "fs flush /m")
+	for o := range b.Owner.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: ".goosefs-removed-", WithVersions: true}) {
+		t.Errorf("a removal has left %s: %v", o.Key, o.Err)
+	}
+	const tombstone = ".goosefs-removed-1.staged" // as release 0.5 wrote it
+	_, err := b.Owner.PutObject(ctx, b.name, tombstone, strings.NewReader(""), 0, minio.PutObjectOptions{
+		UserMetadata: map[string]string{"Mode": fmt.Sprint(0o40710), "Goosefs-Marker": "d%2Fempty%2F", "Goosefs-Marker-Time": "1700000000"},
+	})
+	must(t, errors.Join(err, b.remove(ctx, tombstone)))
 
 	s.says(255, "snapshot create --at 2001-01-01T00:00Z /m/d v", "had nothing in /m/d at 2001-01-01T00:00:00Z")
 	s.says(255, "snapshot create --at 2201-01-01 /m/d v", "in the future")
-	s.says(0, "snapshot create --at "+at+" /m/d v", "shows the bucket at "+at[:19], "lifecycle rule", "Only you")
+	s.says(0, "snapshot create --at "+at+" /m/d v", "shows the bucket at "+at[:19], "lifecycle rule", "still uploading", "Only you")
 	if _, err := bob.read("/.snapshots/v/early"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a file whose ACL is lost: %v", err)
 	}
@@ -180,7 +194,17 @@ func TestRollBackKeepsWhatTheSnapshotOmits(t *testing.T) {
 	s.has("/m/d", files{"sub/a": "old", "sub/skipped/f": "old", "skipped": "new", "back": "new", "skip": "new"})
 
 	s.says(0, "snapshot create --at "+at+" /m/d whole")
-	s.says(0, "snapshot restore --overwrite --delete whole /m/d", "Deleted 2 file(s)")
+	expire := func(prefix string, days int) {
+		b.rules.Store("xml", fmt.Sprintf("<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><Prefix>%s</Prefix></Filter><NoncurrentVersionExpiration>"+
+			"<NoncurrentDays>%d</NoncurrentDays></NoncurrentVersionExpiration></Rule></LifecycleConfiguration>", prefix, days))
+	}
+	expire("other/", 0)
+	s.says(0, "snapshot restore --dry-run --overwrite --delete whole /m/d", "would delete /m/d/skip")
+	expire("d/", 1)
+	s.says(0, "snapshot restore --dry-run --overwrite --delete whole /m/d", "would delete /m/d/skip")
+	expire("d/", 0)
+	s.says(255, "snapshot restore --overwrite --delete whole /m/d", "nothing is deleted, because a lifecycle rule", "stays /m/d/skip")
+	s.says(0, "snapshot restore --overwrite --delete --force whole /m/d", "Deleted 2 file(s)")
 
 	refused := func(dir, name, why string) {
 		t.Helper()

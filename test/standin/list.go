@@ -43,6 +43,14 @@ func (b *Bucket) listed() map[string]*Object {
 
 func (b *Bucket) list(w http.ResponseWriter, r Request) *Refusal {
 	query := r.URL.Query()
+	switch {
+	case query.Has("versioning"):
+		writeXML(w, "VersioningConfiguration", struct{}{})
+		return nil
+	case query.Has("uploads"):
+		b.listUploads(w, r.Key)
+		return nil
+	}
 	most, err := strconv.Atoi(cmp.Or(query.Get("max-keys"), "1000"))
 	if err != nil || most > 1000 || b.rules.NoListV2 && query.Has("list-type") {
 		return &Refusal{http.StatusBadRequest, "InvalidArgument"}

@@ -45,7 +45,7 @@ func Parse(r *http.Request) Request {
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	op, query := Op(r.Method), r.URL.Query()
 	switch {
-	case query.Has("uploads"):
+	case query.Has("uploads") && r.Method == http.MethodPost:
 		op = Begin
 	case query.Has("uploadId"):
 		op = map[string]Op{http.MethodPut: Part, http.MethodPost: Complete, http.MethodDelete: Abort}[r.Method]

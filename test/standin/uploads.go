@@ -3,8 +3,11 @@ package standin
 import (
 	"encoding/xml"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // LeastPart is the length of the shortest part but the last. Real stores want up to 5 MiB, which would make tests slow.
@@ -25,6 +28,21 @@ func (b *Bucket) begin(w http.ResponseWriter, r Request) *Refusal {
 		ID string `xml:"UploadId"`
 	}{id})
 	return nil
+}
+
+// listUploads lists them in one page.
+func (b *Bucket) listUploads(w http.ResponseWriter, prefix string) {
+	type entry struct {
+		Key string
+		ID  string `xml:"UploadId"`
+	}
+	var page struct{ Upload []entry }
+	for _, id := range slices.Sorted(maps.Keys(b.mu.uploads)) {
+		if key := b.mu.uploads[id].key; strings.HasPrefix(key, prefix) {
+			page.Upload = append(page.Upload, entry{key, id})
+		}
+	}
+	writeXML(w, "ListMultipartUploadsResult", page)
 }
 
 func (b *Bucket) serveUpload(w http.ResponseWriter, r Request, body []byte) *Refusal {

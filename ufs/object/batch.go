@@ -15,7 +15,6 @@ import (
 // removeBatch removes up to mostKeys keys in one request, each only if it has its ETag, where it has one and the store can. It returns
 // an error for each. A key that is gone is fine.
 func (u *UFS) removeBatch(ctx context.Context, op string, keys []store.Object) []error {
-	u.leaveTombstones(ctx, keys...)
 	if u.opt.SingleRemovals {
 		return u.removeEach(ctx, op, keys)
 	}

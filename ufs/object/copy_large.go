@@ -53,10 +53,10 @@ func (u *UFS) untagged(ctx context.Context, name string) bool {
 	}
 	var tags map[string]string
 	err := u.once(ctx, "tags", name, func(ctx context.Context) (err error) {
-		tags, err = tagger.Tags(ctx, u.key(name))
+		tags, err = tagger.Tags(ctx, u.key(name), "")
 		return err
 	})
-	return err == nil && len(tags) == 0 || ufs.Errno(err) == syscall.EOPNOTSUPP
+	return err == nil && len(userTags(tags)) == 0 || ufs.Errno(err) == syscall.EOPNOTSUPP
 }
 
 // copyParts copies an object, which a HEAD has described, into an upload, which complete ends.

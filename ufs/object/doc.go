@@ -50,7 +50,7 @@
 //
 // # Marked directories
 //
-// Azure's listings show metadata, so it needs no marks. A listing of any other store shows none, so it is read only where some is expected:
+// Azure's listings show metadata, so it needs no marks. Those of other stores show none, so it is read only where some is expected:
 //
 //   - A directory that goosefs made has x-amz-meta-goosefs-made on its marker; one of s3fs has x-amz-meta-mode and x-amz-meta-uid. Each
 //     entry costs a HEAD.

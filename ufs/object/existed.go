@@ -2,6 +2,9 @@ package object
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -65,5 +68,32 @@ func (u *UFS) existedDuring(ctx context.Context, name string, from, to time.Time
 		then.add(o)
 		deleted = deleted || o.IsDeleteMarker && o.LastModified.After(from) && !o.LastModified.After(to)
 	})
+	if err == nil {
+		err = u.dropUnfinished(ctx, then)
+	}
 	return then.keys[key].exists() && !deleted, err
+}
+
+// MayHaveExpired names a lifecycle rule of the bucket by which one of some files may have lost a version that was current an age ago. It
+// returns "" if there is none, or the store does not show its rules.
+func (u *UFS) MayHaveExpired(ctx context.Context, names []string, age time.Duration) (rule string, err error) {
+	expirer, able := u.store.(store.Expirer)
+	if !able {
+		return "", nil
+	}
+	var rules []store.Expiry
+	err = u.do(ctx, "list", "", func(ctx context.Context) (err error) {
+		rules, err = expirer.Expiries(ctx)
+		return err
+	})
+	if ufs.Refused(err) {
+		return "", nil
+	}
+	for _, r := range rules {
+		covers := func(name string) bool { return strings.HasPrefix(u.key(name), r.Prefix) }
+		if age.Hours() >= 24*float64(r.Days) && slices.ContainsFunc(names, covers) {
+			return fmt.Sprintf("a lifecycle rule of the bucket removes old versions of %q after %d day(s)", r.Prefix+"*", r.Days), nil
+		}
+	}
+	return "", err
 }

@@ -184,6 +184,9 @@ func (u *UFS) completeOver(ctx context.Context, op string, to ufs.Object, id str
 		},
 		ours: func(_ context.Context, o store.Object) (bool, error) { return ours(o), nil },
 	})
+	if err == nil && used {
+		u.noteCompletion(ctx, op, to.Name, o)
+	}
 	if err == nil && !used || spoiled && ufs.Errno(err) == syscall.ENOENT { // another upload of the same write may have made the object
 		_ = u.forget(ctx, to.Name, id)
 	}

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"strings"
 	"syscall"
@@ -88,7 +89,12 @@ func (u *UFS) headOf(ctx context.Context, op string, file ufs.Object) (o store.O
 }
 
 // Tags implements [ufs.HeaderKeeper].
-func (u *UFS) Tags(ctx context.Context, name string) (found map[string]string, err error) {
+func (u *UFS) Tags(ctx context.Context, name string) (map[string]string, error) {
+	found, err := u.allTags(ctx, name)
+	return userTags(found), err
+}
+
+func (u *UFS) allTags(ctx context.Context, name string) (found map[string]string, err error) {
 	const op = "gettags"
 	if name, err = u.enter(ctx, op, name); err != nil {
 		return nil, err
@@ -98,7 +104,7 @@ func (u *UFS) Tags(ctx context.Context, name string) (found map[string]string, e
 		return nil, u.failed(op, name, syscall.EOPNOTSUPP, "the store has no tags")
 	}
 	err = u.do(ctx, op, name, func(ctx context.Context) (err error) {
-		found, err = tagger.Tags(ctx, u.key(name))
+		found, err = tagger.Tags(ctx, u.key(name), "")
 		return err
 	})
 	return found, err
@@ -121,11 +127,16 @@ func (u *UFS) SetTags(ctx context.Context, file ufs.Object, wanted map[string]st
 	if _, err := u.headOf(ctx, op, file); err != nil {
 		return err
 	}
-	if _, err := u.Tags(ctx, file.Name); err != nil {
+	old, err := u.allTags(ctx, file.Name)
+	if err != nil {
 		return err
 	}
+	kept := map[string]string{completedTag: old[completedTag]}
+	if maps.Copy(kept, wanted); old[completedTag] != "" && tagger.CheckTags(kept) == nil {
+		wanted = kept
+	}
 	return u.do(ctx, op, file.Name, func(ctx context.Context) error {
-		return tagger.SetTags(ctx, u.key(file.Name), wanted)
+		return tagger.SetTags(ctx, u.key(file.Name), "", wanted)
 	})
 }
 

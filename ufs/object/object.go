@@ -48,8 +48,6 @@ type UFS struct {
 	markings markings
 	marking  nameLocks // of directories that are getting a mark
 
-	markerHistory markerHistory
-
 	copies     ownCopies
 	partCopies chan struct{} // one for each goroutine that copies a part, of whichever object: a window holds no more
 
@@ -169,9 +167,6 @@ func (u *UFS) noteServer(s store.Server) {
 	u.clock.set(s.Date)
 	if s.ListsEmptyPrefixes {
 		u.leftovers.Store(true)
-	}
-	if s.UnversionedMarkers {
-		u.markerHistory.lacking.Store(true)
 	}
 	if s.RedatesVersions {
 		u.redates.Store(true)

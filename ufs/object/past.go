@@ -32,9 +32,9 @@ func (p past) noteNext(key string, version listed) {
 
 type pastKey struct {
 	listed       // the last version or delete marker up to the instant; no key: there is none
-	deleted bool // it is a delete marker
+	deleted bool // it is a delete marker, or had ended by then
 	current bool // it still is the latest
-	dated   bool // the listing shows until when it was current. Google removes objects without a delete marker
+	dated   bool // the listing shows until when it was current.
 }
 
 func (k pastKey) exists() bool { return k.key != "" && !k.deleted }
@@ -49,9 +49,9 @@ func (p past) add(o store.Object) {
 		return
 	}
 	if !later && (k.key == "" || o.IsLatest || o.LastModified.After(k.modified)) {
-		k.listed, k.deleted, k.current = listedOf(o), o.IsDeleteMarker, o.IsLatest
+		k.listed, k.deleted, k.current = listedOf(o), o.IsDeleteMarker || !o.Ended.IsZero() && !o.Ended.After(p.at), o.IsLatest
 	}
-	k.dated = k.dated || later || o.IsLatest
+	k.dated = k.dated || later || o.IsLatest || !o.Ended.IsZero()
 	p.keys[o.Key] = k
 }
 
@@ -128,6 +128,9 @@ func (u *UFS) ListAt(ctx context.Context, dir string, at time.Time) (entries []u
 	}
 	then, prefix := newPast(at), u.folder(dir)
 	if err := u.eachVersion(ctx, dir, prefix, then.add); err != nil {
+		return nil, nil, err
+	}
+	if err := u.dropUnfinished(ctx, then); err != nil {
 		return nil, nil, err
 	}
 	if err := u.addTombstones(ctx, dir, then); err != nil {

@@ -76,7 +76,6 @@ func (u *UFS) removeDir(ctx context.Context, op, name string) error {
 
 // remove removes one key; that it is not there is fine.
 func (u *UFS) remove(ctx context.Context, op, name string) error {
-	u.leaveTombstones(ctx, store.Object{Key: u.key(name)})
 	err := u.do(ctx, op, name, func(ctx context.Context) error {
 		return u.store.Remove(ctx, u.key(name))
 	})

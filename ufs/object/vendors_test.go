@@ -1,7 +1,9 @@
 package object
 
 import (
+	"io"
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -82,4 +84,32 @@ func TestEachWriteHasTheContextOfKMS(t *testing.T) {
 	f := putText(t, u, "f", putText(t, u, "f", "", "first").Version, "second")
 	moved, err := u.MoveFile(t.Context(), f, ufs.Object{Name: "g"})
 	noError(t, err, fillUpload(t, u, ufstest.Draft("g", moved.Version), []byte("third"))())
+}
+
+// Two faults of Ceph 16: it must not be asked for a range of a key with a percent sign, and it calls a lost upload an internal error.
+func TestFaultsOfCeph(t *testing.T) {
+	t.Parallel()
+	b := standin.New(standin.Store("generic"))
+	u := mountStandIn(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+		answer, err := b.RoundTrip(r)
+		switch op := standin.Parse(r).Op; {
+		case op == standin.Part && r.Header.Get("X-Amz-Copy-Source") != "":
+			t.Error("the gateway has crashed")
+		case op == standin.Complete && answer.StatusCode == http.StatusNotFound:
+			answer.StatusCode = http.StatusInternalServerError
+			answer.Body = io.NopCloser(strings.NewReader("<Error><Code>InternalError</Code><Message>This multipart completion is already in progress</Message></Error>"))
+		}
+		answer.Header.Set("X-Amz-Request-Id", "tx000001")
+		return answer, err
+	}), "generic")
+	data := ufstest.Bytes(2 * standin.LeastPart)
+	f := putText(t, u, "100%", "", string(data))
+	appended := ufstest.BeginSplicing(t, u, f.Name, f.Version).Splice(f, data, 0, len(data)).Write([]byte("more"))
+	appended.Land()
+	appended.Check(u)
+
+	lost := ufstest.BeginSplicing(t, u, "g", "").Write(data)
+	noError(t, lost.Finish(), u.Cancel(t.Context(), lost.Draft, lost.Upload))
+	_, err := u.Complete(t.Context(), lost.Draft, lost.Upload, lost.Receipt)
+	ufstest.WantErrno(t, err, syscall.ENOENT)
 }

@@ -18,18 +18,7 @@ import (
 // RunChanger runs the suite of a [ufs.Changer]; open makes a fresh, empty source each time. Every call that succeeds is made twice, as
 // after a lost answer. The owner is the other program.
 func RunChanger(t *testing.T, open func(t *testing.T) Fixture) {
-	for _, test := range []struct {
-		name string
-		run  func(s scene)
-	}{
-		{"PutFile", scene.putFile}, {"PutConflict", scene.putConflict}, {"Upload", scene.upload}, {"UploadConflict", scene.uploadConflict},
-		{"CancelUpload", scene.cancelUpload}, {"UploadFollows", scene.uploadFollows}, {"Adopt", scene.adopt}, {"PutDir", scene.putDir},
-		{"MoveFile", scene.moveFile}, {"MoveConflict", scene.moveConflict}, {"MoveDir", scene.moveDir}, {"MoveDirConflict", scene.moveDirConflict},
-		{"RemoveMoved", scene.removeMoved}, {"RemoveFiles", scene.removeFiles}, {"RemoveDirs", scene.removeDirs},
-		{"Splice", scene.splice}, {"SpliceMoved", scene.spliceMoved}, {"SpliceStale", scene.spliceStale}, {"SpliceWhileChanged", scene.spliceWhileChanged},
-		{"SpliceRefused", scene.spliceRefused}, {"SpliceCanceled", scene.spliceCanceled},
-		{"Attributes", scene.attributes}, {"Ended", scene.ended},
-	} {
+	for _, test := range changerTests() {
 		t.Run(test.name, func(t *testing.T) {
 			f := open(t)
 			if why := f.Cannot[test.name]; why != "" {
@@ -40,9 +29,26 @@ func RunChanger(t *testing.T, open func(t *testing.T) Fixture) {
 	}
 }
 
+type changerTest struct {
+	name string
+	run  func(s scene)
+}
+
+func changerTests() []changerTest {
+	return []changerTest{
+		{"PutFile", scene.putFile}, {"PutConflict", scene.putConflict}, {"Upload", scene.upload}, {"UploadConflict", scene.uploadConflict},
+		{"CancelUpload", scene.cancelUpload}, {"UploadFollows", scene.uploadFollows}, {"Adopt", scene.adopt}, {"PutDir", scene.putDir},
+		{"MoveFile", scene.moveFile}, {"MoveConflict", scene.moveConflict}, {"MoveDir", scene.moveDir}, {"MoveDirConflict", scene.moveDirConflict},
+		{"RemoveMoved", scene.removeMoved}, {"RemoveFiles", scene.removeFiles}, {"RemoveDirs", scene.removeDirs},
+		{"Splice", scene.splice}, {"SpliceMoved", scene.spliceMoved}, {"SpliceStale", scene.spliceStale}, {"SpliceWhileChanged", scene.spliceWhileChanged},
+		{"SpliceRefused", scene.spliceRefused}, {"SpliceCanceled", scene.spliceCanceled},
+		{"Attributes", scene.attributes}, {"Ended", scene.ended},
+	}
+}
+
 // scene is one test of a Changer.
 type scene struct {
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 	f   Fixture
 	c   ufs.Changer

@@ -108,16 +108,22 @@ func OddNames() []string {
 	}
 }
 
-// Run runs the suite; open makes a fresh, empty source each time.
-func Run(t *testing.T, open func(t *testing.T) Fixture) {
-	tests := []struct {
-		name string
-		run  func(t *testing.T, f Fixture)
-	}{
+// readTest is a test that needs no writes but the owner's.
+type readTest struct {
+	name string
+	run  func(t testing.TB, f Fixture)
+}
+
+func readTests() []readTest {
+	return []readTest{
 		{"Stat", testStat}, {"List", testList}, {"OddNames", testOddNames}, {"BadNames", testBadNames},
 		{"Ranges", testRanges}, {"Change", testChange}, {"Gone", testGone}, {"Cancel", testCancel},
 		{"Concurrent", testConcurrent},
 	}
+}
+
+// Run runs the suite; open makes a fresh, empty source each time.
+func Run(t *testing.T, open func(t *testing.T) Fixture) {
 	run := func(name string, test func(t *testing.T, f Fixture)) {
 		t.Run(name, func(t *testing.T) {
 			f := open(t)
@@ -127,8 +133,8 @@ func Run(t *testing.T, open func(t *testing.T) Fixture) {
 			test(t, f)
 		})
 	}
-	for _, test := range tests {
-		run(test.name, test.run)
+	for _, test := range readTests() {
+		run(test.name, func(t *testing.T, f Fixture) { test.run(t, f) })
 	}
 	if w, err := open(t).UFS.Create(t.Context(), "probe", 0o644); ufs.Errno(err) == syscall.EROFS {
 		t.Run("ReadOnly", func(t *testing.T) { testReadOnly(t, open(t)) })
@@ -192,7 +198,7 @@ func stat(t testing.TB, u ufs.UFS, name string) ufs.Info {
 	return info
 }
 
-func testStat(t *testing.T, f Fixture) {
+func testStat(t testing.TB, f Fixture) {
 	f.Put(t, "dir/file.bin", Bytes(1234))
 	f.Mkdir(t, "dir/sub")
 	if info := stat(t, f.UFS, "dir/file.bin"); info.Dir || info.Size != 1234 || info.Name != "file.bin" || info.Version == "" {
@@ -215,7 +221,7 @@ func testStat(t *testing.T, f Fixture) {
 	WantErrno(t, err, syscall.ENOENT, syscall.ENOTDIR, syscall.EACCES)
 }
 
-func testList(t *testing.T, f Fixture) {
+func testList(t testing.TB, f Fixture) {
 	all, err := Collect(t.Context(), f.UFS, "")
 	must(t, err)
 	if len(all) != 0 {
@@ -254,7 +260,7 @@ func testList(t *testing.T, f Fixture) {
 	WantErrno(t, err, syscall.ENOTDIR, syscall.ENOENT, syscall.EIO, syscall.EACCES)
 }
 
-func testOddNames(t *testing.T, f Fixture) {
+func testOddNames(t testing.TB, f Fixture) {
 	want := map[string][]byte{}
 	for i, name := range OddNames() {
 		if f.Hidden != nil && f.Hidden(name) {
@@ -292,7 +298,7 @@ func testOddNames(t *testing.T, f Fixture) {
 	}
 }
 
-func testBadNames(t *testing.T, f Fixture) {
+func testBadNames(t testing.TB, f Fixture) {
 	for _, name := range []string{"..", "a/../b", "../x", "a/./b", "a//b", "nul\x00", "line\n", "\xff\xfe"} {
 		_, err := f.UFS.Stat(t.Context(), name)
 		WantErrno(t, err, syscall.EINVAL)
@@ -305,7 +311,7 @@ func testBadNames(t *testing.T, f Fixture) {
 	WantErrno(t, err, syscall.ENAMETOOLONG)
 }
 
-func testRanges(t *testing.T, f Fixture) {
+func testRanges(t testing.TB, f Fixture) {
 	const size = 300_000
 	data := Bytes(size)
 	f.Put(t, "data.bin", data)
@@ -343,7 +349,7 @@ func testRanges(t *testing.T, f Fixture) {
 	}
 }
 
-func testChange(t *testing.T, f Fixture) {
+func testChange(t testing.TB, f Fixture) {
 	was := Bytes(5000)
 	f.Put(t, "f", was)
 	old := stat(t, f.UFS, "f")
@@ -368,7 +374,7 @@ func testChange(t *testing.T, f Fixture) {
 	f.wantOld(t, "f", now, next, 100, 200, syscall.ESTALE)
 }
 
-func testGone(t *testing.T, f Fixture) {
+func testGone(t testing.TB, f Fixture) {
 	data := Bytes(5000)
 	f.Put(t, "dir/f", data)
 	f.Put(t, "dir/g", Bytes(10))
@@ -388,7 +394,7 @@ func testGone(t *testing.T, f Fixture) {
 	f.wantOld(t, "dir/f", info, data, 0, 5000, syscall.EISDIR, syscall.ESTALE, syscall.ENOENT)
 }
 
-func testCancel(t *testing.T, f Fixture) {
+func testCancel(t testing.TB, f Fixture) {
 	f.Put(t, "f", Bytes(1<<20))
 	info := stat(t, f.UFS, "f")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -410,7 +416,7 @@ func testCancel(t *testing.T, f Fixture) {
 	}
 }
 
-func testConcurrent(t *testing.T, f Fixture) {
+func testConcurrent(t testing.TB, f Fixture) {
 	const size = 200_000
 	data := Bytes(size)
 	f.Put(t, "f", data)

@@ -592,6 +592,7 @@ func (x *FindOmittedRequest) GetNames() [][]byte {
 type OmittedFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Existed       []bool                 `protobuf:"varint,1,rep,packed,name=existed,proto3" json:"existed,omitempty"` // for each name
+	Expiry        string                 `protobuf:"bytes,2,opt,name=expiry,proto3" json:"expiry,omitempty"`           // a lifecycle rule by which the others may have existed too; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +632,13 @@ func (x *OmittedFiles) GetExisted() []bool {
 		return x.Existed
 	}
 	return nil
+}
+
+func (x *OmittedFiles) GetExpiry() string {
+	if x != nil {
+		return x.Expiry
+	}
+	return ""
 }
 
 var File_cluster_snapshots_proto protoreflect.FileDescriptor
@@ -673,9 +681,10 @@ const file_cluster_snapshots_proto_rawDesc = "" +
 	"\fRestoredFile\">\n" +
 	"\x12FindOmittedRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\fR\x05names\"(\n" +
+	"\x05names\x18\x02 \x03(\fR\x05names\"@\n" +
 	"\fOmittedFiles\x12\x18\n" +
-	"\aexisted\x18\x01 \x03(\bR\aexisted2\xfc\x02\n" +
+	"\aexisted\x18\x01 \x03(\bR\aexisted\x12\x16\n" +
+	"\x06expiry\x18\x02 \x01(\tR\x06expiry2\xfc\x02\n" +
 	"\tSnapshots\x12`\n" +
 	"\x0eCreateSnapshot\x12).goosefs.cluster.v1.CreateSnapshotRequest\x1a#.goosefs.cluster.v1.CreatedSnapshot\x12Z\n" +
 	"\x0eExportSnapshot\x12 .goosefs.cluster.v1.SnapshotName\x1a$.goosefs.cluster.v1.SnapshotListPart0\x01\x12X\n" +

@@ -12,7 +12,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/sas"
 )
 
-const copySourceHeader = "x-ms-copy-source" // as the library spells it
+// copySource returns the values of that header, which the library does not canonicalize.
+func copySource(header map[string][]string) []string { return header["x-ms-copy-source"] }
 
 // authorizing adds a SAS or a token to requests. It is below the library, so none of the library's errors or logs can show them. It
 // follows no redirect.
@@ -24,7 +25,7 @@ type authorizing struct {
 // Do implements policy.Transporter.
 func (t authorizing) Do(original *http.Request) (*http.Response, error) {
 	r, token := original.Clone(original.Context()), ""
-	source := r.Header[copySourceHeader]
+	source := copySource(r.Header)
 	switch {
 	case t.cfg.SAS != nil:
 		if r.URL.RawQuery = joinQueries(r.URL.RawQuery, encodeSAS(t.cfg.SAS)); len(source) > 0 {

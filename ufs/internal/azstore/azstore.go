@@ -91,7 +91,7 @@ func (cfg Config) Open(transport http.RoundTripper) (store.Store, error) {
 
 // IsSlow implements [store.Backend].
 func (Config) IsSlow(r *http.Request) bool {
-	return r.Method == http.MethodPut && (len(r.Header[copySourceHeader]) > 0 || r.URL.Query().Get("comp") == "blocklist")
+	return r.Method == http.MethodPut && (len(copySource(r.Header)) > 0 || r.URL.Query().Get("comp") == "blocklist")
 }
 
 // CheckKey implements [store.KeyChecker].

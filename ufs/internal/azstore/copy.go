@@ -30,7 +30,7 @@ func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Pr
 	}
 	source, err := s.stat(ctx, from.Key, from.VersionID)
 	if err == nil && source.Tagged && p.Tags == nil { // Copy Blob leaves them behind
-		p.Tags, err = s.tags(ctx, from.Key, from.VersionID)
+		p.Tags, err = s.Tags(ctx, from.Key, from.VersionID)
 	}
 	if err != nil {
 		return store.Object{}, err

@@ -8,11 +8,7 @@ import (
 )
 
 // Tags implements [store.Tagger], by index tags.
-func (s *Store) Tags(ctx context.Context, key string) (map[string]string, error) {
-	return s.tags(ctx, key, "")
-}
-
-func (s *Store) tags(ctx context.Context, name, versionID string) (map[string]string, error) {
+func (s *Store) Tags(ctx context.Context, name, versionID string) (map[string]string, error) {
 	set, err := s.blob(name, versionID).GetTags(ctx, nil)
 	if err != nil {
 		return nil, s.classify(err)
@@ -39,7 +35,7 @@ func (s *Store) CheckTags(tags map[string]string) error {
 }
 
 // SetTags implements [store.Tagger].
-func (s *Store) SetTags(ctx context.Context, key string, tags map[string]string) error {
-	_, err := s.blob(key, "").SetTags(ctx, tags, nil)
+func (s *Store) SetTags(ctx context.Context, key, versionID string, tags map[string]string) error {
+	_, err := s.blob(key, versionID).SetTags(ctx, tags, nil)
 	return s.classify(err)
 }

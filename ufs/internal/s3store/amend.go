@@ -1,9 +1,11 @@
 package s3store
 
 import (
+	"io"
 	"maps"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"goosefs/ufs"
@@ -21,6 +23,8 @@ type amending struct {
 	acl, noKeys string // as in Config
 	dialect     Dialect
 	versions    versionNames
+
+	ceph atomic.Bool // a response has had a request id of Ceph's form. Its gateway does not name itself
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -35,6 +39,9 @@ func (t *amending) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	t.versions.translateAnswer(answer.Header)
+	if strings.HasPrefix(answer.Header.Get("X-Amz-Request-Id"), "tx0") {
+		t.ceph.Store(true)
+	}
 	if t.dialect != nil {
 		t.dialect.Answer(answer)
 	}
@@ -46,6 +53,13 @@ func (t *amending) RoundTrip(r *http.Request) (*http.Response, error) {
 		answer.Header.Del("Expires") // such as "0", for which the library would refuse the whole answer
 	}
 	c.record(r, answer)
+	if c.keepsBody && r.URL.Query().Has("lifecycle") && answer.StatusCode == http.StatusOK {
+		body, err := io.ReadAll(io.LimitReader(answer.Body, largestPage))
+		if answer.Body.Close(); err != nil {
+			return nil, err
+		}
+		c.body, answer.Body = body, io.NopCloser(strings.NewReader("<LifecycleConfiguration/>"))
+	}
 	if c.batch != nil && r.Method == http.MethodPost && answer.StatusCode == http.StatusOK {
 		if err := c.batch.read(answer); err != nil {
 			return nil, err

@@ -15,9 +15,11 @@ type call struct {
 	conditions http.Header // of a write; the library has no options for most of them
 	batch      *batch      // not nil: the request removes many keys
 	cursor     *cursor     // not nil: the request lists keys or versions
+	keepsBody  bool        // the method reads the lifecycle rules itself
 
 	status        int // of the response
 	header        http.Header
+	body          []byte // with keepsBody, of a success
 	retryAfter    time.Duration
 	temporaryKeys bool // the request had a session token, or one of OAuth
 	foreign       bool // no header of the response is a store's: something in between sent it
@@ -57,7 +59,6 @@ func (c *call) server() store.Server {
 	return store.Server{
 		Date:               date,
 		ListsEmptyPrefixes: strings.HasPrefix(name, "SeaweedFS"),
-		UnversionedMarkers: strings.HasPrefix(name, "MinIO"),
 		RedatesVersions:    strings.EqualFold(name, "versitygw"),
 	}
 }

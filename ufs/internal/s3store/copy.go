@@ -33,6 +33,10 @@ func (s *Store) Copy(ctx context.Context, from store.Ref, key string, p store.Pr
 // CopyPart implements [store.Store].
 func (s *Store) CopyPart(ctx context.Context, to store.Upload, number int, from store.Ref, r store.Range) (store.Part, error) {
 	ctx, c := newCall(ctx)
+	// Ceph 16 unescapes the source of this request twice: it copies another key, or its gateway crashes.
+	if s.transport.ceph.Load() && strings.ContainsAny(from.Key, "%?") {
+		return store.Part{}, s.classify(c, &ufs.Reason{Errno: syscall.EOPNOTSUPP, Text: "Ceph cannot copy a range of a key with % or ?"})
+	}
 	header := s.sourceHeader(from)
 	if from.VersionID != "" { // the library has no option for it
 		header.Set("X-Amz-Copy-Source", s3utils.EncodePath(s.cfg.Bucket+"/"+from.Key)+"?versionId="+url.QueryEscape(from.VersionID))

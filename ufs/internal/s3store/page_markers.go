@@ -2,6 +2,7 @@ package s3store
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -16,19 +17,41 @@ import (
 
 // markedPage is the part of a page that decides where the next one begins.
 type markedPage struct {
+	XMLName                   xml.Name
 	EncodingType              string
 	IsTruncated               bool
 	NextMarker, NextKeyMarker string
 	NextVersionID             string      `xml:"NextVersionIdMarker"`
+	NextGeneration            string      `xml:"NextGenerationMarker"`
 	NextUploadID              string      `xml:"NextUploadIdMarker"`
 	Others                    []pageEntry `xml:",any"`
 }
 
-// pageEntry is an object, a version, a delete marker, an upload or a common prefix. Other elements leave it empty.
+// pageEntry is an object, a version, a delete marker, an upload or a common prefix. It may also be any other element.
 type pageEntry struct {
+	XMLName     xml.Name
 	Key, Prefix string
 	VersionID   string `xml:"VersionId"`
+	Generation  string
 	UploadID    string `xml:"UploadId"`
+
+	ETag, StorageClass        string
+	LastModified, DeletedTime string
+	Size                      int64
+	IsLatest                  bool
+}
+
+// UnmarshalXML implements [xml.Unmarshaler]. It does not look into an unknown element.
+func (e *pageEntry) UnmarshalXML(d *xml.Decoder, start xml.StartElement) error {
+	type fields pageEntry
+	if e.XMLName = start.Name; !e.isEntry() {
+		return d.Skip()
+	}
+	return d.DecodeElement((*fields)(e), &start)
+}
+
+func (e pageEntry) isEntry() bool {
+	return slices.Contains([]string{"Contents", "Version", "DeleteMarker", "Upload", "CommonPrefixes"}, e.XMLName.Local)
 }
 
 // position is a key, with the id of one of its versions or uploads.
@@ -42,7 +65,7 @@ func (p markedPage) entries() (all []position) {
 			key = plain
 		}
 		if key != "" {
-			all = append(all, position{key, e.VersionID + e.UploadID})
+			all = append(all, position{key, cmp.Or(e.VersionID, e.Generation, e.UploadID)})
 		}
 	}
 	return all
@@ -54,7 +77,7 @@ func (p markedPage) next(entries []position) position {
 	for _, e := range entries {
 		keys = append(keys, e.key)
 	}
-	next := position{decodeMarker(p.NextMarker+p.NextKeyMarker, p.EncodingType == "url", keys), p.NextVersionID + p.NextUploadID}
+	next := position{decodeMarker(p.NextMarker+p.NextKeyMarker, p.EncodingType == "url", keys), cmp.Or(p.NextVersionID, p.NextGeneration, p.NextUploadID)}
 	if next.key == "" && len(entries) > 0 {
 		return entries[len(entries)-1]
 	}
@@ -130,8 +153,6 @@ func withCorrectMarkers(query url.Values, page []byte) ([]byte, error) {
 	}
 	var markers []byte
 	switch {
-	case query.Has("versions"):
-		markers = slices.Concat(xmlElement("NextKeyMarker", escape(next.key)), xmlElement("NextVersionIdMarker", next.id))
 	case query.Has("uploads"):
 		markers = slices.Concat(xmlElement("NextKeyMarker", escape(next.key)), xmlElement("NextUploadIdMarker", escape(next.id)))
 	case p.NextMarker != "": // it is optional: see [Store.List]

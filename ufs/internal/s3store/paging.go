@@ -37,7 +37,7 @@ func (p paging) RoundTrip(r *http.Request) (*http.Response, error) {
 		at.resume = ""
 		return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: r}, nil
 	case at.fetched:
-		at.page.More, at.page.Next = true, tokenOf(query)
+		at.page.More, at.page.Next = true, query.Get("continuation-token")+query.Get("marker")
 		at.stop()
 		return nil, context.Canceled
 	}
@@ -46,14 +46,32 @@ func (p paging) RoundTrip(r *http.Request) (*http.Response, error) {
 		return answer, err
 	}
 	if at != nil {
-		if at.fetched = true; !query.Has("versions") {
-			at.page.Objects = takeObjects(answer, at.page.Objects)
+		if at.fetched = true; query.Has("versions") {
+			at.takeVersions(answer)
+			return answer, nil
 		}
+		at.page.Objects = takeObjects(answer, at.page.Objects)
 	}
 	if !query.Has("list-type") {
 		correctMarkers(query, answer)
 	}
 	return answer, nil
+}
+
+// takeVersions reads a page of versions, and leaves the library an empty last one.
+func (c *cursor) takeVersions(answer *http.Response) {
+	body, err := io.ReadAll(answer.Body)
+	answer.Body.Close()
+	var next position
+	if err == nil {
+		c.page.Objects, c.page.More, next, err = parseVersions(body, c.page.Objects)
+	}
+	if c.page.More {
+		c.page.Next = next.token()
+	}
+	if answer.Body = io.NopCloser(strings.NewReader("<ListVersionsResult/>")); err != nil {
+		answer.Body = io.NopCloser(failedReader{err})
+	}
 }
 
 // emptyPage returns a page after which the library continues at a token.
@@ -64,14 +82,6 @@ func emptyPage(query url.Values, token string) string {
 	after := parseToken(token)
 	return fmt.Sprintf("<ListVersionsResult><IsTruncated>true</IsTruncated><EncodingType>url</EncodingType>%s%s</ListVersionsResult>",
 		xmlElement("NextKeyMarker", url.QueryEscape(after.key)), xmlElement("NextVersionIdMarker", after.id))
-}
-
-// tokenOf returns the token of the page that a request asks for.
-func tokenOf(query url.Values) string {
-	if query.Has("versions") {
-		return position{query.Get("key-marker"), query.Get("version-id-marker")}.token()
-	}
-	return query.Get("continuation-token") + query.Get("marker")
 }
 
 // token puts the id first: it comes from XML, and so has no NUL.

@@ -120,3 +120,9 @@ func (b *batch) read(answer *http.Response) error {
 	answer.Body = io.NopCloser(bytes.NewReader(body))
 	return nil
 }
+
+// RemoveVersion implements [store.VersionRemover].
+func (s *Store) RemoveVersion(ctx context.Context, key, versionID string) error {
+	ctx, c := newCall(ctx)
+	return s.classify(c, s.core.RemoveObject(ctx, s.cfg.Bucket, key, minio.RemoveObjectOptions{VersionID: versionID}))
+}

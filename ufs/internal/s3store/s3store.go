@@ -1,7 +1,7 @@
 // Package s3store implements [store.Store] for S3's protocol and its dialects, over minio-go.
 //
 // A call sends one request, and never repeats a failed one. It sends more only to learn the bucket's region once, to learn why a HEAD
-// was refused, and to get the stored bytes of an object that the store has unpacked. After a failure that it takes for temporary, the
+// was refused or whether Ceph has lost an upload, and to get the stored bytes of an object that the store has unpacked. After a failure that it takes for temporary, the
 // library pauses for up to 200 ms before it returns.
 //
 // Three round trippers below the library do what it has no options for: [paging], [asStored] and [amending]. A method talks to them
@@ -47,14 +47,17 @@ type Dialect interface {
 
 // Store is one bucket. Make it with New.
 type Store struct {
-	cfg  Config
-	core *minio.Core
+	cfg       Config
+	core      *minio.Core
+	transport *amending
 }
 
 var (
-	_ store.Store        = (*Store)(nil)
-	_ store.UploadLister = (*Store)(nil)
-	_ store.Tagger       = (*Store)(nil)
+	_ store.Store          = (*Store)(nil)
+	_ store.UploadLister   = (*Store)(nil)
+	_ store.Tagger         = (*Store)(nil)
+	_ store.Expirer        = (*Store)(nil)
+	_ store.VersionRemover = (*Store)(nil)
 )
 
 // Open implements [store.Backend].
@@ -79,7 +82,7 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("endpoint %s: %w", cfg.Endpoint, err)
 	}
-	s := &Store{cfg: cfg, core: core}
+	s := &Store{cfg: cfg, core: core, transport: transport}
 	s.keepEndpoint()
 	return s, nil
 }

@@ -59,8 +59,8 @@ func callAll(ctx context.Context, s *Store) map[string]error {
 		"ListVersions": errorOf(s.ListVersions(ctx, store.Query{})),
 		"ListUploads":  errorOf(s.ListUploads(ctx, "", "")),
 		"Versioning":   errorOf(s.Versioning(ctx)),
-		"Tags":         errorOf(s.Tags(ctx, "k")),
-		"SetTags":      s.SetTags(ctx, "k", nil),
+		"Tags":         errorOf(s.Tags(ctx, "k", "")),
+		"SetTags":      s.SetTags(ctx, "k", "", nil),
 	}
 }
 

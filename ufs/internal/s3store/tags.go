@@ -15,9 +15,9 @@ import (
 )
 
 // Tags implements [store.Tagger].
-func (s *Store) Tags(ctx context.Context, key string) (map[string]string, error) {
+func (s *Store) Tags(ctx context.Context, key, versionID string) (map[string]string, error) {
 	ctx, c := newCall(ctx)
-	set, err := s.core.GetObjectTagging(ctx, s.cfg.Bucket, key, minio.GetObjectTaggingOptions{})
+	set, err := s.core.GetObjectTagging(ctx, s.cfg.Bucket, key, minio.GetObjectTaggingOptions{VersionID: versionID})
 	switch {
 	case err == nil:
 		return set.ToMap(), nil
@@ -36,16 +36,16 @@ func (s *Store) CheckTags(wanted map[string]string) error {
 }
 
 // SetTags implements [store.Tagger].
-func (s *Store) SetTags(ctx context.Context, key string, wanted map[string]string) error {
+func (s *Store) SetTags(ctx context.Context, key, versionID string, wanted map[string]string) error {
 	ctx, c := newCall(ctx)
 	set, err := tags.NewTags(wanted, true)
 	switch {
 	case err != nil:
 		err = &ufs.Reason{Errno: syscall.EINVAL, Text: err.Error()}
 	case len(wanted) == 0:
-		err = s.core.RemoveObjectTagging(ctx, s.cfg.Bucket, key, minio.RemoveObjectTaggingOptions{})
+		err = s.core.RemoveObjectTagging(ctx, s.cfg.Bucket, key, minio.RemoveObjectTaggingOptions{VersionID: versionID})
 	default:
-		err = s.core.PutObjectTagging(ctx, s.cfg.Bucket, key, set, minio.PutObjectTaggingOptions{})
+		err = s.core.PutObjectTagging(ctx, s.cfg.Bucket, key, set, minio.PutObjectTaggingOptions{VersionID: versionID})
 	}
 	return s.classify(c, err)
 }

@@ -18,13 +18,20 @@ func (n versionNames) translateRequest(r *http.Request) {
 	if !n.generations {
 		return
 	}
-	query := r.URL.Query()
-	if query.Has("versions") {
-		r.Header.Set("X-Amz-Interop-List-Objects-Format", "enabled")
+	// Versions are listed in Google's own form, which is known to date deletions. Of the one that imitates S3's that is not confirmed.
+	query, renamed := r.URL.Query(), false
+	for name, theirs := range map[string]string{"versionId": "generation", "key-marker": "marker", "version-id-marker": "generation-marker"} {
+		if value := query.Get(name); value != "" && !query.Has("uploads") {
+			query.Del(name)
+			query.Set(theirs, value)
+			renamed = true
+		}
 	}
-	if id := query.Get("versionId"); id != "" {
-		query.Del("versionId")
-		query.Set("generation", id)
+	if query.Has("versions") {
+		query.Set("versions", "true")
+		renamed = true
+	}
+	if renamed {
 		r.URL = new(*r.URL)
 		r.URL.RawQuery = s3utils.QueryEncode(query)
 	}

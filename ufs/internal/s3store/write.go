@@ -4,7 +4,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strings"
+	"syscall"
 
+	"goosefs/ufs"
 	"goosefs/ufs/internal/store"
 
 	"github.com/minio/minio-go/v7"
@@ -83,6 +86,13 @@ func (s *Store) Commit(ctx context.Context, upload store.Upload, parts []store.P
 		list[i] = minio.CompletePart{PartNumber: p.Number, ETag: p.ETag, ChecksumCRC32C: p.CRC32C}
 	}
 	made, err := s.core.CompleteMultipartUpload(ctx, s.cfg.Bucket, upload.Key, upload.ID, list, minio.PutObjectOptions{ServerSideEncryption: s.ownKey()})
+	// Ceph 16 says this, with status 500, also of an upload that is gone. Repeating the request would never end.
+	if strings.Contains(minio.ToErrorResponse(err).Message, "completion is already in progress") {
+		ctx, c := newCall(ctx)
+		if _, gone := s.core.ListObjectParts(ctx, s.cfg.Bucket, upload.Key, upload.ID, 0, 1); ufs.Errno(s.classify(c, gone)) == syscall.ENOENT {
+			return store.Object{}, s.classify(c, gone)
+		}
+	}
 	return c.made(made.ETag), s.classify(c, err)
 }
 

@@ -18,6 +18,7 @@ type Object struct {
 	// Only in pages of versions or uploads:
 	IsLatest, IsDeleteMarker bool
 	UploadID                 string
+	Ended                    time.Time // when the version was replaced or deleted; zero: it is current, or the store does not tell
 
 	// Only from Head and Get:
 	Metadata      map[string]string // names have no vendor's prefix, and the form of [http.CanonicalHeaderKey]

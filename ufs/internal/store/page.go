@@ -36,6 +36,5 @@ type Server struct {
 	Date time.Time // by its clock; zero: not known
 
 	ListsEmptyPrefixes bool // it goes on listing directories that have lost their keys
-	UnversionedMarkers bool // it keeps no versions of keys that end in a slash
 	RedatesVersions    bool // it changes the time of a version that is replaced
 }

@@ -52,11 +52,12 @@ type UploadLister interface {
 
 // Tagger is a [Store] whose objects have tags.
 type Tagger interface {
-	Tags(ctx context.Context, key string) (map[string]string, error)
+	// Tags returns those of a version, or with an empty id of the current one.
+	Tags(ctx context.Context, key, versionID string) (map[string]string, error)
 	// CheckTags returns an error if the protocol does not allow these tags. It makes no request.
 	CheckTags(tags map[string]string) error
-	// SetTags replaces all tags of an object.
-	SetTags(ctx context.Context, key string, tags map[string]string) error
+	// SetTags replaces all tags of a version.
+	SetTags(ctx context.Context, key, versionID string, tags map[string]string) error
 }
 
 // Backend makes the [Store] of another protocol than S3's.
@@ -83,4 +84,17 @@ type MetadataLister interface {
 // VersionRemover is a [Store] that can remove a version or a delete marker for good.
 type VersionRemover interface {
 	RemoveVersion(ctx context.Context, key, versionID string) error
+}
+
+// Expirer is a [Store] that shows the lifecycle rules of its bucket.
+type Expirer interface {
+	// Expiries returns the rules that remove old versions.
+	Expiries(ctx context.Context) ([]Expiry, error)
+}
+
+// Expiry is a rule by which versions of keys with a prefix may be removed, some days after they were replaced or deleted. It may have
+// further conditions.
+type Expiry struct {
+	Prefix string
+	Days   int
 }

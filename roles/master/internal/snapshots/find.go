@@ -19,6 +19,7 @@ type bucket interface {
 	ListAt(ctx context.Context, dir string, at time.Time) (entries []ufs.Info, undated []string, err error)
 	ExistedAt(ctx context.Context, names []string, at time.Time) ([]bool, error)
 	ExistedAround(ctx context.Context, names []string, at time.Time) ([]bool, error)
+	MayHaveExpired(ctx context.Context, names []string, age time.Duration) (rule string, err error)
 	StatDeleted(ctx context.Context, name string) (ufs.Info, error)
 	CheckReadByID(ctx context.Context, o ufs.Object) error
 }

@@ -37,18 +37,20 @@ func (s *Service) FindOmitted(ctx context.Context, req *clusterpb.FindOmittedReq
 		}
 		names = append(names, path.Join(dir, below(p, top.Path)))
 	}
-	existed := make([]bool, len(names))
+	existed, expiry := make([]bool, len(names)), ""
 	err = s.Leader.Read(ctx, source, func(ctx context.Context, u ufs.UFS) (err error) {
 		switch b, is := u.(bucket); {
 		case is && of.Instant.IsZero():
 			existed, err = b.ExistedAround(ctx, names, of.Created)
 		case is:
-			existed, err = b.ExistedAt(ctx, names, of.Instant)
+			if existed, err = b.ExistedAt(ctx, names, of.Instant); err == nil {
+				expiry, err = b.MayHaveExpired(ctx, names, of.Created.Sub(of.Instant))
+			}
 		}
 		return err
 	})
 	if err != nil { // not with the store's errno: ENOTSUP would mean that this master lacks the call
 		return nil, errorf(top.Path, syscall.EIO, "%v", err)
 	}
-	return &clusterpb.OmittedFiles{Existed: existed}, nil
+	return &clusterpb.OmittedFiles{Existed: existed, Expiry: expiry}, nil
 }

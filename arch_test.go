@@ -40,7 +40,7 @@ var mayImport = map[string][]string{
 	"roles/web":                       {"roles/metrics"},
 	"roles/up":                        {"internal/memory", "client", "fuse/mountinfo", "fuse/servers", "conf", "manifest", "wire", "roles/up", "roles/apply", "roles/internal/discovery", "diskspace", "secrets"},
 	"roles/apply":                     {"client", "conf", "manifest"},
-	"roles/csi":                       {"fuse", "wire", "ufs/frozen"},
+	"roles/csi":                       {"fuse", "wire", "ufs/frozen", "internal/bucketvolume"},
 	"roles/standalone":                {"conf", "secrets", "ufs", "fuse", "wire", "diskspace", "roles/internal/background", "internal/instant", "internal/shorthand"},
 	"roles/internal/job":              {"wire"},
 	"roles/internal/background":       {},
@@ -60,6 +60,7 @@ var mayImport = map[string][]string{
 	"internal/pki":                    {},
 	"internal/instant":                {},
 	"internal/shorthand":              {},
+	"internal/bucketvolume":           {"conf", "internal/shorthand"},
 	"internal/history":                {"wire"},
 	"internal/limits":                 {"wire"},
 	"internal/hits":                   {"wire"},
@@ -100,7 +101,7 @@ var mayImport = map[string][]string{
 	"wire":                            {"accounts", "filelock", "internal/pki"},
 	"conf":                            {"secrets"},
 	"secrets":                         {},
-	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports"},
+	"kubernetes":                      {"internal/hits", "client", "manifest", "conf", "wire", "roles/apply", "internal/pki", "secrets", "internal/ports", "internal/bucketvolume"},
 	"test":                            {"internal/kernel"},
 }
 

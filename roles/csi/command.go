@@ -14,7 +14,7 @@ func Command(release string) *cli.Command {
 	return &cli.Command{
 		Name:      "csi",
 		Usage:     "show datasets to the pods of a Kubernetes node",
-		UsageText: "goosefs csi [--kubelet FOLDER] [--mounts FOLDER] [--node NAME] [--no-images]",
+		UsageText: "goosefs csi [--kubelet FOLDER] [--mounts FOLDER] [--node NAME] [--namespace NAME] [--no-images]",
 		Description: "The driver " + Name + " mounts, and keeps the mounts while the processes that serve them are replaced: goosefs fuse --driver.\n" +
 			"It needs root, and sees the kubelet's folder and that for mounts with their mounts.\n\n" +
 			"Examples:\n  goosefs csi --node worker-7\n  goosefs csi end default/hbase",
@@ -22,6 +22,7 @@ func Command(release string) *cli.Command {
 			&cli.StringFlag{Name: "kubelet", Value: "/var/lib/kubelet", Usage: "the `FOLDER` of the kubelet"},
 			folder,
 			&cli.StringFlag{Name: "node", EnvVars: []string{"NODE_NAME"}, Usage: "the `NAME` of the node"},
+			&cli.StringFlag{Name: "namespace", Value: "goosefs-system", Usage: "the `NAME` of the operator's namespace"},
 			&cli.BoolFlag{Name: "no-images", DisableDefaultText: true, Usage: "show snapshots through FUSE, so that the kernel reads no image that a dataset's owner has made"},
 		},
 		Action: func(c *cli.Context) error {
@@ -35,7 +36,7 @@ func Command(release string) *cli.Command {
 			defer stop()
 			return failed(Serve(ctx, Options{
 				Kubelet: c.String("kubelet"), Mounts: c.String("mounts"), Node: c.String("node"), Release: release, NoImages: c.Bool("no-images"),
-				Log: slog.New(slog.NewTextHandler(c.App.ErrWriter, nil)),
+				Namespace: c.String("namespace"), Log: slog.New(slog.NewTextHandler(c.App.ErrWriter, nil)),
 			}))
 		},
 		Subcommands: []*cli.Command{{

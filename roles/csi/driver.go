@@ -25,7 +25,8 @@ type Options struct {
 	Release string // of this program
 	Log     *slog.Logger
 
-	NoImages bool // snapshots are always shown through FUSE
+	NoImages  bool   // snapshots are always shown through FUSE
+	Namespace string // of the operator, which has the datasets of volumes that name a bucket
 }
 
 // Driver serves the kubelet of a node.

@@ -35,7 +35,7 @@ func TestGroupOfVolume(t *testing.T) {
 		v, err := volumeOf(&spec.NodePublishVolumeRequest{
 			VolumeId: "v", TargetPath: "/t", Readonly: c.readOnly, VolumeContext: map[string]string{"dataset": "d", "namespace": "ns"},
 			VolumeCapability: &spec.VolumeCapability{AccessType: &spec.VolumeCapability_Mount{Mount: &spec.VolumeCapability_MountVolume{VolumeMountGroup: c.group}}},
-		})
+		}, "")
 		if v.group != c.want || (err != nil) != c.refused {
 			t.Errorf("%+v: %+v, %v", c, v, err)
 		}

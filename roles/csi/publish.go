@@ -21,7 +21,7 @@ const servedWithin = 10 * time.Second
 
 // NodePublishVolume shows a mount, or a part of it, to a pod.
 func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
-	v, err := volumeOf(r)
+	v, err := volumeOf(r, d.Namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (d *Driver) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolum
 	defer cancel()
 	point, err := d.mounts.await(ctx, v.mount)
 	if err != nil {
-		return nil, status.Errorf(codes.Unavailable, "nothing serves the dataset %s on this node yet: its pod with the label role=goosefs-fuse says why", v.mount)
+		return nil, status.Errorf(codes.Unavailable, "nothing serves the dataset %s on this node yet: its pod with the label role=goosefs-fuse says why, or else the events of the Dataset", v.mount)
 	}
 	if v.needsReadOnlyMount {
 		if err := requireReadOnly(point, v); err != nil {

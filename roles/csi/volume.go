@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"goosefs/internal/bucketvolume"
 	"goosefs/ufs/frozen"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -33,8 +34,8 @@ const (
 	ofReference = "reference" // the Dataset of another namespace for which the volume was made; it may only read
 )
 
-// volumeOf understands a request.
-func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
+// volumeOf understands a request. The datasets of buckets are in the operator's namespace.
+func volumeOf(r *spec.NodePublishVolumeRequest, operator string) (v volume, err error) {
 	refuse := func(what string) (volume, error) { return volume{}, status.Error(codes.InvalidArgument, what) }
 	switch {
 	case r.VolumeId == "":
@@ -46,15 +47,25 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 	case r.VolumeCapability.GetBlock() != nil:
 		return refuse("a dataset is no block device: take volumeMode: Filesystem")
 	}
-	about := r.VolumeContext
-	namespace := about[ofNamespace]
-	if about["csi.storage.k8s.io/ephemeral"] == "true" {
+	about, flags := r.VolumeContext, r.VolumeCapability.GetMount().GetMountFlags()
+	namespace, dataset := about[ofNamespace], about[ofDataset]
+	switch inline, bucket := about["csi.storage.k8s.io/ephemeral"] == "true", bucketvolume.Bucket(about) != ""; {
+	case inline && bucket:
+		return refuse("a pod cannot name a bucket itself: write a PersistentVolume for it")
+	case inline:
 		namespace = about["csi.storage.k8s.io/pod.namespace"]
+	case bucket:
+		b, err := bucketvolume.Parse(r.VolumeId, about, flags)
+		if err != nil {
+			return refuse(err.Error())
+		}
+		namespace, dataset, v.readOnly = operator, b.Dataset, b.ReadOnly
 	}
-	if about[ofDataset] == "" || namespace == "" {
-		return refuse("the volume names no dataset: set volumeAttributes." + ofDataset + ", and in a PersistentVolume volumeAttributes." + ofNamespace)
+	if dataset == "" || namespace == "" {
+		return refuse("the volume names no dataset: set volumeAttributes." + ofDataset + ", and in a PersistentVolume volumeAttributes." + ofNamespace +
+			"; or name a bucket in volumeAttributes.bucketName")
 	}
-	v = volume{mount: namespace + "/" + about[ofDataset], path: path.Clean("/" + about[ofPath])}
+	v.mount, v.path = namespace+"/"+dataset, path.Clean("/"+about[ofPath])
 	if !mountName.MatchString(v.mount) {
 		return refuse("there can be no dataset " + v.mount)
 	}
@@ -69,7 +80,7 @@ func volumeOf(r *spec.NodePublishVolumeRequest) (v volume, err error) {
 		v.path, v.readOnly = path.Join(at, v.path), true
 	}
 	v.needsReadOnlyMount = about[ofReference] != "" && !r.Readonly
-	v.readOnly = v.readOnly || r.Readonly || about[ofReference] != "" || slices.Contains(r.VolumeCapability.GetMount().GetMountFlags(), "ro")
+	v.readOnly = v.readOnly || r.Readonly || about[ofReference] != "" || slices.Contains(flags, "ro")
 	if group := r.VolumeCapability.GetMount().GetVolumeMountGroup(); group != "" && !v.readOnly {
 		if _, err := strconv.ParseUint(group, 10, 32); err != nil {
 			return refuse("the group " + group + " is not a number")

@@ -30,6 +30,9 @@ func TestVolumeOf(t *testing.T) {
 		{"a folder of a snapshot", map[string]string{"dataset": "hbase", "snapshot": "v3", "path": "../../a"}, nil, volume{mount: "mine/hbase", path: "/.snapshots/v3/a", readOnly: true}},
 		{"a snapshot that leads elsewhere", map[string]string{"dataset": "hbase", "namespace": "default", "snapshot": ".."}, nil, volume{}},
 		{"a snapshot without a name", map[string]string{"dataset": "hbase", "namespace": "default", "snapshot": ""}, nil, volume{}},
+		{"a bucket", map[string]string{"bucketName": "lake"}, []string{"read-only"}, volume{mount: "system/bucket-v-cda6e17965", path: "/", readOnly: true}},
+		{"a bucket with a wrong option", map[string]string{"bucketName": "lake"}, []string{"regoin north"}, volume{}},
+		{"a bucket, described in a pod", map[string]string{"bucketName": "lake", "csi.storage.k8s.io/ephemeral": "true"}, nil, volume{}},
 		{"without a dataset", map[string]string{"namespace": "default"}, nil, volume{}},
 		{"without a namespace", map[string]string{"dataset": "hbase"}, nil, volume{}},
 		{"leading elsewhere", map[string]string{"dataset": "../../etc", "namespace": "default"}, nil, volume{}},
@@ -42,7 +45,7 @@ func TestVolumeOf(t *testing.T) {
 		}
 		got, err := volumeOf(&spec.NodePublishVolumeRequest{VolumeId: "v", TargetPath: "/t", VolumeContext: c.about, VolumeCapability: &spec.VolumeCapability{
 			AccessType: &spec.VolumeCapability_Mount{Mount: &spec.VolumeCapability_MountVolume{MountFlags: c.flags}},
-		}})
+		}}, "system")
 		if got != c.want && err == nil || (c.want == volume{}) != (status.Code(err) == codes.InvalidArgument) {
 			t.Errorf("%s: %+v, %v; want %+v", c.name, got, err, c.want)
 		}
